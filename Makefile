@@ -72,10 +72,11 @@ $(BIN)/golangci-lint: tools.mod tools.sum
 
 # "make lint" has vet in it: without it "go test" need not check every package again.
 # Root runs the tests as an ordinary user, and then those that need root.
-TEST := $(GO) test -vet=off -timeout 30m -count=1 -exec $(BIN)/asuser
-unit race serial encrypted roles: $(BIN)/asuser
+ASUSER := $(BIN)/asuser$(shell $(GO) env GOEXE)
+TEST   := $(GO) test -vet=off -timeout 30m -count=1 -exec $(ASUSER)
+unit race serial encrypted roles: $(ASUSER)
 
-$(BIN)/asuser: $(wildcard tools/asuser/*.go internal/need/*.go)
+$(ASUSER): $(wildcard tools/asuser/*.go internal/need/*.go)
 	$(GO) build -o $@ ./tools/asuser
 
 # A test says itself how it is run: see internal/need/marks.go. MARKED prints a pattern for

@@ -204,6 +204,7 @@ func judge(what string, err error) error {
 func TestDamageIsReportedAndNeverShown(t *testing.T) {
 	need.NoRace(t)
 	need.AlsoEncrypted(t)
+	need.SlowUnderWine(t)
 	x := newExhibit(t)
 	trials := 100
 	if LongTests() {

@@ -101,6 +101,7 @@ func TestAFileMayBeMovedAtAnyStep(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
 	need.AlsoEncrypted(t)
+	need.NotOnWindows(t, need.OpenFilesStay)
 	seed := newSession(filepath.Join(need.FastDir(t), "db"))
 	err := seed.open()
 	if err == nil {
@@ -190,6 +191,7 @@ func (m mishap) happenAt(dir string, step int) (happened bool, err error) {
 // A backup that was moved into place can be read at once, and written when the process that
 // has the old file open has ended.
 func TestARestoredFileBesideAnOldProcess(t *testing.T) {
+	need.NotOnWindows(t, need.OpenFilesStay)
 	for _, readOnly := range []bool{false, true} {
 		path := filepath.Join(need.FastDir(t), "db")
 		old, olds := newSession(path), &ledger{prefix: "old"}
@@ -231,6 +233,7 @@ func TestARestoredFileBesideAnOldProcess(t *testing.T) {
 func exists(path string) bool { return !missing(path) }
 
 func TestNoWriteIsAcknowledgedWithoutTheLogsIndex(t *testing.T) {
+	need.NotOnWindows(t, need.OpenFilesStay)
 	s, files := newSession(filepath.Join(t.TempDir(), "db")), &ledger{prefix: "f"}
 	if err := s.open(); err != nil {
 		t.Fatal(err)

@@ -325,6 +325,7 @@ func crashKinds(random *rand.Rand) map[string]func() bool {
 func TestEveryCrashImageHoldsWhatWasAcknowledged(t *testing.T) {
 	need.NoRace(t)
 	need.AlsoEncrypted(t)
+	need.SlowUnderWine(t)
 	r := recordCrashScript(t)
 	const sample = 20 // images of each kind
 	random := rand.New(rand.NewPCG(1, 2))
@@ -354,6 +355,7 @@ func TestEveryCrashImageHoldsWhatWasAcknowledged(t *testing.T) {
 // that skips one sync of an upload's commit loses the upload.
 func TestCrashImagesCatchAMissingSync(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	r := recordCrashScript(t)
 	dir := need.FastDir(t)
 	for i, step := range r.steps {

@@ -16,6 +16,7 @@ import (
 // and whether their work fails or not, it must not cost them any content.
 func TestWorkOnADamagedCatalogDestroysNoContent(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	a := newArchive(t, 150)
 	work := map[string]func(*DB){
 		"put":     func(db *DB) { _, _ = db.Tree().Put("/new", bytes.NewReader(noise.Bytes(0, 5000)), nil) },
@@ -68,6 +69,7 @@ func TestADamagedPageOfPayloadsLeavesOtherFilesReadableAfterACrash(t *testing.T)
 }
 
 func TestARefusalBesideLeftOverSharedMemoryNamesTheDamageAndKeepsThat(t *testing.T) {
+	need.NotOnWindows(t, "there a refused open does not put shared memory back, since a reader may have locked it")
 	u := newUser(t, nil)
 	u.put("file", nil)
 	u.must(nil, errors.Join(os.WriteFile(u.path, zeroed(u.atRest(), "log"), 0o600), os.WriteFile(u.path+"-shm", nil, 0o600)))

@@ -169,6 +169,7 @@ func crashNow(dir string, s *session, before, after string) error {
 func TestAfterAFailedOperationTheDatabaseGoesOn(t *testing.T) {
 	need.NoRace(t)
 	need.AlsoEncrypted(t)
+	need.SlowUnderWine(t)
 	steps := faultScript()
 	states, operations := faultlessStates(t, steps)
 	stride := max(1, operations/9)

@@ -19,6 +19,7 @@ import (
 // A forget must then be refused, or take nothing that it leaves in the sound file.
 func TestNoStaleOrZeroedPageMakesAForgetTakeMore(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	u, ctx := newUser(t, nil), t.Context()
 	tagLatest := func(name string) {
 		latest, err := u.Snapshot()

@@ -78,7 +78,6 @@ func putFile(db *DB, name string, data []byte) error {
 // and commits to one file. Each time the file must open, check clean, and hold
 // everything the process acknowledged.
 func TestKilledProcessLosesNothingAcknowledged(t *testing.T) {
-	need.AlsoOnWindows(t)
 	need.AlsoEncrypted(t)
 	rounds := 6
 	if LongTests() {

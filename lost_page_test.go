@@ -41,6 +41,7 @@ func TestALostPageWriteCostsNoContent(t *testing.T) {
 // page writes is lost, salvage finds every file, before and after an attempt to forget.
 func TestNoLostPageWriteCostsAFile(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	u, shared := newUser(t, nil), noise.Bytes(1, 20_000)
 	u.put("x", shared)
 	u.put("x", nil)

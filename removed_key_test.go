@@ -18,6 +18,7 @@ import (
 // or over an old one, and removes a key from what a kill would have left, and from the open
 // file. A small record may have taken the beginning of a stray copy by then.
 func TestARemovedKeyIsGoneAfterAnInterruptedCompaction(t *testing.T) {
+	need.SlowUnderWine(t)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -114,7 +114,6 @@ func TestATornCopyOpensToBeHealed(t *testing.T) {
 // Whenever a repair is killed, the name has a database with all intact files, and the next
 // repair completes. No writer gets in at any of these moments.
 func TestARepairMayBeKilledAtAnyStep(t *testing.T) {
-	need.AlsoOnWindows(t)
 	im, acked := crashedWithRot(t, true)
 	s := plainSession(t, im)
 	var kills []string
@@ -222,6 +221,7 @@ func TestRepairTouchesNothingOfOthers(t *testing.T) {
 }
 
 func TestARepairAndTheReaderOfTheOldFileBothWarn(t *testing.T) {
+	need.NotOnWindows(t, need.OpenFilesStay)
 	im, _ := crashedWithRot(t, true)
 	reader := plainSession(t, im)
 	var log strings.Builder

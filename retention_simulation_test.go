@@ -22,6 +22,7 @@ import (
 func TestSimulationOfRetention(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
+	need.SlowUnderWine(t)
 	first, end := uint64(7), uint64(9) // 8 fills the disk as the log is truncated
 	if LongTests() {
 		first, end = 0, 300

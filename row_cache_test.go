@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/chunk"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 func TestCachedRowsTakeFromTheBudgetAndGiveWayToAnUpload(t *testing.T) {
+	need.SlowUnderWine(t)
 	const files = 4000 // more than fit
 	db, tree, err := OpenTree(filepath.Join(t.TempDir(), "db"), &Options{MemoryBudget: chunk.Max})
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 func TestSimulationOfSalvage(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
+	need.SlowUnderWine(t)
 	seeds := uint64(6)
 	if LongTests() {
 		seeds = 300

@@ -183,6 +183,7 @@ func (a *archive) hit(d Digest, begin, end int64) bool {
 // anything but its latest content.
 func TestSalvageBringsBackWhatIsNotHit(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	count, trials := 400, 40
 	if LongTests() {
 		count, trials = 11_112, 1000 // a tenth is removed again, which leaves 10,000
@@ -278,6 +279,7 @@ func (a *archive) compare(t *testing.T, path string, trial int, report *SalvageR
 // end.
 func TestSalvageOfWhatIsLeft(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	a := newArchive(t, 300)
 	for _, test := range []struct {
 		name string

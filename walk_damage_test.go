@@ -16,6 +16,7 @@ import (
 // directory; an export writes what the walk shows.
 func TestWalksAndExportsGoOnPastDamage(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	a := newArchive(t, 1500)
 	dir := need.FastDir(t)
 	path := filepath.Join(dir, "db")

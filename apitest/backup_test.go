@@ -19,7 +19,6 @@ import (
 // TestBackupsNeverTouchWhatIsThere backs up to paths occupied by files and by other
 // backups, and cancels some backups.
 func TestBackupsNeverTouchWhatIsThere(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := need.FastDir(t)
 	db := openAt(t, filepath.Join(dir, "db"), withObjects())
 	digest := upload(t, db, noise.Bytes(1, 3<<20))
@@ -131,6 +130,7 @@ func TestBackupsNeverTouchWhatIsThere(t *testing.T) {
 // TestABackupUnderLoadIsWhole backs up during concurrent writes and compares the copy
 // with the expected state.
 func TestABackupUnderLoadIsWhole(t *testing.T) {
+	need.SlowUnderWine(t)
 	dir := need.FastDir(t)
 	db := openAt(t, filepath.Join(dir, "db"), withObjects())
 	upload(t, db, noise.Bytes(1, 9<<20))

@@ -173,6 +173,7 @@ func TestCloseEndsLongCalls(t *testing.T) {
 // TestCloseDuringHeavyUse closes a database that many goroutines are using: Close
 // returns, so do all their calls, and the file is intact.
 func TestCloseDuringHeavyUse(t *testing.T) {
+	need.SlowUnderWine(t)
 	for round := range 2 {
 		path := filepath.Join(need.FastDir(t), "db")
 		db := openAt(t, path, withObjects())

@@ -20,6 +20,7 @@ import (
 // TestCompactGivesSpaceBackWhileOthersRead forgets most of a database, then compacts it
 // while readers on this handle and another read the rest and a writer keeps writing.
 func TestCompactGivesSpaceBackWhileOthersRead(t *testing.T) {
+	need.SlowUnderWine(t)
 	db, options, path := aging(t)
 	kept := make(map[stardust.Digest][]byte)
 	const size = 700 << 10
@@ -125,6 +126,7 @@ func TestCompactGivesSpaceBackWhileOthersRead(t *testing.T) {
 	if db, err = stardust.Open(path, options); err != nil {
 		t.Fatal(err)
 	}
+	defer db.Close()
 	for digest, want := range kept {
 		digestOfRecord(t, db, digest, want)
 	}
@@ -142,7 +144,6 @@ func count(db *stardust.DB) (n int, err error) {
 }
 
 func TestCompactRefusesWhatItCannotDo(t *testing.T) {
-	need.AlsoOnWindows(t)
 	db, options, path := aging(t)
 	release, err := db.HoldWrites(t.Context())
 	if err != nil {
@@ -172,6 +173,7 @@ func TestCompactRefusesWhatItCannotDo(t *testing.T) {
 // TestCompactShortensTablesOfEarlierSoftware checks that old tables keep their format
 // for reads and writes until compaction, and hold the same data afterward.
 func TestCompactShortensTablesOfEarlierSoftware(t *testing.T) {
+	need.SlowUnderWine(t)
 	for _, name := range []string{"tables3", "tables4"} {
 		t.Run(name, func(t *testing.T) {
 			path, _ := earlier(t, name)

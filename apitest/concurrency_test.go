@@ -107,6 +107,7 @@ func wantClean(t *testing.T, db *stardust.DB) {
 // TestEverythingAtOnce reads, writes, lists, checks, backs up and holds writes
 // at the same time, and closes the database in the middle of it.
 func TestEverythingAtOnce(t *testing.T) {
+	need.SlowUnderWine(t)
 	dir := need.FastDir(t)
 	db := openAt(t, filepath.Join(dir, "db"), withObjects())
 	dirs := create(t, db, `[{name one} {name two}]`)
@@ -373,7 +374,6 @@ func TestOtherProcess(t *testing.T) {
 }
 
 func TestOneProcessWritesAndOthersRead(t *testing.T) {
-	need.AlsoOnWindows(t)
 	path := filepath.Join(need.FastDir(t), "db")
 	db := openAt(t, path, withObjects())
 	create(t, db, `[{name before}]`)

@@ -64,6 +64,7 @@ func copySlowly(from, to string, random *rand.Rand) error {
 // has everything acknowledged before copying began, with the exception of errOvertaken.
 func TestCopiesMadeWhileAWriterWorksAreRefusedOrRight(t *testing.T) {
 	need.Also32Bit(t)
+	need.SlowUnderWine(t)
 	trials := 20
 	if longTests() {
 		trials = 1000
@@ -289,6 +290,7 @@ func TestACopyOverWholeSessionsIsRefusedOrRight(t *testing.T) {
 	need.NoRace(t)
 	need.AlsoEncrypted(t)
 	need.Also32Bit(t)
+	need.SlowUnderWine(t)
 	dir := need.FastDir(t)
 	path := filepath.Join(dir, "db")
 	var states [][]byte

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestDamageOfAPageIsNamed flips a bit in each page in turn: the error names the page,
 // the file, and the location.
 func TestDamageOfAPageIsNamed(t *testing.T) {
+	need.SlowUnderWine(t)
 	db, _, path := aging(t)
 	var nodes []stardust.NewNode
 	for i := range 300 {

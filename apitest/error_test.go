@@ -169,6 +169,7 @@ func refusals() []refusalCase {
 
 func TestRefusedCallsReportTheirStatusAndChangeNothing(t *testing.T) {
 	need.Also32Bit(t)
+	need.SlowUnderWine(t)
 	for _, c := range refusals() {
 		t.Run(c.name, func(t *testing.T) {
 			f := newFixture(t)

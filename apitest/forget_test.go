@@ -192,7 +192,6 @@ func clean(t *testing.T, db *stardust.DB) {
 // TestReadersOfForgottenContentGoOn opens streams, forgets what they read, stores
 // other content, and reads them to their end.
 func TestReadersOfForgottenContentGoOn(t *testing.T) {
-	need.AlsoOnWindows(t)
 	db, _, _ := aging(t)
 	content := noise.Bytes(1, 9<<20)
 	old := put(t, db, "file", content)
@@ -231,7 +230,6 @@ func TestReadersOfForgottenContentGoOn(t *testing.T) {
 // TestAnEmptyTreeCountsAsARevision checks that this holds even when nothing remains of
 // the change that emptied the tree.
 func TestAnEmptyTreeCountsAsARevision(t *testing.T) {
-	need.AlsoOnWindows(t)
 	need.Also32Bit(t)
 	db, _, _ := aging(t)
 	if err := db.Tree().Remove(put(t, db, "a", []byte("a")).Entity, 0); err != nil {
@@ -248,7 +246,6 @@ func TestAnEmptyTreeCountsAsARevision(t *testing.T) {
 
 // TestTagsAreNotCountedAsRevisions checks that a tag does not displace a kept state.
 func TestTagsAreNotCountedAsRevisions(t *testing.T) {
-	need.AlsoOnWindows(t)
 	need.Also32Bit(t)
 	db, _, _ := aging(t)
 	var records []stardust.Record
@@ -283,7 +280,6 @@ func TestTagsAreNotCountedAsRevisions(t *testing.T) {
 // file, of which the first forget leaves no trace.
 func TestForgettingTwiceChangesNothing(t *testing.T) {
 	skipIfShared(t)
-	need.AlsoOnWindows(t)
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	options := withObjects()
 	options.Now = func() time.Time { return now }
@@ -307,7 +303,6 @@ func TestForgettingTwiceChangesNothing(t *testing.T) {
 // TestAKeptStateCanBeFoundByItsTime asks for the end of each day, when the last commit
 // had changed no file, or only removed one that was made that day.
 func TestAKeptStateCanBeFoundByItsTime(t *testing.T) {
-	need.AlsoOnWindows(t)
 	const day = 24 * time.Hour
 	first := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	now := first
@@ -349,7 +344,6 @@ func TestAKeptStateCanBeFoundByItsTime(t *testing.T) {
 
 // TestForgetRefusesWhatItCannotDo also checks that a refused call changes nothing.
 func TestForgetRefusesWhatItCannotDo(t *testing.T) {
-	need.AlsoOnWindows(t)
 	db, options, path := aging(t)
 	first := put(t, db, "file", []byte("1"))
 	put(t, db, "file", []byte("2"))
@@ -446,7 +440,6 @@ func TestCopiesRememberWhatWasForgotten(t *testing.T) {
 
 func TestUnnamedPayloadsGoOnlyWhenAskedAndTakeNoRevisionAlong(t *testing.T) {
 	skipIfShared(t)
-	need.AlsoOnWindows(t)
 	need.Also32Bit(t)
 	db := open(t)
 	unnamed, old := upload(t, db, []byte("never named")), upload(t, db, []byte("named once"))

@@ -197,7 +197,6 @@ func (f *encryptedFile) record(at, size, stored uint64) []byte {
 // TestTheEncryptedFormatIsAsDocumented writes an encrypted database and reads it
 // according to the documentation.
 func TestTheEncryptedFormatIsAsDocumented(t *testing.T) {
-	need.AlsoOnWindows(t)
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -268,7 +268,6 @@ func transactionText(b []byte) string {
 // TestTheFormatIsAsDocumented writes a database with rows in every table and reads it
 // according to the documentation.
 func TestTheFormatIsAsDocumented(t *testing.T) {
-	need.AlsoOnWindows(t)
 	path := filepath.Join(need.FastDir(t), "db")
 	options := withObjects()
 	options.Now = func() time.Time { return time.Unix(0, -7) }

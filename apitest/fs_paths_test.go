@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // TestOddPathsOfTheFS opens paths that are invalid for io/fs or do not exist.
@@ -49,7 +50,11 @@ func TestExportReportsNamesThatTheTargetRefuses(t *testing.T) {
 		{name good digest {#sha256 "%[2]v"}} {name "back\\slash" digest {#sha256 "%[2]v"}}]`, long, digest))
 	dir := t.TempDir()
 	report, err := db.Tree().Export(t.Context(), 0, dir, nil)
-	if err != nil || report.Created != 2 || report.Failed != 3 || report.Files != 4 {
+	refused := int64(3)
+	if system.Windows { // and the name with a backslash
+		refused++
+	}
+	if err != nil || report.Created != 5-refused || report.Failed != refused || report.Files != 4 {
 		t.Errorf("%+v, %v", report, err)
 	}
 	if data, err := os.ReadFile(filepath.Join(dir, "good")); err != nil || string(data) != "f" {

@@ -93,6 +93,7 @@ func TestImportTakesUpWhereItStopped(t *testing.T) {
 }
 
 func TestImportReportsWhatItCannotTakeAndGoesOn(t *testing.T) {
+	need.Ask(t, need.Symlinks, need.RawNames)
 	dir := t.TempDir()
 	write := func(name, text string) {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o666); err != nil {
@@ -163,6 +164,7 @@ func TestExportWritesTheTreeAndResumes(t *testing.T) {
 }
 
 func TestExportNeverLeavesItsDirectory(t *testing.T) {
+	need.Ask(t, need.Symlinks)
 	db := open(t)
 	from := fstest.MapFS{"d/a": {Data: []byte("payload")}, "f": {Data: []byte("payload")}}
 	if _, err := db.Tree().Import(context.Background(), writable(from, "d"), 0, nil); err != nil {
@@ -201,6 +203,7 @@ func TestExportNeverLeavesItsDirectory(t *testing.T) {
 
 func TestTenThousandLevelsOfDirectories(t *testing.T) {
 	need.NoRace(t)
+	need.NotUnderWine(t, "it runs out of descriptors, which all its processes share")
 	db := open(t)
 	parent := int64(0)
 	for made := 0; made < 10_000; {

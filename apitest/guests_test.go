@@ -10,6 +10,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 func asGuest() *stardust.Options {
@@ -21,6 +22,7 @@ func asGuest() *stardust.Options {
 // host accepts guests, and returns one.
 func (x *expiring) host() (guest *stardust.DB, stop func(context.Context)) {
 	x.Helper()
+	need.NotOnWindows(x.T, need.NoGuests)
 	stop, err := x.db.AcceptGuests()
 	x.must(err)
 	return openAt(x.T, x.path, asGuest()), stop

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -287,7 +286,6 @@ func (r refusing) Open(name string) (fs.File, error) {
 // TestWhatCannotBeReadIsNotTakenForGone mirrors a directory containing an unreadable
 // file and an unreadable directory.
 func TestWhatCannotBeReadIsNotTakenForGone(t *testing.T) {
-	need.AlsoOnWindows(t)
 	x := newIndexed(t)
 	writeFiles(t, x.dir, map[string]string{"a": "a", "b": "b", "d/c": "c"})
 	db := x.open(t, later)

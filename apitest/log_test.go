@@ -124,6 +124,7 @@ func made(t testing.TB, path, letter string, n int) {
 // TestALogOfAnotherFileIsNeverPlayed leaves the log of a killed process beside
 // another file, in all the ways people do.
 func TestALogOfAnotherFileIsNeverPlayed(t *testing.T) {
+	need.SlowUnderWine(t)
 	for name, replace := range map[string]func(t *testing.T, path string) (letter string, n int){
 		"another database": func(t *testing.T, path string) (string, int) {
 			made(t, path+".other", "c", 30)
@@ -204,6 +205,7 @@ func TestALogOfAnotherFileIsNeverPlayed(t *testing.T) {
 // was lost, in part or in whole.
 func TestAFileWithoutItsLogIsRefused(t *testing.T) {
 	need.Also32Bit(t)
+	need.SlowUnderWine(t)
 	killed := filepath.Join(t.TempDir(), "db")
 	killedAt(t, killed)
 	log, err := os.ReadFile(killed + "-wal")
@@ -268,6 +270,7 @@ func lastFrame(log []byte) int64 {
 // TestDamageInTheLogIsNoticed corrupts the log of a killed process: no acknowledged
 // write is lost silently.
 func TestDamageInTheLogIsNoticed(t *testing.T) {
+	need.SlowUnderWine(t)
 	killed := filepath.Join(t.TempDir(), "db")
 	killedAt(t, killed)
 	main, err := os.ReadFile(killed)
@@ -326,7 +329,6 @@ func TestDamageInTheLogIsNoticed(t *testing.T) {
 // TestFilesOfOthersKeepTheirNames opens a database next to unrelated files that have
 // the names of its log and shared memory.
 func TestFilesOfOthersKeepTheirNames(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := need.FastDir(t)
 	made(t, filepath.Join(dir, "photos-wal"), "w", 3)
 	made(t, filepath.Join(dir, "photos-shm"), "s", 3)
@@ -392,7 +394,6 @@ func earlier(t *testing.T, name string) (path string, data []byte) {
 
 // TestAFileOfVersion1IsUpgraded opens a file that the first version made.
 func TestAFileOfVersion1IsUpgraded(t *testing.T) {
-	need.AlsoOnWindows(t)
 	path, data := earlier(t, "version1")
 	var upgrades []stardust.Upgrade
 	writing := withObjects()

@@ -74,7 +74,6 @@ func newer(file []byte) []byte {
 }
 
 func TestFilesThatAreNotOursAreRefusedAndStayAsTheyAre(t *testing.T) {
-	need.AlsoOnWindows(t)
 	need.Also32Bit(t)
 	dir := t.TempDir()
 	good, err := os.ReadFile(atRest(t, filepath.Join(dir, "good")))
@@ -211,7 +210,6 @@ func TestReadOnlyPlacesOpenReadOnly(t *testing.T) {
 }
 
 func TestReadOnlyDatabasesRefuseEveryWrite(t *testing.T) {
-	need.AlsoOnWindows(t)
 	path := atRest(t, filepath.Join(t.TempDir(), "db"))
 	before, err := os.ReadFile(path)
 	if err != nil {
@@ -244,7 +242,6 @@ func TestReadOnlyDatabasesRefuseEveryWrite(t *testing.T) {
 
 // TestTimesThatARecordCannotHoldStayNear uses clocks that are far off.
 func TestTimesThatARecordCannotHoldStayNear(t *testing.T) {
-	need.AlsoOnWindows(t)
 	path := filepath.Join(need.FastDir(t), "db")
 	options := withObjects()
 	years := []int{3000, 1, -200, 9999}
@@ -305,7 +302,6 @@ func TestNothingDependsOnTheClock(t *testing.T) {
 }
 
 func TestAtRestThereIsOneFileThatMayBeMoved(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	path := atRest(t, filepath.Join(dir, "db"))
 	if names := listing(t, dir); names != "db" {
@@ -319,6 +315,7 @@ func TestAtRestThereIsOneFileThatMayBeMoved(t *testing.T) {
 }
 
 func TestOddPathsAndLinks(t *testing.T) {
+	need.NotOnWindows(t, "it refuses most of these names")
 	dir := t.TempDir()
 	for _, name := range []string{"a b", "what?", "100%25", "a#b", "a&mode=ro", "déjà vu", "日本", "quote'\"", "new\nline", "file:x", strings.Repeat("n", 251)} {
 		sub := filepath.Join(dir, name+".d")
@@ -354,7 +351,6 @@ func TestOddPathsAndLinks(t *testing.T) {
 
 // TestOpenErrorsNameThePathOnce checks that an error names the file once, not three times.
 func TestOpenErrorsNameThePathOnce(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := need.FastDir(t)
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, []byte("not a database"), 0o600); err != nil {

@@ -13,6 +13,7 @@ import (
 
 // TestAttributesHaveALimit fills an entity's attributes exactly to the limit.
 func TestAttributesHaveALimit(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	db := open(t)
 	create(t, db, `[{name d}]`)

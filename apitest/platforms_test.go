@@ -8,11 +8,9 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
 )
 
 func TestAnImportWithoutInodesRemovesWhatIsGone(t *testing.T) {
-	need.AlsoOnWindows(t)
 	tree := open(t).Tree()
 	from := fstest.MapFS{"kept": {}, "gone": {}}
 	options := &stardust.ImportOptions{Delete: true, IndexDir: t.TempDir(), Source: "source"}
@@ -26,7 +24,6 @@ func TestAnImportWithoutInodesRemovesWhatIsGone(t *testing.T) {
 }
 
 func TestAReaderSeesEachCommitOfWritersThatComeAndGo(t *testing.T) {
-	need.AlsoOnWindows(t)
 	path := filepath.Join(t.TempDir(), "db")
 	writer := openAt(t, path, withObjects())
 	options := withObjects()

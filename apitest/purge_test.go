@@ -38,6 +38,7 @@ func pathsAt(t *testing.T, db *stardust.DB, revision int64, skip func(path strin
 // After a purge every revision is as it was but for the paths, and after a compaction the
 // file has no byte of their names or content.
 func TestAPurgeLeavesNoByteAndTakesNothingElse(t *testing.T) {
+	need.SlowUnderWine(t)
 	for seed := range uint64(4) {
 		random := rand.New(rand.NewPCG(seed, 6))
 		file, options := filepath.Join(need.FastDir(t), "db"), withObjects()

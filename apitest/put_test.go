@@ -19,7 +19,6 @@ import (
 // TestPutStoresAndNamesAFileInOneCommit creates a file and its parent directories,
 // gives it new content, and then the same content again.
 func TestPutStoresAndNamesAFileInOneCommit(t *testing.T) {
-	need.AlsoOnWindows(t)
 	db := openFast(t, withObjects())
 	tree := db.Tree()
 	made, err := tree.Put("/a/b/c.txt", strings.NewReader("one"), &stardust.PutOptions{Parents: true})
@@ -45,7 +44,6 @@ func TestPutStoresAndNamesAFileInOneCommit(t *testing.T) {
 // TestARefusedPutLeavesNothing checks that a failed Put names nothing, publishes
 // nothing and allocates no id, and that a user-supplied name is treated only as a name.
 func TestARefusedPutLeavesNothing(t *testing.T) {
-	need.AlsoOnWindows(t)
 	need.Also32Bit(t)
 	db := openFast(t, withObjects())
 	tree := db.Tree()
@@ -97,7 +95,6 @@ func TestARefusedPutLeavesNothing(t *testing.T) {
 // TestBothFormsOfAnOperationAgree compares the documents of Objects with the
 // values of Tree.
 func TestBothFormsOfAnOperationAgree(t *testing.T) {
-	need.AlsoOnWindows(t)
 	f := newFixture(t)
 	tree, o := f.db.Tree(), f.db.Objects()
 	record := must(tree.Get(f.file))
@@ -156,7 +153,6 @@ func TestBothFormsOfAnOperationAgree(t *testing.T) {
 // TestMakeDirectoriesMakesWhatIsMissing checks that missing directories are created in
 // one commit, even with racing callers, and that a path through a file is refused.
 func TestMakeDirectoriesMakesWhatIsMissing(t *testing.T) {
-	need.AlsoOnWindows(t)
 	db := openFast(t, withObjects())
 	tree := db.Tree()
 	root, made, err := tree.MakeDirectories("/")
@@ -191,7 +187,6 @@ func TestMakeDirectoriesMakesWhatIsMissing(t *testing.T) {
 }
 
 func TestNewContentKeepsPermissionsButIsNoLinkAndHasNoOldTime(t *testing.T) {
-	need.AlsoOnWindows(t)
 	tree := openInRole(t, filepath.Join(t.TempDir(), "db"), withObjects()).Tree()
 	for name, old := range map[string]stardust.FileAttributes{
 		"link": {Symlink: true},

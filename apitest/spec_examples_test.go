@@ -20,7 +20,6 @@ type specExample struct {
 // TestSpecExamples runs every example on a new database and
 // compares the result byte for byte.
 func TestSpecExamples(t *testing.T) {
-	need.AlsoOnWindows(t)
 	need.Also32Bit(t)
 	for _, example := range specExamples() {
 		t.Run(example.operation, func(t *testing.T) {

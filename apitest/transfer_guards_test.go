@@ -13,7 +13,6 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/internal/fileurl"
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -99,7 +98,6 @@ func TestAGuardWarnsUnlessItIsToldToRefuse(t *testing.T) {
 }
 
 func TestAnExportRemovesNothingFromItsOwnBucket(t *testing.T) {
-	need.AlsoOnWindows(t)
 	g := newGuarded(t)
 	g.check(bucketdb.RecordPush(g.db, fileurl.Of(g.local, "").String()))
 	report, kept, err := exportOver(g, stardust.Guards{AllowEmpty: true})
@@ -113,7 +111,8 @@ func TestAProgramImportsSeveralSourcesOfWhichOneIsMissing(t *testing.T) {
 	sources, err := stardust.SourcesUnder("/host", g.local, g.local+"-missing")
 	g.check(err)
 	report, err := g.db.Tree().ImportSources(t.Context(), sources, nil)
-	if err != nil || report.Created != 1 || report.Failed != 1 || !slices.Equal(report.Destinations, []string{"/host" + g.local}) {
+	withoutDrive := filepath.ToSlash(g.local[len(filepath.VolumeName(g.local)):])
+	if err != nil || report.Created != 1 || report.Failed != 1 || !slices.Equal(report.Destinations, []string{"/host" + withoutDrive}) {
 		t.Errorf("%+v, %v; want one file beneath /host, and one failure", report, err)
 	}
 }

@@ -35,7 +35,6 @@ func writeFiles(t *testing.T, dir string, files map[string]string) {
 // TestTheDatabaseNeverStoresItself imports a directory that holds the database, its log
 // and hard links to both, and uploads the database file directly.
 func TestTheDatabaseNeverStoresItself(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
 	db := openAt(t, path, withObjects())
@@ -77,6 +76,7 @@ func TestTheDatabaseNeverStoresItself(t *testing.T) {
 // TestFailuresComeBeforeSkips has far more links than a report lists, and a file
 // that fails.
 func TestFailuresComeBeforeSkips(t *testing.T) {
+	need.Ask(t, need.Symlinks, need.RawNames)
 	dir := t.TempDir()
 	for i := range 1200 {
 		if err := os.Symlink("x", filepath.Join(dir, fmt.Sprintf("link%d", i))); err != nil {
@@ -146,7 +146,6 @@ func firstOf(a, b error) error {
 // TestAFileThatChangesWhileItIsReadIsReadAgain uses one file that is stable on the
 // second read, one that never is, and a log, which is stored as it was when it was opened.
 func TestAFileThatChangesWhileItIsReadIsReadAgain(t *testing.T) {
-	need.AlsoOnWindows(t)
 	for _, test := range []struct {
 		times  int
 		log    bool
@@ -170,7 +169,6 @@ func TestAFileThatChangesWhileItIsReadIsReadAgain(t *testing.T) {
 // TestWhatCameBeforeACancellationStays cancels an import in the middle of its
 // second file.
 func TestWhatCameBeforeACancellationStays(t *testing.T) {
-	need.AlsoOnWindows(t)
 	db := open(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -195,7 +193,6 @@ func cancelAfter(cancel func(), enough bool) {
 
 // TestAListingBeginsAfterAName starts listing in the middle of a directory.
 func TestAListingBeginsAfterAName(t *testing.T) {
-	need.AlsoOnWindows(t)
 	db := open(t)
 	from := make(fstest.MapFS)
 	for i := range 2500 {
@@ -218,6 +215,7 @@ func TestAListingBeginsAfterAName(t *testing.T) {
 
 // TestPermissionsAndTimesComeBack imports a directory and exports it elsewhere.
 func TestPermissionsAndTimesComeBack(t *testing.T) {
+	need.NotOnWindows(t, need.NoModes)
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{"secret": "key", "bin/run": "#!/bin/sh"})
 	when := time.Date(2001, 2, 3, 4, 5, 6, 123456789, time.UTC)
@@ -266,7 +264,6 @@ func TestPermissionsAndTimesComeBack(t *testing.T) {
 }
 
 func TestADryRunOfSeveralCommitsPredictsTheImport(t *testing.T) {
-	need.AlsoOnWindows(t)
 	files := func(directory string) fstest.MapFS {
 		all := fstest.MapFS{"stays": {}}
 		for i := range 1100 {
@@ -313,7 +310,6 @@ func TestAnExcludedDirectoryDoesNotHideTheFileThatItReplaced(t *testing.T) {
 }
 
 func TestFilesThatGetTheirFirstAttributesAreUnchanged(t *testing.T) {
-	need.AlsoOnWindows(t)
 	tree := open(t).Tree()
 	for _, name := range []string{"same", "link"} {
 		if _, err := tree.Put(name, strings.NewReader("text"), nil); err != nil {
@@ -338,7 +334,6 @@ func TestFilesThatGetTheirFirstAttributesAreUnchanged(t *testing.T) {
 }
 
 func TestADryRunForeseesThatExcludedFilesBlockAFile(t *testing.T) {
-	need.AlsoOnWindows(t)
 	tree := open(t).Tree()
 	if _, err := tree.Import(t.Context(), fstest.MapFS{"build/deep/x.o": {}, "build/x.c": {}}, 0, nil); err != nil {
 		t.Fatal(err)

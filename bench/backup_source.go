@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/noise"
@@ -33,7 +32,7 @@ func (b *bench) backupSources() ([]backupSource, error) {
 		return nil, err
 	}
 	settled := time.After(2 * time.Second) // an import does not trust the times of fresh files
-	syscall.Sync()                         // or the disk would be busy during the first turns
+	syncDisks()                            // or the disk would be busy during the first turns
 	<-settled
 	return []backupSource{tree, random, text}, nil
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 )
 
@@ -23,16 +22,6 @@ func timed(fn func() error) (cost, error) {
 	before, start := processCPU(), time.Now()
 	err := fn()
 	return cost{time.Since(start), processCPU() - before}, err
-}
-
-func processCPU() (total time.Duration) {
-	for _, who := range []int{syscall.RUSAGE_SELF, syscall.RUSAGE_CHILDREN} {
-		var usage syscall.Rusage
-		if syscall.Getrusage(who, &usage) == nil {
-			total += time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-		}
-	}
-	return total
 }
 
 func (b *bench) command(name string, args ...string) *exec.Cmd {

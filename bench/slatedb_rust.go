@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 
 	"github.com/stardustdb/stardust/internal/slatenode"
 	"github.com/stardustdb/stardust/mirror"
@@ -55,7 +54,7 @@ func slateRust(b *bench) error {
 			return err
 		}
 	}
-	syscall.Sync() // dirty pages cannot be dropped
+	syncDisks() // dirty pages cannot be dropped
 	if err := b.rustReads(sides); err != nil {
 		return err
 	}

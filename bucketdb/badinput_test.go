@@ -132,6 +132,7 @@ func (b *badBucket) operations() map[string]func(context.Context) error {
 // succeeds if it does not need the object. None makes things worse: the bucket's existing
 // objects and the files' rows are unchanged.
 func TestBadInputIsNamed(t *testing.T) {
+	need.SlowUnderWine(t)
 	all := []string{"pull", "clone", "fsck", "gc", "push"}
 	base, other := newBadBucket(t), newBadBucket(t)
 	for name, test := range map[string]struct {

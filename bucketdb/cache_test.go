@@ -115,6 +115,7 @@ func TestADamagedCacheIsMadeAgain(t *testing.T) {
 }
 
 func TestCommitsThatOnlyTheCacheHasAreSentAgain(t *testing.T) {
+	need.SlowUnderWine(t)
 	for name, meanwhile := range map[string]func(*cachedBucket){
 		"at once":       func(*cachedBucket) {},
 		"after a read":  func(b *cachedBucket) { must(b, b.open(true).Close()) },
@@ -165,6 +166,7 @@ func TestALostPurgeIsListedAndNotRepeated(t *testing.T) {
 }
 
 func TestRepairAndSalvageStartFromTheNewestSnapshotThatVerifies(t *testing.T) {
+	need.SlowUnderWine(t)
 	names := []string{"aa", "b", "cc", "dd", "ee", "ff", "g"}
 	for variant := range 16 {
 		garbled, withoutSpare, withFile, later := variant&1 > 0, variant&2 > 0, variant&4 > 0, variant&8 > 0

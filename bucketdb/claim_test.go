@@ -85,6 +85,7 @@ func pushEmpty(t *testing.T, store objectstore.Store) {
 
 func TestASlowWriteGetsItsTurnBesideABusyWriter(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	for name, write := range map[string]func(*stardust.DB) error{
 		"a forget": func(db *stardust.DB) error {
 			_, err := db.Forget(context.Background(), &stardust.ForgetOptions{KeepLast: 2})
@@ -114,6 +115,7 @@ func TestASlowWriteFailsIfNobodyWaitsForIt(t *testing.T) {
 
 // TestAnotherMachinesForgetFailsNoWrite forgets content between its upload and its naming elsewhere.
 func TestAnotherMachinesForgetFailsNoWrite(t *testing.T) {
+	need.SlowUnderWine(t)
 	for _, data := range [][]byte{nil, noise.Bytes(1, 50_000), noise.Bytes(2, 3<<20)} {
 		for _, syncs := range []bool{false, true} {
 			store := newStore()

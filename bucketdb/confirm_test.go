@@ -111,6 +111,7 @@ func TestAReplicaStartsNoDatabaseAtAWrongURL(t *testing.T) {
 }
 
 func TestFollowEndsWhenItsFileIsMovedAway(t *testing.T) {
+	need.NotOnWindows(t, need.OpenFilesStay)
 	path := filepath.Join(need.FastDir(t), "db")
 	err := Follow(t.Context(), openDB(t, path), memory.New(nil), &FollowOptions{
 		Sleep: func(context.Context, time.Duration) error { return os.Rename(path, path+".old") },

@@ -45,6 +45,7 @@ func cutAfter(n int, lost bool) (storetest.Script, *int) {
 // once.
 func TestAPushGoesOnWhereItWasCutOff(t *testing.T) {
 	need.AlsoEncrypted(t)
+	need.SlowUnderWine(t)
 	db := newDB(t)
 	fill(t, db)
 	for _, lost := range []bool{false, true} {

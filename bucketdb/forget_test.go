@@ -29,6 +29,7 @@ func TestReplicasFollowEveryKindOfForget(t *testing.T) {
 	need.NoRace(t)
 	need.AlsoEncrypted(t)
 	need.Long(t)
+	need.SlowUnderWine(t)
 	for seed := range uint64(seedsOfFiles()) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))

@@ -78,6 +78,7 @@ func flip(t *testing.T, store objectstore.Store, path objectstore.Path) {
 func TestAFileRepairsWhatTheBucketHasLost(t *testing.T) {
 	need.NoRace(t)
 	need.AlsoEncrypted(t)
+	need.SlowUnderWine(t)
 	for _, test := range []struct {
 		prefix          string
 		n               int

@@ -68,6 +68,7 @@ func TestAReplayedFileCanBePushed(t *testing.T) {
 }
 
 func TestAReplayThatIsInterruptedChangesNothing(t *testing.T) {
+	need.SlowUnderWine(t)
 	path, store := divergedFile(t, KeepAll)
 	// What a killed one leaves.
 	if err := errors.Join(os.Mkdir(path+".replaying", 0o700), os.WriteFile(path+".replaying/replica", []byte("half"), 0o600)); err != nil {
@@ -98,6 +99,7 @@ func TestAReplayThatIsInterruptedChangesNothing(t *testing.T) {
 }
 
 func TestAReaderOfAReplacedFileDoesNoHarm(t *testing.T) {
+	need.NotOnWindows(t, need.OpenFilesStay)
 	path, store := divergedFile(t, KeepAll)
 	reader, err := stardust.Open(path, &stardust.Options{ReadOnly: true, Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
 	if err != nil {
@@ -145,6 +147,7 @@ func TestAReplayOntoAFileThatForgotTheBase(t *testing.T) {
 }
 
 func TestAReplayTellsOfReadersThatKeepTheOldFile(t *testing.T) {
+	need.NotOnWindows(t, need.OpenFilesStay)
 	path, store := divergedFile(t, KeepAll)
 	reader, err := stardust.Open(path, &stardust.Options{ReadOnly: true})
 	if err != nil {

@@ -126,6 +126,8 @@ func (r *Replica) closeCached() error {
 	stamps := false
 	if r.live != nil && r.Held {
 		r.erase()
+	}
+	if r.live != nil && r.Held && !r.temporary { // which is removed below: Windows would not, with its lock open
 		turn, err := cache.lock(context.Background())
 		stamps = err == nil
 		if stamps {

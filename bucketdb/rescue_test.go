@@ -292,6 +292,7 @@ func (w *rescueWorld) mustEndWithTheNewest(after past) {
 
 // TestARepairOnlyAdds lets two hosts back up, forget and purge, while their bucket goes back to any earlier state.
 func TestARepairOnlyAdds(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
 	for _, seed := range need.Seeds(t, 10, 1000) {
@@ -376,6 +377,7 @@ func TestARepairThatIsKilledBetweenItsBatchesIsFinished(t *testing.T) {
 }
 
 func TestALostStateTooLargeForOneCommitComesBackAsOneRun(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	const directories = 17_000
 	b := lostAndNewer(t, func(db *stardust.DB) {
@@ -397,6 +399,7 @@ func TestALostStateTooLargeForOneCommitComesBackAsOneRun(t *testing.T) {
 }
 
 func TestALostImportThatWasCutShortStaysUnfinishedUnlessANewerOneFollowed(t *testing.T) {
+	need.SlowUnderWine(t)
 	into := func(db *stardust.DB, name string, end error) {
 		_ = db.Run(t.Context(), &stardust.RunOptions{Destinations: []string{"/d"}}, func(ctx context.Context) error {
 			must(t, errOf(db.Tree().WithContext(ctx).Put("d/"+name, strings.NewReader(name), &stardust.PutOptions{Parents: true})))

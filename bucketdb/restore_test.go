@@ -105,6 +105,7 @@ func mustRestore(t *testing.T, tree stardust.Tree, to string, options *stardust.
 }
 
 func TestATreeIsReadByPacks(t *testing.T) {
+	need.SlowUnderWine(t)
 	const count, size = 1000, 2000
 	store, origin, files := &packBytes{packReads: packReads{Store: newStore()}}, newDB(t), smallFiles(count, size)
 	must(t, errOf(origin.Tree().Import(t.Context(), files, 0, nil)), errOf(Push(t.Context(), origin, store, nil)))
@@ -210,6 +211,7 @@ func TestTheFirstGCAfterABackupMovesNoContent(t *testing.T) {
 // After each it restores them from a partial file that may be out of date about their places.
 func TestSimulationOfRestores(t *testing.T) {
 	need.AlsoEncrypted(t)
+	need.SlowUnderWine(t)
 	for seed, keep := range []Keep{KeepRead, KeepPacks, 2 << 20} {
 		random := rand.New(rand.NewPCG(uint64(seed), 0))
 		store, origin, source, files := newStore(), newDB(t), need.FastDir(t), make(fstest.MapFS)

@@ -59,6 +59,7 @@ type liveWriter struct {
 // TestSimulationOfARollback lets a bucket go back at any moment under a busy writer, beside which another may
 // write. The owner then does what the manual says.
 func TestSimulationOfARollback(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
 	for _, seed := range need.Seeds(t, 40, 3000) {

@@ -283,6 +283,7 @@ func (s *simulation) log() {
 func TestSchedulesOfFiles(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
+	need.SlowUnderWine(t)
 	count, first := 16, 1
 	if testing.Short() {
 		count = 6

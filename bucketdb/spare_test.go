@@ -111,6 +111,7 @@ func filesLeft(t *testing.T, raw objectstore.Store, with *stardust.Encryption) m
 func TestNoSingleObjectCostsMoreThanItsChunks(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
+	need.SlowUnderWine(t)
 	for _, with := range []*stardust.Encryption{nil, newIdentity(t)} {
 		for _, forgets := range []bool{false, true} {
 			sound, files := afterGC(t, with, forgets)
@@ -206,6 +207,7 @@ func TestALogThatLostItsEndIsNoticedUntilItIsPushedAgain(t *testing.T) {
 // if a clone then does.
 func TestAPushOrGCThatSucceedsCanBeRestored(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	for _, expire := range []bool{false, true} {
 		db, sound := nights(t, expire)
 		if _, err := GC(t.Context(), sound, nil); err != nil {

@@ -27,7 +27,13 @@ import (
 func TestEveryStoreHoldsADatabase(t *testing.T) {
 	need.Long(t)
 	for name, open := range map[string]func(t *testing.T) (objectstore.Store, error){
-		"file": func(t *testing.T) (objectstore.Store, error) { return file.Open(need.FastDir(t), nil) },
+		"file": func(t *testing.T) (objectstore.Store, error) {
+			store, err := file.Open(need.FastDir(t), nil)
+			if err == nil {
+				t.Cleanup(func() { _ = store.Close() })
+			}
+			return store, err
+		},
 		"s3": func(t *testing.T) (objectstore.Store, error) {
 			server := s3test.Start(t, nil)
 			return s3.New(t.Context(), s3.Options{

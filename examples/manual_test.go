@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // example is a block of Go in the manual: the body of a function that returns an error, and
@@ -47,6 +49,7 @@ func main() {
 // TestGoExamplesOfTheREADMEAndTheManualRun builds all examples into one program, and runs each
 // in a new directory. It must succeed, and print what its "// prints" comments say.
 func TestGoExamplesOfTheREADMEAndTheManualRun(t *testing.T) {
+	need.Ask(t, need.Go)
 	examples := readExamples(t)
 	if len(examples) < 10 {
 		t.Fatalf("only %d examples were found", len(examples))

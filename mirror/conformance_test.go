@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -27,6 +28,7 @@ func (c *copying) Rename(ctx context.Context, from, to objectstore.Path, options
 }
 
 func TestAMirrorIsAStoreLikeAnyOther(t *testing.T) {
+	need.SlowUnderWine(t)
 	for name, read := range map[string]mirror.ReadRoute{
 		"refetch": mirror.ReadRefetch, "observe": mirror.ReadObserve, "remote": mirror.ReadRemote,
 	} {

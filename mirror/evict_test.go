@@ -4,14 +4,12 @@ import (
 	"context"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
 func TestMirrorEvictReturnsWhenTheCopiesAreGone(t *testing.T) {
-	need.AlsoOnWindows(t)
 	ctx := context.Background()
 	m, err := mirror.Open(ctx, t.TempDir(), memory.New(nil), &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{WithoutRemoteScan: true})
 	if err != nil {

@@ -3,6 +3,7 @@ package mirror_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -123,7 +124,7 @@ func TestIndexThatBecomesUnreadableOnlyCostsTime(t *testing.T) {
 			e.close()
 			reads = 0
 			e.onDisk(func(op vfs.Op, name string) error {
-				if op == vfs.OpRead && name == dir+"/INDEX" {
+				if op == vfs.OpRead && strings.HasSuffix(filepath.ToSlash(name), dir+"/INDEX") {
 					if reads++; reads > good {
 						return syscall.EIO
 					}

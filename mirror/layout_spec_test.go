@@ -8,7 +8,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -74,7 +73,6 @@ func TestMetaIsReadableJSONWithPathETagVersionAndAttributes(t *testing.T) {
 }
 
 func TestNamesThatEndLikeOurOwnFilesDoNotCollide(t *testing.T) {
-	need.AlsoOnWindows(t)
 	bubble(t, func(e *env) {
 		names := []objectstore.Path{"a/foo", "a/foo.meta", "a/foo.obj", "a/foo.obj.meta", "a/foo.5", "a/foo.obj.5", "a/foo.obj.meta.5", "a/5", "a/LOCK", "LOCK", "INDEX", "a/.obj", "a/.meta"}
 		for _, path := range names {
@@ -93,7 +91,6 @@ func TestNamesThatEndLikeOurOwnFilesDoNotCollide(t *testing.T) {
 }
 
 func TestEveryPathHasALocalFileOfItsOwnOnAnyFileSystem(t *testing.T) {
-	need.AlsoOnWindows(t)
 	bubble(t, func(e *env) {
 		var paths []objectstore.Path
 		for n := 186; n <= 260; n++ {
@@ -141,7 +138,6 @@ func TestEveryPathHasALocalFileOfItsOwnOnAnyFileSystem(t *testing.T) {
 }
 
 func TestTwinThatGotAHashedNameKeepsWorkingWhenTheFirstGoes(t *testing.T) {
-	need.AlsoOnWindows(t)
 	bubble(t, func(e *env) {
 		e.put("t/Name", "upper")
 		e.put("t/name", "lower") // hashed
@@ -183,7 +179,6 @@ func TestMetaIsInPlaceBeforeTheObject(t *testing.T) {
 }
 
 func TestNoKillLeavesOneVersionsBytesUnderAnothersMetadata(t *testing.T) {
-	need.AlsoOnWindows(t)
 	for step, finished := 1, false; !finished; step++ {
 		bubble(t, func(e *env) {
 			e.put("a/x", "first")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	gateway "github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -45,6 +46,7 @@ func (l *losing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // The response to an overwrite is lost after the server has stored the object: the
 // connection is reset, closed, or silent until the client times out or the caller gives up.
 func TestOverwriteWhoseAnswerTheNetworkLosesIsReadAsTheRemoteHasIt(t *testing.T) {
+	need.NotUnderWine(t, "a request can be so slow that its client times out before the server has it")
 	quiet := make(chan struct{})
 	t.Cleanup(func() { close(quiet) })
 	silence := func(*net.TCPConn, *http.Request) { <-quiet }

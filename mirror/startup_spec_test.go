@@ -51,7 +51,6 @@ func TestOpenValidatesOptionsFirst(t *testing.T) {
 }
 
 func TestOpenMakesTheDirectory(t *testing.T) {
-	need.AlsoOnWindows(t)
 	root := t.TempDir()
 	link := filepath.Join(root, "link")
 	if err := os.Mkdir(filepath.Join(root, "target"), 0o755); err != nil {
@@ -85,7 +84,7 @@ func TestOpenInADirectoryThatCannotBe(t *testing.T) {
 		t.Fatal(err)
 	}
 	cases := map[string]string{"a file": file, "under a file": filepath.Join(file, "sub")}
-	if os.Getuid() != 0 {
+	if need.Here(need.Ordinary) == nil {
 		sealed := filepath.Join(root, "sealed")
 		if err := os.Mkdir(sealed, 0o555); err != nil {
 			t.Fatal(err)
@@ -105,7 +104,6 @@ func TestOpenInADirectoryThatCannotBe(t *testing.T) {
 }
 
 func TestSecondMirrorOfADirectoryIsRefused(t *testing.T) {
-	need.AlsoOnWindows(t)
 	for name, fs := range map[string]vfs.FS{"os": vfs.OS{}, "simulated": vfs.NewSimulated()} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -177,7 +175,6 @@ func TestDirectoryOfAnotherRemoteOrANewerFormatIsRefusedAndLeftAlone(t *testing.
 }
 
 func TestCopiesWithoutALockAreAdoptedOnlyUnderAGivenIdentity(t *testing.T) {
-	need.AlsoOnWindows(t)
 	bubble(t, func(e *env) {
 		e.put("a/x", "bytes")
 		e.close()
@@ -215,7 +212,6 @@ func TestIdentityIsTheRemotesNameOrTheOneGiven(t *testing.T) {
 }
 
 func TestStartupRemovesTemporaryFilesAndLeavesForeignOnes(t *testing.T) {
-	need.AlsoOnWindows(t)
 	bubble(t, func(e *env) {
 		e.put("a/x", "bytes")
 		kept := e.files()

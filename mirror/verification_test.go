@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -18,7 +17,6 @@ import (
 func verifying(o *mirror.Options) { o.Verify = true }
 
 func TestVerifiedReadHealsADamagedBlockInsideTheRead(t *testing.T) {
-	need.AlsoOnWindows(t)
 	bubbleWith(t, verifying, func(e *env) {
 		data := big(500_000)
 		e.store("a/x", data)
@@ -45,7 +43,6 @@ func TestVerifiedReadHealsADamagedBlockInsideTheRead(t *testing.T) {
 // A read of many blocks at once finds damage in any of them, and the bytes of one
 // that ends within a block are checked, too.
 func TestALongVerifiedReadHealsDamageWhereverItIs(t *testing.T) {
-	need.AlsoOnWindows(t)
 	bubbleWith(t, verifying, func(e *env) {
 		data := big(700_001)
 		e.store("a/x", data)
@@ -118,7 +115,6 @@ func TestDamageIsNoticedByEveryReadNotOnlyTheFirst(t *testing.T) {
 }
 
 func TestVerificationHealsWhatAPowerCutLeaves(t *testing.T) {
-	need.AlsoOnWindows(t)
 	for name, fate := range map[string]vfs.Fate{"zeroed": vfs.Zeroed, "empty": vfs.Empty, "cut": vfs.Cut} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -352,7 +348,6 @@ func TestCopyWithoutChecksumsIsReplacedWhenVerificationIsOn(t *testing.T) {
 }
 
 func TestVerifiedBodiesAreNotSentByTheKernel(t *testing.T) {
-	need.AlsoOnWindows(t)
 	for _, verify := range []bool{false, true} {
 		m, err := mirror.Open(t.Context(), t.TempDir(), newHookStore(), &hookPolicy{}, &mirror.Options{Verify: verify})
 		if err != nil {
@@ -383,7 +378,6 @@ func TestVerifiedBodiesAreNotSentByTheKernel(t *testing.T) {
 }
 
 func TestEachFileBodyHasAFileOfItsOwn(t *testing.T) {
-	need.AlsoOnWindows(t)
 	m, err := mirror.Open(t.Context(), t.TempDir(), newHookStore(), &hookPolicy{}, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs the tests that are marked AlsoOnWindows under Wine, and those of e2e/platforms. Meanwhile it
-# vets the program for macOS, with all of ours that it is made of.
+# Runs the short tests under Wine, and those of e2e/platforms. Meanwhile it vets everything for
+# macOS, the tests too.
 set -eu
 cd "$(dirname -- "$0")/.."
 go=${GO:-go}
@@ -9,7 +9,6 @@ for thing in wine qemu mingw; do
 	$go run ./tools/needs $thing
 done
 $go run ./tools/needs sshfs || echo "shares are not tested"
-marked=$($go run ./tools/marked AlsoOnWindows)
 
 built=$(mktemp -d)
 wine=$PWD/bin/_wine/wine
@@ -30,11 +29,7 @@ GOOS=windows CGO_ENABLED=1 CC=$mingw make --silent shared BUILD="$built"
 c=cmd/libstardust
 $mingw -I$c -I$c/testdata -o "$built/library.exe" e2e/platforms/testdata/library.c $c/testdata/examples.c $c/testdata/paths.c "$built/stardust.dll"
 
-(
-	export GOOS=darwin GOARCH=arm64
-	# shellcheck disable=SC2046 # a list of words
-	nice "$go" vet $($go list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}' ./cmd/stardust)
-) &
+GOOS=darwin GOARCH=arm64 nice "$go" vet ./... &
 vet=$!
 
 # Wine's services start here, once. Started by a test, they would keep its output open.
@@ -43,8 +38,8 @@ mkdir "$WINEPREFIX"
 "$wine" wineboot >"$built/wine.log" 2>&1 || { cat "$built/wine.log"; exit 1; }
 
 status=0
-# shellcheck disable=SC2086 # a pattern and packages
-GOOS=windows STARDUST_WITHOUT=programs $go test -vet=off -ldflags='-s -w' -count=1 -timeout 20m -short -exec "'$wine'" -run $marked || status=1
+# Three packages at a time, since a test mostly waits for Wine's server.
+GOOS=windows STARDUST_WITHOUT=programs $go test -vet=off -ldflags='-s -w' -count=1 -p 3 -timeout 20m -short -exec "'$wine'" ./... || status=1
 $go test -vet=off -count=1 -timeout 20m ./e2e/platforms || status=1
 wait $vet || status=1
 exit $status

@@ -24,7 +24,6 @@ import (
 )
 
 func TestARefusedBatchNamesItsEditAndLeavesNothing(t *testing.T) {
-	need.AlsoOnWindows(t)
 	db, tree := openAt(t, newPath(t), nil)
 	stale := write(t, tree, "/d/f", "old").Revision
 	write(t, tree, "/d/f", "new")
@@ -72,7 +71,6 @@ func TestARefusedBatchNamesItsEditAndLeavesNothing(t *testing.T) {
 }
 
 func TestABatchEndsWithItsContextItsCommitOrItsDatabase(t *testing.T) {
-	need.AlsoOnWindows(t)
 	db, tree := openAt(t, newPath(t), nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	canceled, committed, left := tree.WithContext(ctx).NewBatch(nil), tree.NewBatch(nil), tree.NewBatch(nil)
@@ -97,6 +95,7 @@ func TestABatchEndsWithItsContextItsCommitOrItsDatabase(t *testing.T) {
 
 func TestABatchTakesManyEditsAndMoreContentThanMemory(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	db, tree := openAt(t, newPath(t), &stardust.Options{MemoryBudget: 8 << 20})
 	large := noise.Bytes(1, 24<<20)
 	batch := tree.NewBatch(nil)
@@ -120,7 +119,6 @@ func TestABatchTakesManyEditsAndMoreContentThanMemory(t *testing.T) {
 }
 
 func TestARestoreOfSeveralFilesIsOneCommit(t *testing.T) {
-	need.AlsoOnWindows(t)
 	db, tree := openAt(t, newPath(t), nil)
 	write(t, tree, "/d/a", "a")
 	write(t, tree, "/d/b", "b")
@@ -133,7 +131,6 @@ func TestARestoreOfSeveralFilesIsOneCommit(t *testing.T) {
 }
 
 func TestAPurgeFollowsAFileThroughASwap(t *testing.T) {
-	need.AlsoOnWindows(t)
 	for _, names := range [][2]string{{"/a", "/b"}, {"/b", "/a"}} {
 		db, tree := openAt(t, newPath(t), nil)
 		write(t, tree, "/stays", "stays")
@@ -157,7 +154,6 @@ func TestAPurgeFollowsAFileThroughASwap(t *testing.T) {
 }
 
 func TestTheCallsByPath(t *testing.T) {
-	need.AlsoOnWindows(t)
 	_, tree := openAt(t, newPath(t), nil)
 	first := write(t, tree, "a/f", "one")
 	file, err := tree.OpenFile("/a/f")
@@ -189,7 +185,6 @@ func TestTheCallsByPath(t *testing.T) {
 }
 
 func TestFSHasStoredTimesAndModes(t *testing.T) {
-	need.AlsoOnWindows(t)
 	_, tree := openAt(t, newPath(t), nil)
 	stored := &stardust.FileAttributes{HasMode: true, Mode: 0o750, ModTime: time.Unix(1e9, 0)}
 	ok(t, errorOf(tree.WriteFile("/stored", nil, &stardust.PutOptions{File: stored})))

@@ -141,6 +141,7 @@ func changeSomething(t *testing.T, r *rand.Rand, db *stardust.DB, step int) stri
 }
 
 func TestEveryReaderSeesWhatWasAcknowledged(t *testing.T) {
+	need.NotOnWindows(t, need.NoGuests)
 	const seed, steps = 1, 60
 	r, path, bucket, replicaPath := rand.New(rand.NewPCG(seed, 0)), newPath(t), memory.New(nil), newPath(t)
 	var ticks atomic.Int64 // a guest's forget waits for commits to age
@@ -188,6 +189,7 @@ func TestEveryReaderSeesWhatWasAcknowledged(t *testing.T) {
 // Each batch moves the directory away, spoils the file in it, and makes both anew. A reader that joined
 // the old directory with the new state of its file would read "spoiled".
 func TestReadsBesideCommitsSeeOneSnapshot(t *testing.T) {
+	need.SlowUnderWine(t)
 	path := newPath(t)
 	_, tree := openAt(t, path, nil)
 	write(t, tree, "/d/f", "0")

@@ -223,6 +223,7 @@ func grow(t *testing.T, r *rand.Rand, db *stardust.DB, now plain, commits int) (
 
 func TestBatchesAgreeWithAPlainTree(t *testing.T) {
 	need.Long(t)
+	need.NotOnWindows(t, need.NoGuests)
 	seeds := uint64(12)
 	if os.Getenv(need.LongVariable) != "" {
 		seeds = 400

@@ -22,6 +22,7 @@ import (
 )
 
 func TestWhatIsUnderWayOutlastsItsHolders(t *testing.T) {
+	need.NotOnWindows(t, need.NoGuests)
 	path, large := newPath(t), noise.Bytes(1, 12<<20)
 	holder, _ := openAt(t, path, &stardust.Options{Shared: true})
 	second, _ := openAt(t, path, &stardust.Options{Shared: true})
@@ -53,6 +54,7 @@ func TestWhatIsUnderWayOutlastsItsHolders(t *testing.T) {
 }
 
 func TestWritersComeAndGoAtOnce(t *testing.T) {
+	need.SlowUnderWine(t)
 	path := newPath(t)
 	var group errgroup.Group
 	for writer := range 4 {
@@ -92,6 +94,7 @@ func TestInUseNamesTheOption(t *testing.T) {
 
 func TestAnEncryptedFileIsTakenOver(t *testing.T) {
 	need.NoRace(t)
+	need.NotOnWindows(t, need.NoGuests)
 	path, options := newPath(t), &stardust.Options{Shared: true, Encryption: &stardust.Encryption{Passphrase: "secret"}}
 	holder, _ := openAt(t, path, options)
 	_, tree := openAt(t, path, options)
@@ -159,6 +162,7 @@ func (c *counter) kill() []string {
 
 func TestKilledHoldersLoseAndDoubleNothing(t *testing.T) {
 	need.Long(t)
+	need.NotOnWindows(t, need.NoGuests)
 	path, kills := filepath.Join(t.TempDir(), "db"), 30
 	if os.Getenv(need.LongVariable) != "" {
 		kills = 600

@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/stardustdb/stardust"
 )
 
@@ -118,14 +116,4 @@ func newGoCalls(t *testing.T, path string) func(*testing.T) float64 {
 		}
 		return float64(threadTime(t)-begin) / calls
 	}
-}
-
-// threadTime is how long this thread ran.
-func threadTime(t *testing.T) time.Duration {
-	t.Helper()
-	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(ts.Nano())
 }

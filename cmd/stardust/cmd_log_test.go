@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 type writerFunc func(p []byte) (int, error)
@@ -16,6 +17,7 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // A log that a forget overtakes, as while it waits for a pager, says so.
 func TestOvertakenLogSaysWhatWasForgotten(t *testing.T) {
+	need.SlowUnderWine(t)
 	for name, test := range map[string]struct{ log, forget string }{
 		"the revision":     {"log", "--keep-last=1"},
 		"the state before": {"log --from=5", "--keep-last=2"},

@@ -21,6 +21,7 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // The endpoint's own keys in these tests.
@@ -190,6 +191,7 @@ func ownKeys(t *testing.T) {
 // serve warms the mirror, serves local copies, reports its status, rejects other keys
 // and exits 0 on SIGTERM.
 func TestServeServesAMirror(t *testing.T) {
+	need.NotOnWindows(t, need.NoSignals)
 	ownKeys(t)
 	dir := upstreamDir(t, "a", "dir/b", "dir/ä +%")
 	s := serve(t, dir, "--upstream", "./up")
@@ -251,6 +253,7 @@ func TestServeServesAMirror(t *testing.T) {
 
 // Given no keys, serve generates and prints a working pair, different on each run.
 func TestServeMakesUpKeys(t *testing.T) {
+	need.NotOnWindows(t, need.NoSignals)
 	t.Setenv("STARDUST_ACCESS_KEY_ID", "")
 	t.Setenv("STARDUST_SECRET_ACCESS_KEY", "")
 	dir := upstreamDir(t, "a")
@@ -284,6 +287,7 @@ func TestServeAnonymously(t *testing.T) {
 
 // --policy rules and lru keep what they promise to.
 func TestServePolicies(t *testing.T) {
+	need.SlowUnderWine(t)
 	ownKeys(t)
 	keys := []string{"db/1.sst", "db/2.sst", "logs/x.log", "notes.txt"}
 	t.Run("rules", func(t *testing.T) {
@@ -392,6 +396,7 @@ func TestServeTLS(t *testing.T) {
 // An upload in progress at SIGTERM completes: the client gets its response, the object
 // is upstream, and the process exits 0. New requests are refused.
 func TestServeFinishesAnUploadWhenItIsTerminated(t *testing.T) {
+	need.NotOnWindows(t, need.NoSignals)
 	ownKeys(t)
 	dir := upstreamDir(t, "a")
 	s := serve(t, dir, "--upstream", "./up", "--anonymous")

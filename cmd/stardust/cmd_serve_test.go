@@ -16,11 +16,13 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // serveSocket runs serve on a Unix socket and returns a client of it.
 func serveSocket(t *testing.T, args ...string) *http.Client {
 	t.Helper()
+	need.NotOnWindows(t, "serve refuses --socket there")
 	socket := filepath.Join(t.TempDir(), "s")
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, said := io.Pipe()
@@ -209,6 +211,7 @@ func TestServeRefusesToBeReachedWithoutUsersAndTLS(t *testing.T) {
 
 // demo --serve serves the page for its data until interrupted, and leaves nothing behind.
 func TestTheDemoServesItsPage(t *testing.T) {
+	need.SlowUnderWine(t)
 	temp := t.TempDir()
 	t.Setenv("TMPDIR", temp)
 	ctx, cancel := context.WithCancel(t.Context())

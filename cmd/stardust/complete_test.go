@@ -6,11 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // When a directory has more names than are passed to the shell, completion does not
 // suggest a common prefix that some of them lack.
 func TestCompletionAmongMoreNamesThanItProposes(t *testing.T) {
+	need.SlowUnderWine(t)
 	dir := t.TempDir()
 	tree := filepath.Join(dir, "tree")
 	if err := os.Mkdir(tree, 0o777); err != nil {

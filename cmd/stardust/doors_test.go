@@ -22,6 +22,7 @@ const doorSteps = 40
 func TestHistoryHoldsAcrossTheDoors(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
+	need.NotOnWindows(t, need.NoGuests)
 	var failed atomic.Bool
 	for _, seed := range need.Seeds(t, 12, 2000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -56,6 +56,7 @@ type world struct {
 type account struct{ name, secret, root string }
 
 func newWorld(t *testing.T, name string) *world {
+	need.NotOnWindows(t, need.NoGuests)
 	w := &world{T: t, name: name, dir: need.FastDir(t)}
 	w.file = filepath.Join(w.dir, "db")
 	w.clock.Store(time.Date(2030, 1, 10, 12, 0, 0, 0, time.Local).Unix())

@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // frontEnds has two copies of a database: one for the command line, one for an API.
@@ -114,6 +115,7 @@ func (f *frontEnds) commits(file string) []agreedCommit {
 }
 
 func TestFrontEndsAgreeOnWhatACommitChanged(t *testing.T) {
+	need.NotOnWindows(t, "serve refuses --socket there")
 	f := newFrontEnds(t)
 	api := decode[agreedCommit](t, f.request("GET", "/v1/commits/", ""))
 	slices.Reverse(api)
@@ -121,6 +123,7 @@ func TestFrontEndsAgreeOnWhatACommitChanged(t *testing.T) {
 }
 
 func TestFrontEndsAgreeOnVersions(t *testing.T) {
+	need.NotOnWindows(t, "serve refuses --socket there")
 	type version struct {
 		Path                           string
 		Entity, Revision, Since, Until int64
@@ -136,6 +139,7 @@ func TestFrontEndsAgreeOnVersions(t *testing.T) {
 }
 
 func TestFrontEndsAgreeOnRestoreAndRemoval(t *testing.T) {
+	need.NotOnWindows(t, "serve refuses --socket there")
 	f := newFrontEnds(t)
 	tagged := f.commits(f.cli)[3].Revision
 	f.command(f.cli, "restore d --at v1 --to copy")
@@ -150,6 +154,7 @@ func TestFrontEndsAgreeOnRestoreAndRemoval(t *testing.T) {
 }
 
 func TestFrontEndsAgreeOnNamesOfRevisions(t *testing.T) {
+	need.NotOnWindows(t, "serve refuses --socket there")
 	f := newFrontEnds(t)
 	times := decode[struct{ Time string }](t, f.command(f.cli, "log --json"))
 	for name, want := range map[string]string{"v1": "the first text", "4": "the first text", times[1].Time: "the first text", "latest": "second", "today": "second"} {
@@ -188,6 +193,7 @@ func TestFrontEndsAgreeOnDifferences(t *testing.T) {
 }
 
 func TestFrontEndsAgreeOnHealAndRepair(t *testing.T) {
+	need.SlowUnderWine(t)
 	f := newFrontEnds(t)
 	backup := f.cli + ".backup"
 	f.command(f.cli, "backup "+backup)

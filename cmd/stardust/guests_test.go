@@ -58,6 +58,7 @@ func saveFiles(t *testing.T, dir string, files map[string]string) {
 
 func TestCommandsSayTheSameBesideAServer(t *testing.T) {
 	need.NoRace(t)
+	need.NotOnWindows(t, need.NoGuests)
 	t.Parallel()
 	alone, beside := t.TempDir(), filepath.Join(t.TempDir(), strings.Repeat("long", 50))
 	for _, dir := range []string{alone, beside} {
@@ -94,6 +95,7 @@ func withoutRates(output string) string {
 
 func TestAServerAppliesThePolicyThatACommandSaves(t *testing.T) {
 	need.NoRace(t)
+	need.NotOnWindows(t, need.NoGuests)
 	t.Parallel()
 	dir := t.TempDir()
 	server := serveSocket(t, filepath.Join(dir, "db"))
@@ -106,6 +108,7 @@ func TestAServerAppliesThePolicyThatACommandSaves(t *testing.T) {
 
 func TestAGuestNeedsItsOwnKey(t *testing.T) {
 	need.NoRace(t)
+	need.NotOnWindows(t, need.NoGuests)
 	t.Parallel()
 	dir := t.TempDir()
 	saveFiles(t, dir, map[string]string{"right": "one passphrase", "wrong": "another"})
@@ -119,6 +122,7 @@ func TestAGuestNeedsItsOwnKey(t *testing.T) {
 
 func TestKillsOfAHolderAndItsGuest(t *testing.T) {
 	need.NoRace(t)
+	need.NotOnWindows(t, need.NoGuests)
 	t.Parallel()
 	dir := t.TempDir()
 	saveFiles(t, dir, map[string]string{"small": "acknowledged"})
@@ -161,6 +165,7 @@ func TestKillsOfAHolderAndItsGuest(t *testing.T) {
 
 func TestWatchAppliesThePolicy(t *testing.T) {
 	need.NoRace(t)
+	need.NotOnWindows(t, need.NoGuests)
 	t.Parallel()
 	dir := t.TempDir()
 	saveFiles(t, dir, map[string]string{"in/f": "first"})
@@ -187,6 +192,7 @@ func waitForOnePayload(t *testing.T, dir string, size int) {
 
 func TestWatchGoesOnBesideAGuestThatWaits(t *testing.T) {
 	need.NoRace(t)
+	need.NotOnWindows(t, need.NoGuests)
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "db")

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // process is a stardust process that a test talks to. TestMain puts the command
@@ -94,6 +96,7 @@ func stardustCommand(t *testing.T, dir string, args ...string) (code int, stdout
 
 // An interrupted import says so, leaves the database intact, and resumes when run again.
 func TestInterruptedImportResumes(t *testing.T) {
+	need.NotOnWindows(t, need.NoSignals)
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
 		t.Run(signal.String(), func(t *testing.T) {
 			dir := t.TempDir()
@@ -143,6 +146,7 @@ func TestInterruptedImportResumes(t *testing.T) {
 
 // put exits immediately and stores nothing if interrupted while waiting for standard input.
 func TestInterruptedPutStoresNothing(t *testing.T) {
+	need.NotOnWindows(t, need.NoSignals)
 	dir := t.TempDir()
 	p := start(t, dir, "put", "db", "-", "file")
 	p.expect(t, "created the database db")

@@ -31,6 +31,7 @@ func TestMain(m *testing.M) {
 // The scripts specify the command line's behavior; each file covers one topic.
 func TestScripts(t *testing.T) {
 	need.NoRace(t)
+	need.NotOnWindows(t, "the scripts run sh, and expect the paths and errors of Unix; e2e/platforms runs the commands")
 	caches := t.TempDir()
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",

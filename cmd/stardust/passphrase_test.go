@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 func TestAKeyMadeOfOtherBytesStillOpens(t *testing.T) {
+	need.SlowUnderWine(t)
 	for key, given := range map[string]string{
 		"\xff\xfeb\x00\r\x00": "\xff\xfeb\x00\r\x00\n\x00", "b\xe4r": "b\xe4r\r\n", "\ufeffbär": "bär", "ba\u0308r": "bär", "bär": "bär \n",
 	} {

@@ -10,11 +10,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestPushFollows checks that push follows another process's commits, reports metrics,
 // and exits successfully when interrupted.
 func TestPushFollows(t *testing.T) {
+	need.NotOnWindows(t, need.NoSignals)
 	dir := t.TempDir()
 	put := func(name string) {
 		t.Helper()

@@ -56,6 +56,7 @@ func (w *world) keeps(path string, want ...string) {
 
 func TestRetentionKeepsWhatItPromises(t *testing.T) {
 	need.NoRace(t)
+	need.NotOnWindows(t, need.NoGuests)
 	t.Parallel()
 	for name, test := range map[string]func(w *world){
 		"other commands do not push out a destination's imports": func(w *world) {

@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // The commits follow each other within a second, in a zone that only POSIX defines.
 func TestEveryPrintedTimeSelectsItsRevision(t *testing.T) {
+	need.SlowUnderWine(t)
 	t.Setenv("TZ", "<+0530>-5:30")
 	dir := t.TempDir()
 	must := func(args ...string) string {

@@ -48,6 +48,7 @@ func (w *world) upload(path, text string) {
 
 func TestASeriesLastsUntilItsOwnerEndsIt(t *testing.T) {
 	need.NoRace(t)
+	need.NotOnWindows(t, need.NoGuests)
 	t.Parallel()
 	for name, test := range map[string]func(w *world){
 		"a client deletes the dump": func(w *world) {
@@ -196,6 +197,7 @@ func TestASeriesLastsUntilItsOwnerEndsIt(t *testing.T) {
 
 func TestAFileIsDetachedFromOnePlace(t *testing.T) {
 	need.NoRace(t)
+	need.NotOnWindows(t, need.NoGuests)
 	w := newWorld(t, "detach")
 	places := []string{"file://" + w.dir + "/first", "file://" + w.dir + "/second", w.dir + "/usb.db"}
 	for i, place := range places {

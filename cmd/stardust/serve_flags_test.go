@@ -10,9 +10,11 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/stardustdb/stardust/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 func TestEveryListenerSpeaksTLSAndSetsSecureCookies(t *testing.T) {
+	need.NotOnWindows(t, "serve refuses --socket there")
 	dir := t.TempDir()
 	roots := writeCertificate(t, filepath.Join(dir, "cert"), filepath.Join(dir, "key"))
 	people, err := accounts.Open(filepath.Join(dir, "accounts"), true)

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // interruptedRun starts a command, waits until the server holds one of its requests,
@@ -26,6 +28,7 @@ func interruptedRun(t *testing.T, h *holdingServer, dir string, signal os.Signal
 // A command interrupted while reading a large object leaves nothing behind, says so,
 // and exits 130.
 func TestInterruptedReadsLeaveNothing(t *testing.T) {
+	need.NotOnWindows(t, need.NoSignals)
 	isBig := func(r *http.Request) bool { return r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/big") }
 	for _, c := range []struct {
 		name, note string
@@ -81,6 +84,7 @@ func TestInterruptedReadsLeaveNothing(t *testing.T) {
 
 // An interrupted multipart write leaves neither the object nor an upload.
 func TestInterruptedWritesLeaveNothing(t *testing.T) {
+	need.NotOnWindows(t, need.NoSignals)
 	isPart := func(r *http.Request) bool { return r.Method == http.MethodPut }
 	for _, name := range []string{"put", "put small", "put stdin", "cp"} {
 		t.Run(name, func(t *testing.T) {
@@ -123,6 +127,7 @@ func TestInterruptedWritesLeaveNothing(t *testing.T) {
 
 // put exits immediately if interrupted while waiting for standard input.
 func TestInterruptedStorePutOfStandardInputStoresNothing(t *testing.T) {
+	need.NotOnWindows(t, need.NoSignals)
 	dir := t.TempDir()
 	p := start(t, dir, "store", "put", "-", "./store/x", "-v")
 	// There is no sign that it is waiting, but it must: standard input stays open.
@@ -141,6 +146,7 @@ func TestInterruptedStorePutOfStandardInputStoresNothing(t *testing.T) {
 
 // Interrupted warming keeps only complete copies; the next run resumes from there.
 func TestInterruptedWarmingGoesOn(t *testing.T) {
+	need.NotOnWindows(t, need.NoSignals)
 	var held atomic.Bool
 	held.Store(true)
 	h := newHoldingServer(t, func(r *http.Request) bool {

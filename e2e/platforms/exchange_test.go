@@ -30,6 +30,7 @@ func command(t *testing.T, dir, program string, args ...string) *exec.Cmd {
 }
 
 func built(t *testing.T) string {
+	need.NotOnWindows(t, "it starts Wine and qemu-user from Linux")
 	dir := os.Getenv("STARDUST_PLATFORMS")
 	if dir == "" {
 		t.Skip("make test-platforms runs it")

@@ -22,13 +22,6 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestAFormIsStoredWholeOrNotAtAll(t *testing.T) {
 	db, tree, err := stardust.OpenTree(filepath.Join(t.TempDir(), "db"), nil)
 	must(t, err)

@@ -54,6 +54,7 @@ func uploadUntilFailure(ctx context.Context, address string, first uint64) (ackn
 func TestAServiceThatIsStoppedInAnyWayStartsWithEveryAcknowledgedUpload(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
+	need.NotOnWindows(t, need.NoGuests)
 	const workers, clients = 4, 8
 	rounds := uint64(10)
 	if os.Getenv(need.LongVariable) != "" {
@@ -109,5 +110,12 @@ func wantUploads(t *testing.T, file string, numbers []uint64) {
 		if err != nil || !bytes.Equal(got, attachment(number)) {
 			t.Fatalf("upload %d of round %d has %d bytes: %v", number, number>>32, len(got), err)
 		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -52,8 +52,10 @@ func run(ctx context.Context, dir string, out io.Writer) (err error) {
 		}
 	}
 	// Everything is in the bucket by now, and hot/ is here as well.
-	if err := os.RemoveAll(filepath.Join(dir, "bucket")); err != nil {
-		return err
+	for _, folder := range []string{"hot", "cold"} {
+		if err := os.RemoveAll(filepath.Join(dir, "bucket", folder)); err != nil {
+			return err
+		}
 	}
 	for _, path := range []objectstore.Path{"hot/a", "cold/b"} {
 		if err := show(ctx, m, path, out); err != nil {

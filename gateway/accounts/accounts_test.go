@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 func file(t *testing.T) (*accounts.File, string) {
@@ -41,7 +43,7 @@ func TestAPasswordLetsItsUserInAndNoOther(t *testing.T) {
 	if err != nil || strings.Contains(string(text), "horse") || !strings.Contains(string(text), "$argon2id$") {
 		t.Errorf("the file: %s, %v", text, err)
 	}
-	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
+	if info, err := os.Stat(path); err != nil || !system.Windows && info.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v", info.Mode(), err)
 	}
 	if err := f.SetUser(accounts.User{Name: "ann"}, "another password"); err != nil {
@@ -124,6 +126,7 @@ func TestALinkGrantsWhatWasSignedUntilItExpires(t *testing.T) {
 }
 
 func TestAFileThatOthersMayReadIsRefused(t *testing.T) {
+	need.NotOnWindows(t, need.NoModes)
 	f, path := file(t)
 	if err := f.SetUser(accounts.User{Name: "ann"}, "correct horse"); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // Parameters for the child processes of TestTwoProcessesLoseNothing.
@@ -20,6 +21,7 @@ const (
 const changesEach = 40
 
 func TestTwoProcessesLoseNothing(t *testing.T) {
+	need.Ask(t, need.Symlinks)
 	if path := os.Getenv(pathVariable); path != "" {
 		changeAccounts(t, path, os.Getenv(nameVariable))
 		return

@@ -22,6 +22,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 func deleteVersion(t *testing.T, c *awss3.Client, key, id string) error {
@@ -42,6 +43,7 @@ func checkWhole(t *testing.T, db *stardust.DB) stardust.Info {
 
 // Versions go in any order, and the others keep their ids, content and metadata.
 func TestVersionsAreDeletedOneByOne(t *testing.T) {
+	need.SlowUnderWine(t)
 	type version struct{ id, content string }
 	for seed := range uint64(4) {
 		random, db := rand.New(rand.NewPCG(seed, 4)), openDB(t)

@@ -89,6 +89,7 @@ func (k *oneKey) step(random *rand.Rand, store *dbstore.Store) error {
 
 func TestARememberedHistoryFollowsEveryWriter(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	for seed := range uint64(8) {
 		warm, cold := newOneKey(t, 8), newOneKey(t, 8)
 		first, second := rand.New(rand.NewPCG(seed, 1)), rand.New(rand.NewPCG(seed, 1))
@@ -104,6 +105,7 @@ func TestARememberedHistoryFollowsEveryWriter(t *testing.T) {
 // Allocations stand for the work, since each look at the database makes some.
 func TestDeletingAVersionCostsTheSameAmongMany(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	cost := func(versions int) uint64 {
 		k := newOneKey(t, versions)
 		ids := k.ids()

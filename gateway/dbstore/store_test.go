@@ -7,6 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/dbstore"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
@@ -57,6 +58,7 @@ func TestUploadsInProgressHaveTheTimesOfTheClock(t *testing.T) {
 }
 
 func TestStoreKeepsThePromisesOfEveryStore(t *testing.T) {
+	need.SlowUnderWine(t)
 	storetest.Run(t, func(t *testing.T) objectstore.Store {
 		db := openDB(t)
 		makeBucket(t, db, "bucket")

@@ -18,6 +18,7 @@ import (
 
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // listVersions returns a line for each entry. The SDK sorts a page by kind, so only pages
@@ -63,6 +64,7 @@ func deleteKey(t *testing.T, c *awss3.Client, key string, many bool) string {
 // The keys sort differently from the tree's names, "a" alternates between file and
 // directory, and directories vanish with their last object and return as new entities.
 func TestEveryWriteAndDeleteIsListedWithTheIdThatItWasAnswered(t *testing.T) {
+	need.SlowUnderWine(t)
 	db := openDB(t)
 	makeBucket(t, db, "data")
 	c := serve(t, db, s3.Options{})

@@ -16,6 +16,7 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -40,15 +41,25 @@ type plainStore struct{ objectstore.Store }
 // stores returns the stores that every client is tested against.
 func stores(t *testing.T) map[string]objectstore.Store {
 	t.Helper()
+	all := map[string]objectstore.Store{
+		"memory": memory.New(nil),
+		"file":   localStore(t),
+		"plain":  plainStore{memory.New(nil)},
+	}
+	if system.Windows { // where files cannot have the odd names that clients try
+		delete(all, "file")
+	}
+	return all
+}
+
+func localStore(t *testing.T) objectstore.Store {
+	t.Helper()
 	files, err := file.Open(t.TempDir(), &file.Options{NoSync: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return map[string]objectstore.Store{
-		"memory": memory.New(nil),
-		"file":   files,
-		"plain":  plainStore{memory.New(nil)},
-	}
+	t.Cleanup(func() { _ = files.Close() })
+	return files
 }
 
 // start serves a store, with test keys unless the options have some.

@@ -389,7 +389,7 @@ func TestWrongOptionsAreRefused(t *testing.T) {
 // TestFileBodiesAreSentWhole: the paths of small and large files, ranges of
 // them, with and without sendfile.
 func TestFileBodiesAreSentWhole(t *testing.T) {
-	store := stores(t)["file"]
+	store := localStore(t)
 	data := random(t, 20<<20)
 	if _, err := store.Put(t.Context(), "file", objectstore.Bytes(data), nil); err != nil {
 		t.Fatal(err)

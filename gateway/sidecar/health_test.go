@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -144,6 +145,7 @@ func TestOnAFullDiskASidecarIsReadyAndQuiet(t *testing.T) {
 }
 
 func TestALostDirectoryIsMadeAndFilledAgain(t *testing.T) {
+	need.NotOnWindows(t, need.OpenFilesStay)
 	inScene(t, func(s *scene) {
 		s.given.Dir, s.given.Mirror.VFS = s.TempDir()+"/mirror", nil
 		s.start()

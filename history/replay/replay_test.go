@@ -137,6 +137,7 @@ func show(db *stardust.DB, tree stardust.Tree) string {
 }
 
 func TestBothSidesAreKept(t *testing.T) {
+	need.SlowUnderWine(t)
 	for name, c := range map[string]struct {
 		ours, theirs, want string
 		conflicts          int
@@ -283,6 +284,7 @@ func TestRunsKeepTheirMessagesTimesAndTags(t *testing.T) {
 // Without commits in the target the result is the source's tree. With any, no content that
 // either side wrote and still has is lost.
 func TestRandomHistoriesLoseNothing(t *testing.T) {
+	need.SlowUnderWine(t)
 	for seed := range uint64(24) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
@@ -334,6 +336,7 @@ func TestAPolicyThatBothChangedIsTheTargets(t *testing.T) {
 }
 
 func TestTheRootKeepsItsMetadata(t *testing.T) {
+	need.NotOnWindows(t, need.NoModes)
 	importWith := func(db *stardust.DB, mode os.FileMode) {
 		dir := t.TempDir()
 		must(0, os.Chmod(dir, mode))
@@ -356,6 +359,7 @@ func TestTheRootKeepsItsMetadata(t *testing.T) {
 }
 
 func TestTransfersAndSwapsOnBothSidesKeepTheirSum(t *testing.T) {
+	need.SlowUnderWine(t)
 	const accounts = 8
 	balance := func(db *stardust.DB, account int) int {
 		return must(strconv.Atoi(string(must(fs.ReadFile(db.Tree().FS(), strconv.Itoa(account))))))

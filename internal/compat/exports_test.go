@@ -15,17 +15,21 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 const module = "github.com/stardustdb/stardust"
 
 func TestExportsOfEveryReleaseRemain(t *testing.T) {
+	need.Ask(t, need.Go)
 	t.Parallel()
 	now := loadExports(t, "../..")
 	eachRelease(t, func(t *testing.T, release string) { checkRecord(t, release, "exports.txt", now.has) })
 }
 
 func TestExamplesOfEveryReleasePass(t *testing.T) {
+	need.Ask(t, need.Go)
 	t.Parallel()
 	eachRelease(t, func(t *testing.T, release string) {
 		out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-v", "./testdata/"+release+"/examples").CombinedOutput()

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/system"
 )
 
@@ -31,7 +30,6 @@ func ofAnotherMachine(c *claimant) {
 }
 
 func TestOnlyAClaimThatIsKnownToBeDeadIsTakenOver(t *testing.T) {
-	need.AlsoOnWindows(t)
 	for name, test := range map[string]struct {
 		change func(*claimant)
 		want   error
@@ -55,7 +53,6 @@ func TestOnlyAClaimThatIsKnownToBeDeadIsTakenOver(t *testing.T) {
 }
 
 func TestTheLastOfAMountRemovesItsClaim(t *testing.T) {
-	need.AlsoOnWindows(t)
 	path := plantClaim(t, func(*claimant) {})
 	writer, reader := openTest(t, path, Options{}), openTest(t, path, Options{ReadOnly: true})
 	if err := writer.Close(); err != nil || !isThere(path+claimSuffix) {
@@ -67,7 +64,6 @@ func TestTheLastOfAMountRemovesItsClaim(t *testing.T) {
 }
 
 func TestAWriterStopsOnceItsClaimIsLifted(t *testing.T) {
-	need.AlsoOnWindows(t)
 	path := plantClaim(t, func(*claimant) {})
 	c := openTest(t, path, Options{})
 	at, err := c.Take(1)
@@ -81,7 +77,6 @@ func TestAWriterStopsOnceItsClaimIsLifted(t *testing.T) {
 }
 
 func TestABystanderTouchesNothingAndNoticesAWriter(t *testing.T) {
-	need.AlsoOnWindows(t)
 	path := plantClaim(t, ofAnotherMachine)
 	if _, err := OpenWreck(path, nil); !errors.Is(err, ErrLocked) {
 		t.Errorf("a repair began: %v", err)

@@ -367,6 +367,7 @@ func reopen(path string, r *recorder, op int) error {
 
 func TestEveryCrashKeepsWhatWasAcknowledged(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	t.Run("plain", func(t *testing.T) { everyCrashKeepsWhatWasAcknowledged(t, container.Options{}, 7) })
 	t.Run("encrypted", func(t *testing.T) { everyCrashKeepsWhatWasAcknowledged(t, encrypted(t), 21) })
 }
@@ -404,6 +405,7 @@ func everyCrashKeepsWhatWasAcknowledged(t *testing.T, o container.Options, strid
 // these images show it.
 func TestLeavingOutASyncIsNoticed(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	for _, why := range []container.SyncReason{
 		container.SyncRecords, container.SyncExtent, container.SyncSuperblock, container.SyncSize, "",
 		container.SyncLog, container.SyncLogEnd, // each makes pages durable, too, so SyncPages alone can be left out

@@ -7,14 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-
-	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestAKillLeavesADraftOrTheWholeFile looks at the directory as it is before and after every
 // step of a draft's end.
 func TestAKillLeavesADraftOrTheWholeFile(t *testing.T) {
-	need.AlsoOnWindows(t)
 	inBothForms(t, killLeavesADraftOrTheWholeFile)
 }
 
@@ -64,7 +61,6 @@ func killLeavesADraftOrTheWholeFile(t *testing.T, o Options) {
 }
 
 func TestADraftThatSomebodyWroteToIsTheirs(t *testing.T) {
-	need.AlsoOnWindows(t)
 	path := filepath.Join(t.TempDir(), "draft")
 	for _, o := range []Options{{Create: true, Draft: true}, {}} {
 		if err := openTest(t, path, o).Close(); err != nil {
@@ -78,7 +74,6 @@ func TestADraftThatSomebodyWroteToIsTheirs(t *testing.T) {
 
 // Version 1 did not mark drafts. One that it left unfinished has the note of its killed writer.
 func TestADraftOfVersion1IsRemoved(t *testing.T) {
-	need.AlsoOnWindows(t)
 	for _, killed := range []bool{true, false} {
 		path := filepath.Join(t.TempDir(), "db.partial")
 		c := openTest(t, path, Options{Create: true, Tentative: true})

@@ -5,14 +5,11 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
-
-	"github.com/stardustdb/stardust/internal/need"
 )
 
 // Windows fails a read or write of a locked byte, and Wine does not. So this test asks at every change
 // which bytes are locked.
 func TestNoLockedByteIsReadOrWritten(t *testing.T) {
-	need.AlsoOnWindows(t)
 	path := filepath.Join(t.TempDir(), "db")
 	table(t, path)
 	locked := func(path string, size int64) bool {

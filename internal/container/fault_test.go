@@ -19,6 +19,7 @@ import (
 // survive, no torn write is visible, and the session continues.
 func TestAfterAFaultTheSessionGoesOn(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	for _, cause := range []syscall.Errno{syscall.ENOSPC, syscall.EIO} {
 		for _, kind := range []container.OpKind{container.OpWrite, container.OpSync, container.OpTruncate, container.OpRemove} {
 			for _, length := range []int{1, 5} {

@@ -86,6 +86,7 @@ func pageCopiedOverAnother(t *testing.T, o Options) {
 // error.
 func TestDamageIsNeverReadAsData(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	inBothForms(t, damageIsNeverReadAsData)
 }
 

@@ -8,12 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/seal"
 )
 
 func TestPushesAreNotedBesideAWriter(t *testing.T) {
-	need.AlsoOnWindows(t)
 	path := filepath.Join(t.TempDir(), "db")
 	table(t, path)
 	writer, reader := openTest(t, path, Options{}), openTest(t, path, Options{ReadOnly: true})
@@ -48,7 +46,6 @@ func TestPushesAreNotedBesideAWriter(t *testing.T) {
 }
 
 func TestTheLongestListOfPushesIsEncrypted(t *testing.T) {
-	need.AlsoOnWindows(t)
 	keys := seal.NewKey().Of([16]byte{}, nil)
 	list := slices.Repeat([]string{strings.Repeat("s", maxPlace)}, maxPushes)
 	p := encodePushes(pushList{places: list}, keys)

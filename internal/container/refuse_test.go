@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // sample makes a file with a table in it and returns its bytes.
@@ -152,6 +154,7 @@ func TestRefusedFilesStayAsTheyAre(t *testing.T) {
 }
 
 func TestPathsThatCannotBeOpened(t *testing.T) {
+	need.Ask(t, need.Symlinks)
 	dir := t.TempDir()
 	if err := os.Symlink(filepath.Join(dir, "nowhere"), filepath.Join(dir, "dangling")); err != nil {
 		t.Fatal(err)
@@ -186,6 +189,7 @@ func TestPathsThatCannotBeOpened(t *testing.T) {
 }
 
 func TestASymbolicLinkLeadsToTheFile(t *testing.T) {
+	need.Ask(t, need.Symlinks)
 	dir, links := t.TempDir(), t.TempDir()
 	link := filepath.Join(links, "link")
 	if err := os.Symlink(filepath.Join(dir, "db"), link); err != nil {

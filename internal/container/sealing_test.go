@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/seal"
 )
 
@@ -52,7 +51,6 @@ func readAll(t testing.TB, dir string) map[string]string {
 // TestNothingOfAnEncryptedFileCanBeRead looks at the file, its log and its shared
 // memory, in use and at rest.
 func TestNothingOfAnEncryptedFileCanBeRead(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
 	o := encrypted(t)
@@ -99,7 +97,6 @@ func TestNothingOfAnEncryptedFileCanBeRead(t *testing.T) {
 // TestAnEncryptedFileWantsItsKey checks that without the key, a file left with a log is
 // refused and the files next to it are unchanged.
 func TestAnEncryptedFileWantsItsKey(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
 	o := encrypted(t)
@@ -212,7 +209,6 @@ func TestALogOfAnEncryptedFileIsItsOwn(t *testing.T) {
 
 // TestWhoLacksTheKeyCannotForge modifies the unencrypted parts and fixes up their checksums.
 func TestWhoLacksTheKeyCannotForge(t *testing.T) {
-	need.AlsoOnWindows(t)
 	o := encrypted(t)
 	good := sampleOf(t, o)
 	s, err := decodeSlot(good[:PageSize])

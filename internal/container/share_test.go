@@ -13,8 +13,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestMain is also the other process: with STARDUST_CHILD set the test binary
@@ -155,7 +153,6 @@ func TestAWaitingWriterGetsTheFile(t *testing.T) {
 }
 
 func TestAKilledWriterLeavesAFileThatOpens(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
 	table(t, path)
@@ -189,7 +186,6 @@ func TestAKilledWriterLeavesAFileThatOpens(t *testing.T) {
 }
 
 func TestReadersSeeWhatAWriterCommits(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
 	table(t, path)
@@ -274,7 +270,6 @@ func TestAFileIsNotWrittenUnderOneNameAndReadUnderAnother(t *testing.T) {
 
 // The log moves with its directory, so a reader finds the writer's.
 func TestAFileInARenamedDirectoryCanBeReadWhileItIsWritten(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := filepath.Join(t.TempDir(), "dir")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)

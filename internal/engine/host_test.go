@@ -10,9 +10,11 @@ import (
 
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 func TestAStalledGuestLosesItsTurn(t *testing.T) {
+	need.NotOnWindows(t, need.NoGuests)
 	path := filepath.Join(t.TempDir(), "db")
 	must := func(err error) {
 		t.Helper()

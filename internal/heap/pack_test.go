@@ -56,6 +56,7 @@ func mixed(n int) []byte {
 
 func TestCompressedChunksComeBack(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	inAllForms(t, compressedChunksComeBack)
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // unproven pretends to answer challenges, as a process without the right or the key must.
@@ -16,6 +17,7 @@ type unproven struct{ File }
 func (unproven) Prove([]byte) (func(), error) { return func() {}, nil }
 
 func TestBothSidesMustProveThemselves(t *testing.T) {
+	need.NotOnWindows(t, need.NoGuests)
 	path := filepath.Join(t.TempDir(), "db")
 	open := func(o container.Options) File {
 		c, err := container.Open(path, o)

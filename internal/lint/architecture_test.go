@@ -6,12 +6,15 @@ import (
 	"path"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestArchitectureNamesEveryPackage checks that the table in docs/architecture.md names
 // every package by its path or last element, except those that are only part of one
 // other package.
 func TestArchitectureNamesEveryPackage(t *testing.T) {
+	need.Ask(t, need.Go)
 	page, err := os.ReadFile("../../docs/architecture.md")
 	if err != nil {
 		t.Fatal(err)

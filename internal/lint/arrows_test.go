@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 const module = "github.com/stardustdb/stardust"
@@ -131,6 +133,7 @@ type listed struct {
 
 // TestDependencyArrowsPointDown enforces the layout in docs/architecture.md.
 func TestDependencyArrowsPointDown(t *testing.T) {
+	need.Ask(t, need.Go)
 	cmd := exec.Command("go", "list", "-json=ImportPath,Imports,Deps", module+"/...")
 	var problems bytes.Buffer
 	cmd.Stderr = &problems

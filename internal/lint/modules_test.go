@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // required returns the versions of modules that a go.mod names.
@@ -33,6 +35,7 @@ func required(t *testing.T, folder string) map[string]string {
 // module, such as Amazon's SDK, need not be recompiled for the test servers. Azure's
 // SDK is held back here: see decision 0026.
 func TestServersForTestsShareOurVersions(t *testing.T) {
+	need.Ask(t, need.Go)
 	ours := required(t, "")
 	for _, folder := range []string{"tools/versitygw", "tools/fakegcs"} {
 		shared := 0

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestTheProgramLinksNoTemplates: html/template, and text/template beneath it,
@@ -13,6 +15,7 @@ import (
 // cobra imports text/template, but reaches it only in a program that sets a
 // template of its own.
 func TestTheProgramLinksNoTemplates(t *testing.T) {
+	need.Ask(t, need.Go)
 	out, err := exec.Command("go", "list", "-deps", module+"/cmd/stardust").Output()
 	if err != nil {
 		t.Fatal(err)

@@ -41,6 +41,20 @@ func symlinks() (string, error) {
 	})
 }
 
+func rawNames() (string, error) {
+	return inTemp(func(dir string) error {
+		const name = "caf\xe9"
+		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+			return err
+		}
+		entries, err := os.ReadDir(dir)
+		if err == nil && (len(entries) != 1 || entries[0].Name() != name) {
+			return errors.New("the temporary directory changes a name that is not UTF-8")
+		}
+		return err
+	})
+}
+
 func ordinary() (string, error) {
 	return inTemp(func(dir string) error {
 		if err := os.Chmod(dir, 0o500); err != nil {

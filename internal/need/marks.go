@@ -39,10 +39,6 @@ func AlsoEncrypted(testing.TB) {}
 // Also32Bit marks a test that "make ci" runs again as a 32-bit program.
 func Also32Bit(testing.TB) {}
 
-// AlsoOnWindows marks a test that "make test-platforms" runs again under Wine. Each system call is slow
-// there, so the test must make few and have no deadline.
-func AlsoOnWindows(testing.TB) {}
-
 // AlsoAsRoot marks a test that checks more as root. When root runs "make ci", tests run as
 // an ordinary user, and this one then runs again.
 func AlsoAsRoot(t testing.TB) {

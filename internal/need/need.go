@@ -15,6 +15,7 @@ type Thing string
 // What tests ask for.
 const (
 	Race            Thing = "race"               // a C compiler, with which the race detector builds
+	Go              Thing = "go"                 // the go command, which Wine lacks
 	Run386          Thing = "386"                // a kernel that runs 32-bit programs
 	Versitygw       Thing = "versitygw"          // the S3 server, built into bin/
 	VersitygwSuite  Thing = "versitygw-suite"    // the tests that it brings, built into bin/
@@ -62,6 +63,7 @@ const (
 	Ordinary        Thing = "ordinary user"      // a user whom permissions bind
 	Case            Thing = "case"               // names that differ in case are different files
 	Symlinks        Thing = "symlinks"           // symbolic links in the temporary directory
+	RawNames        Thing = "raw names"          // names that are not UTF-8 in the temporary directory, which APFS refuses
 	Terminal        Thing = "terminal"           // pseudo-terminals, from /dev/ptmx
 	FUSE            Thing = "fuse"               // /dev/fuse and fusermount3, to mount a database
 	SQLite3         Thing = "sqlite3"            // Debian's sqlite3
@@ -103,6 +105,7 @@ func entries() []entry {
 	const deps = "make deps"
 	return []entry{
 		{Race, "data races: the tests run without the race detector", "apt-get install gcc libc6-dev", raceDetector},
+		{Go, "what builds or lists packages", "put go in the PATH", present("go")},
 		{Run386, "32 bits: those tests are only compiled", "", run386},
 		{Versitygw, "the S3 driver, commands and endpoint against a real server", deps, built("versitygw")},
 		{VersitygwSuite, "the S3 endpoint with the tests of versitygw", deps, built("versitygw-suite")},
@@ -150,6 +153,7 @@ func entries() []entry {
 		{Ordinary, "read-only places, as an ordinary user meets them", "run as another user than root", ordinary},
 		{Case, "names that differ in case or spelling as files", "set TMPDIR to a file system that tells case apart", caseSensitive},
 		{Symlinks, "symbolic links", "set TMPDIR to a file system with symbolic links", symlinks},
+		{RawNames, "names that are not UTF-8", "set TMPDIR to a file system that takes any bytes as a name", rawNames},
 		{Terminal, "prompts at a terminal", "", terminal},
 		{FUSE, "the mount", "apt-get install fuse3; load the module fuse, or give the container /dev/fuse", fuse},
 		{SQLite3, "SQLite on the mount", "apt-get install sqlite3", program("sqlite3")},
@@ -251,7 +255,7 @@ func find(thing Thing) (string, error) {
 // isProgram reports whether a thing is installed, and not what the machine, its
 // kernel or the user are like.
 func (t Thing) isProgram() bool {
-	return !slices.Contains([]Thing{Race, Run386, Attributes, Mount, Ordinary, Case, Symlinks, Terminal}, t)
+	return !slices.Contains([]Thing{Go, Race, Run386, Attributes, Mount, Ordinary, Case, Symlinks, RawNames, Terminal}, t)
 }
 
 func without(thing Thing) bool { return isNamed(thing) || isNamed("programs") && thing.isProgram() }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/chunk"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -74,6 +75,7 @@ func TestReadersKeepToTheBudget(t *testing.T) {
 // TestManyUploadsKeepToTheBudget has 200 uploads of 8 MiB compete for the memory of
 // 16, and watches the heap.
 func TestManyUploadsKeepToTheBudget(t *testing.T) {
+	need.SlowUnderWine(t)
 	const budget = 64 << 20
 	p := newPlace(t, budget)
 	data := noise.Bytes(1, 8<<20)

@@ -9,12 +9,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
 func TestWhatWasWrittenIsReadBack(t *testing.T) {
-	need.AlsoOnWindows(t)
 	for name, dir := range map[string]string{"with a file": t.TempDir(), "without": filepath.Join(t.TempDir(), "missing")} {
 		t.Setenv("TMPDIR", dir)
 		t.Setenv("TMP", dir) // of Windows

@@ -6,8 +6,6 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-
-	"github.com/stardustdb/stardust/internal/need"
 )
 
 func openTwice(t *testing.T) (a, b *os.File) {
@@ -29,7 +27,6 @@ func want(t *testing.T, got, want error) {
 }
 
 func TestALockKeepsOutAnotherOpenFile(t *testing.T) {
-	need.AlsoOnWindows(t)
 	a, b := openTwice(t)
 	want(t, Lock(a), nil)
 	want(t, TryLock(b), ErrLocked)
@@ -40,7 +37,6 @@ func TestALockKeepsOutAnotherOpenFile(t *testing.T) {
 const far = 1 << 62
 
 func TestARefusedUpgradeKeepsTheSharedLock(t *testing.T) {
-	need.AlsoOnWindows(t)
 	f, g := openTwice(t)
 	a, b := NewByteLocks(f), NewByteLocks(g)
 	want(t, errors.Join(a.Set(far, false), b.Set(far, false)), nil)
@@ -54,7 +50,6 @@ func TestARefusedUpgradeKeepsTheSharedLock(t *testing.T) {
 }
 
 func TestOnlyTheLocksOfOthersConflict(t *testing.T) {
-	need.AlsoOnWindows(t)
 	f, g := openTwice(t)
 	a, b := NewByteLocks(f), NewByteLocks(g)
 	want(t, errors.Join(a.Set(far+1, true), a.Set(far+5, false), a.Set(far+9, false), b.Set(far+9, false)), nil)
@@ -68,7 +63,6 @@ func TestOnlyTheLocksOfOthersConflict(t *testing.T) {
 }
 
 func TestAQuestionMakesNoLockFail(t *testing.T) {
-	need.AlsoOnWindows(t)
 	f, g := openTwice(t)
 	a, b := NewByteLocks(f), NewByteLocks(g)
 	var asking sync.WaitGroup
@@ -85,7 +79,6 @@ func TestAQuestionMakesNoLockFail(t *testing.T) {
 }
 
 func TestAnOpenFileGivesUpItsName(t *testing.T) {
-	need.AlsoOnWindows(t)
 	a, _ := openTwice(t)
 	next, err := CreateTemp(filepath.Dir(a.Name()), "next")
 	want(t, err, nil)
@@ -96,7 +89,6 @@ func TestAnOpenFileGivesUpItsName(t *testing.T) {
 }
 
 func TestANamelessFileLeavesNothing(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	f, err := CreateNameless(dir, "x")
 	want(t, err, nil)
@@ -104,7 +96,6 @@ func TestANamelessFileLeavesNothing(t *testing.T) {
 }
 
 func TestOnlyWindowsRefusesNames(t *testing.T) {
-	need.AlsoOnWindows(t)
 	for _, name := range []string{`a\b`, "a:b", "a?", "a\n", "a.", "a ", "nul", "Con .tar.gz", "COM¹", "lpt9.x", "CONIN$", "\xff"} {
 		if err := CheckName(name); (err != nil) != Windows {
 			t.Errorf("%q: %v", name, err)

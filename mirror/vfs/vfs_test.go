@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
@@ -67,7 +66,6 @@ func list(t *testing.T, fs vfs.FS, dir string) map[string]vfs.DirEntry {
 }
 
 func TestRemovedFileStaysReadable(t *testing.T) {
-	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		name := filepath.Join(dir, "a")
 		write(t, fsys, name, "hello")
@@ -92,7 +90,6 @@ func TestRemovedFileStaysReadable(t *testing.T) {
 }
 
 func TestRenameReplacesAndOldReadersGoOn(t *testing.T) {
-	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		from, to := filepath.Join(dir, "from"), filepath.Join(dir, "to")
 		write(t, fsys, to, "old")
@@ -123,7 +120,6 @@ func TestRenameReplacesAndOldReadersGoOn(t *testing.T) {
 }
 
 func TestListSaysWhatFinishSaid(t *testing.T) {
-	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		info := write(t, fsys, filepath.Join(dir, "a"), "12345")
 		if err := fsys.MkdirAll(filepath.Join(dir, "sub")); err != nil {
@@ -144,7 +140,6 @@ func TestListSaysWhatFinishSaid(t *testing.T) {
 }
 
 func TestSparseWritesReadAsZeros(t *testing.T) {
-	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		w, err := fsys.Create(filepath.Join(dir, "a"))
 		if err != nil {
@@ -171,7 +166,6 @@ func TestSparseWritesReadAsZeros(t *testing.T) {
 }
 
 func TestLockIsExclusiveAndKeepsContents(t *testing.T) {
-	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		name := filepath.Join(dir, "LOCK")
 		lock, err := fsys.Lock(name)
@@ -202,7 +196,6 @@ func TestLockIsExclusiveAndKeepsContents(t *testing.T) {
 }
 
 func TestOSFileIsTheOpenFile(t *testing.T) {
-	need.AlsoOnWindows(t)
 	name := filepath.Join(t.TempDir(), "a")
 	write(t, vfs.OS{}, name, "abc")
 	file, err := vfs.OS{}.Open(name)
@@ -217,7 +210,6 @@ func TestOSFileIsTheOpenFile(t *testing.T) {
 }
 
 func TestFaultyFailsEveryOperation(t *testing.T) {
-	need.AlsoOnWindows(t)
 	boom := errors.New("boom")
 	dir := t.TempDir()
 	name := filepath.Join(dir, "a")
@@ -270,7 +262,6 @@ func TestFaultyFailsEveryOperation(t *testing.T) {
 }
 
 func TestListOfAMissingDirectoryIsAnError(t *testing.T) {
-	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		var errs []error
 		for _, err := range fsys.List(filepath.Join(dir, "missing")) {
@@ -283,7 +274,6 @@ func TestListOfAMissingDirectoryIsAnError(t *testing.T) {
 }
 
 func TestMkdirAllOverAFileIsAnError(t *testing.T) {
-	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		write(t, fsys, filepath.Join(dir, "a"), "x")
 		if err := fsys.MkdirAll(filepath.Join(dir, "a", "b")); !errors.Is(err, syscall.ENOTDIR) {

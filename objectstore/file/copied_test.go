@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )
@@ -37,7 +36,6 @@ func copyStore(t *testing.T, from string, retime func(time.Time) time.Time) stri
 }
 
 func TestACopiedStoreKeepsAttributesAndTags(t *testing.T) {
-	need.AlsoOnWindows(t)
 	original := t.TempDir()
 	s := open(t, original, nil)
 	for _, path := range []objectstore.Path{"kept", "renamed", "overwritten", "grown"} {
@@ -80,7 +78,6 @@ func TestACopiedStoreKeepsAttributesAndTags(t *testing.T) {
 }
 
 func TestAnObjectIsCopiedOntoItself(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "a"), []byte("text"), 0o600); err != nil {
 		t.Fatal(err)

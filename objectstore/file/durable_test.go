@@ -16,7 +16,6 @@ import (
 )
 
 func TestEverythingSurvivesAReopen(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	attributes := objectstore.Attributes{ContentType: "text/plain", Metadata: map[string]string{"key": "value"}}
 	tags := map[string]string{"tag": "value"}
@@ -77,7 +76,6 @@ func TestETagsAreNeverUsedTwice(t *testing.T) {
 }
 
 func TestFailedWritesLeaveNoFiles(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	s := open(t, dir, nil)
 	put(t, s, "object", "x", &objectstore.PutOptions{Attributes: objectstore.Attributes{ContentType: "a/b"}})
@@ -128,7 +126,6 @@ func tree(t *testing.T, dir string) map[string]int64 {
 }
 
 func TestOnlyOldTemporaryFilesAreRemoved(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	for _, name := range []string{"old", "young", "ended-upload/part-1"} {
 		write(t, dir+"/.stardust/tmp/"+name, "x")
@@ -169,7 +166,6 @@ func TestDamagedAttributesAreAnErrorUntilRewritten(t *testing.T) {
 }
 
 func TestClosedStoreSaysSo(t *testing.T) {
-	need.AlsoOnWindows(t)
 	s, err := file.Open(t.TempDir(), nil)
 	if err != nil {
 		t.Fatal(err)

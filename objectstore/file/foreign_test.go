@@ -47,6 +47,8 @@ func list(t *testing.T, s objectstore.Store) []string {
 }
 
 func TestForeignTreeIsReadableAndUntouched(t *testing.T) {
+	need.Ask(t, need.RawNames)
+	need.NotOnWindows(t, "a name there cannot have a line break")
 	dir := t.TempDir()
 	write(t, dir+"/db/manifest/0001.manifest", "m")
 	write(t, dir+"/db/wal/0001.sst", "wal")
@@ -82,7 +84,6 @@ func TestForeignTreeIsReadableAndUntouched(t *testing.T) {
 }
 
 func TestForeignOverwriteChangesETagAndDropsAttributes(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	s := open(t, dir, nil)
 	etag := put(t, s, "object", "one", &objectstore.PutOptions{Attributes: objectstore.Attributes{ContentType: "text/x-ours"}})
@@ -100,7 +101,6 @@ func TestForeignOverwriteChangesETagAndDropsAttributes(t *testing.T) {
 }
 
 func TestReservedFolderIsNoObject(t *testing.T) {
-	need.AlsoOnWindows(t)
 	s := open(t, t.TempDir(), nil)
 	put(t, s, "object", "x", &objectstore.PutOptions{Attributes: objectstore.Attributes{ContentType: "text/plain"}})
 	if got := list(t, s); !slices.Equal(got, []string{"object"}) {
@@ -167,7 +167,6 @@ func TestLinksOutOfTheDirectoryAreNotFollowed(t *testing.T) {
 }
 
 func TestEmptyDirectoriesGoAndAreNotInTheWay(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	s := open(t, dir, nil)
 	put(t, s, "a/b/c/one", "1", nil)
@@ -191,7 +190,6 @@ func TestEmptyDirectoriesGoAndAreNotInTheWay(t *testing.T) {
 }
 
 func TestBodiesAreFilesAtTheirOffset(t *testing.T) {
-	need.AlsoOnWindows(t)
 	s := open(t, t.TempDir(), nil)
 	put(t, s, "object", "0123456789", nil)
 	result, err := s.Get(t.Context(), "object", &objectstore.GetOptions{Range: objectstore.Bounded(3, 7)})
@@ -219,7 +217,6 @@ func TestBodiesAreFilesAtTheirOffset(t *testing.T) {
 }
 
 func TestTruncatedFileIsAnErrorNotAShortBody(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	s := open(t, dir, nil)
 	put(t, s, "object", "0123456789", nil)
@@ -245,7 +242,6 @@ func TestTruncatedFileIsAnErrorNotAShortBody(t *testing.T) {
 }
 
 func TestOpenSaysWhatIsWrong(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	write(t, dir+"/a-file", "x")
 	if _, err := file.Open(dir+"/missing", &file.Options{MustExist: true}); !errors.Is(err, objectstore.ErrNotFound) {
@@ -258,6 +254,7 @@ func TestOpenSaysWhatIsWrong(t *testing.T) {
 }
 
 func TestADeleteRemovesNoParentThatIsNotADirectory(t *testing.T) {
+	need.Ask(t, need.Symlinks)
 	dir := t.TempDir()
 	s := open(t, dir, nil)
 	put(t, s, "v1/a", "a", nil)

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )
@@ -126,7 +125,6 @@ func TestConditionsHoldBetweenProcesses(t *testing.T) {
 }
 
 func TestOneOfTwoStoresWinsAnUpdate(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	stores := []*file.Store{open(t, dir, &file.Options{NoSync: true}), open(t, dir, &file.Options{NoSync: true})}
 	for range 30 {

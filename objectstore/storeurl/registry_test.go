@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/azure"
 	"github.com/stardustdb/stardust/objectstore/file"
@@ -44,6 +45,7 @@ func quiet(t *testing.T) {
 }
 
 func TestURLsOpenTheirStores(t *testing.T) {
+	need.NotOnWindows(t, "its paths have no drive; e2e/platforms has the URLs of Windows")
 	quiet(t)
 	dir := t.TempDir()
 	t.Chdir(dir)
@@ -86,7 +88,7 @@ func TestURLsOpenTheirStores(t *testing.T) {
 
 func TestBadURLsSayWhatIsWrong(t *testing.T) {
 	quiet(t)
-	dir := t.TempDir()
+	dir := filepath.ToSlash(t.TempDir())
 	for raw, parts := range map[string][]string{
 		"":                                    {"must begin with a scheme"},
 		"bucket/prefix":                       {"must begin with a scheme"},

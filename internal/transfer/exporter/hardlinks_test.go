@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 
@@ -130,6 +131,7 @@ func told(t *testing.T, from Source, to string, o Options) string {
 }
 
 func TestADryRunPredictsTheExport(t *testing.T) {
+	need.NotOnWindows(t, "an export does not recognize hard links there")
 	for seed := range uint64(400) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		from := new(listSource)

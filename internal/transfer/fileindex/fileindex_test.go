@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 func someEntries(n int) []Entry {
@@ -75,6 +77,7 @@ func TestAnIndexReturnsWhatWasAdded(t *testing.T) {
 		w.Keep("e")
 		w.Add("e", []Entry{changed})
 	}, binding)
+	_ = r.Close() // Windows keeps a replaced file until then
 	next := read(t, path)
 	got, complete := next.Directory("e")
 	if len(got) != 100 || got[3] != changed || !complete {
@@ -101,6 +104,7 @@ func TestAnIndexReturnsWhatWasAdded(t *testing.T) {
 
 // TestADamagedIndexKnowsNothingWrong flips every byte and cuts at every length.
 func TestADamagedIndexKnowsNothingWrong(t *testing.T) {
+	need.SlowUnderWine(t)
 	path := filepath.Join(t.TempDir(), "index")
 	entries := someEntries(10)
 	binding := Binding{Identity: "x"}

@@ -10,6 +10,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Reader reads an index. It is for one goroutine. A nil Reader knows nothing.
@@ -24,7 +25,7 @@ type Reader struct {
 // Open opens an index with the cipher that it was made with. The caller closes it. An error
 // says that there is none, or none that can be used.
 func Open(path string, cipher *seal.Cipher) (*Reader, error) {
-	file, err := os.Open(path)
+	file, err := system.Open(path)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Writer makes an index under a temporary name. Its methods may be called
@@ -146,7 +147,7 @@ func (w *Writer) Commit(binding Binding) error {
 	}
 	err := w.finish(&binding)
 	if err == nil {
-		err = os.Rename(w.file.Name(), w.path)
+		err = system.Displace(w.file.Name(), w.path)
 	}
 	if err != nil {
 		_ = os.Remove(w.file.Name()) // the original error matters more

@@ -11,12 +11,14 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )
 
 func TestLocationsOfObjects(t *testing.T) {
+	need.NotOnWindows(t, "its paths have no drive; e2e/platforms has the URLs of Windows")
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
