@@ -3,6 +3,7 @@ package stardust
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/system"
@@ -57,8 +58,9 @@ func (db *DB) listen(admits container.Rank) (stop func(context.Context), err err
 	return end, nil
 }
 
-// openAsGuest returns nil, and no error, if the file has no writer that accepts this guest.
-func openAsGuest(ctx context.Context, path string, o Options) (*DB, error) {
+// openAsGuest returns nil, and no error, if the file has no writer that accepts this guest. It begins
+// only before ctx ends. The holder then has some patience to answer, however long the key has taken.
+func openAsGuest(ctx context.Context, patience time.Duration, path string, o Options) (*DB, error) {
 	if !o.joins() || ctx.Err() != nil || !container.AcceptsGuests(path, o.rank()) {
 		return nil, nil
 	}
@@ -68,7 +70,9 @@ func openAsGuest(ctx context.Context, path string, o Options) (*DB, error) {
 		return nil, err
 	}
 	db.options.ReadOnly = false
-	if err := db.opened.Join(ctx, o.rank(), db.findHolder); err != nil {
+	answer, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	defer cancel()
+	if err := db.opened.Join(answer, o.rank(), db.findHolder); err != nil {
 		o.Logger.Debug("cannot write through the holder", "path", path, "error", err)
 		return nil, db.Close()
 	}

@@ -54,10 +54,11 @@ func openOrJoin(path string, o Options) (db *DB, err error) {
 		timeout = cmp.Or(timeout, sharedLockTimeout)
 	}
 	// A holder that is stopped takes the connection, and never answers.
-	answer, cancel := context.WithTimeout(context.Background(), max(cmp.Or(timeout, sharedLockTimeout), time.Second))
+	patience := max(cmp.Or(timeout, sharedLockTimeout), time.Second)
+	answer, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	err = whileLocked(context.Background(), timeout, func(last bool) error {
-		db, err = openAsGuest(answer, path, o)
+		db, err = openAsGuest(answer, patience, path, o)
 		if db == nil && err == nil {
 			db, err = hold(path, o, last)
 		}
