@@ -141,6 +141,11 @@ func (db *DB) Stream(plugin, operation string, request *Document) (*PluginStream
 	return db.Objects().stream(plugin, operation, request)
 }
 
+// Stream is [DB.Stream] on these operations, which may be bound to a context.
+func (v Objects) Stream(plugin, operation string, request *Document) (*PluginStream, error) {
+	return v.stream(plugin, operation, request)
+}
+
 func (v Objects) stream(plugin, operation string, document *Document) (*PluginStream, error) {
 	op, err := v.admit("stream", plugin, operation)
 	if err != nil {

@@ -3,7 +3,6 @@ package stardust
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/clock"
@@ -36,7 +35,6 @@ func (v Tree) Atomically(fn func(*Batch) error) (BatchResult, error) {
 		patience, cancel = context.WithTimeout(patience, RetryTimeout)
 		defer cancel()
 	}
-	pauses := clock.Backoff{Init: 2 * time.Millisecond, Max: 100 * time.Millisecond}
 	var last error
 	for tries := 0; ; tries++ {
 		before, _ := v.pin() // the batch meets the same error
@@ -53,7 +51,7 @@ func (v Tree) Atomically(fn func(*Batch) error) (BatchResult, error) {
 		if after.at == before.at {
 			return result, err
 		}
-		stopped := clock.Sleep(patience, rand.N(pauses.Wait(tries)))
+		stopped := clock.Sleep(patience, clock.ConflictPause(tries))
 		if errors.Is(stopped, context.Canceled) {
 			return result, withOp(opBatch, stopped)
 		}

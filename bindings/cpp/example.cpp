@@ -98,6 +98,23 @@ static void batches(const std::string &dir) {
 	}
 	need(refusals == "stale_revision" && db.read_file("/a").content == "/b", "the second batch is refused");
 	need(db.read_file("/b").content == std::string(10000, 'a'), "the first batch is whole");
+
+	int calls = 0;
+	db.atomically([&](stardust::Batch &batch) {
+		batch.write_file("/a", batch.read_file("/a").content + "!");
+		need(batch.read_file("/a").content.back() == '!', "a batch reads its own edits");
+		if (calls++ == 0) db.write_file("/a", "rival");
+	});
+	need(calls == 2 && db.read_file("/a").content == "rival!", "a conflict runs the function again");
+	try {
+		db.atomically([&](stardust::Batch &batch) {
+			batch.remove("/a");
+			throw calls;
+		});
+		need(false, "an exception is passed on");
+	} catch (int) {
+		need(db.list("/").json().find("\"a\"") != std::string_view::npos, "an exception commits nothing");
+	}
 }
 
 int main(int argc, char **argv) {

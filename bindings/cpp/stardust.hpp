@@ -9,6 +9,7 @@
 
 #include <stardust.h>
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <exception>
@@ -53,6 +54,8 @@ public:
 		end();
 		return &handle_;
 	}
+	// release gives the handle up without ending it.
+	T release() noexcept { return std::exchange(handle_, 0); }
 	// end ends the handle now.
 	void end() noexcept {
 		if (T handle = std::exchange(handle_, 0)) End(handle);
@@ -194,6 +197,30 @@ private:
 	std::exception_ptr thrown_;
 };
 
+// c_path returns a path for the C library, which would cut it short at a NUL.
+inline const char *c_path(const std::string &path) {
+	if (path.find('\0') != std::string::npos) throw Error({STARDUST_INVALID_ARGUMENT, "", "", "invalid_argument: path: has a NUL byte"});
+	return path.c_str();
+}
+
+// Version is the content of a file, and the revision that a write can expect.
+struct Version {
+	std::string content;
+	int64_t revision = 0;
+};
+
+// read_with reads a whole file by the C function for a handle.
+inline Version read_with(decltype(stardust_db_read_file) *read, uint64_t handle, const std::string &path) {
+	std::string content;
+	stardust_version version{4096, 0};
+	while (static_cast<size_t>(version.size) > content.size()) {
+		content.resize(static_cast<size_t>(version.size));
+		check(read(handle, c_path(path), content.data(), content.size(), &version));
+	}
+	content.resize(static_cast<size_t>(version.size));
+	return {std::move(content), version.revision};
+}
+
 // Snapshot is the tree at a revision.
 class Snapshot {
 public:
@@ -208,6 +235,9 @@ public:
 		check(stardust_snapshot_call(get(), "objects", operation, request.get(), &document));
 		return Document(document);
 	}
+	Version read_file(const std::string &path) const { return read_with(stardust_snapshot_read_file, get(), path); }
+	Document stat(const std::string &path) const { return Document(check(stardust_snapshot_stat(get(), c_path(path)))); }
+	Document list(const std::string &path) const { return Document(check(stardust_snapshot_list(get(), c_path(path), nullptr, 0))); }
 	Document export_to(int64_t entity, const std::string &to, const Document &options = {}, const Watch &watch = {}) const {
 		return Watching(watch).run([&](auto *w) { return stardust_snapshot_export(get(), entity, to.c_str(), options.get(), w); });
 	}
@@ -217,23 +247,22 @@ private:
 	Handle<stardust_snapshot, stardust_snapshot_release> handle_;
 };
 
-// c_path returns a path for the C library, which would cut it short at a NUL.
-inline const char *c_path(const std::string &path) {
-	if (path.find('\0') != std::string::npos) throw Error({STARDUST_INVALID_ARGUMENT, "", "", "invalid_argument: path: has a NUL byte"});
-	return path.c_str();
-}
-
-// Version is the content of a file, and the revision that a write can expect.
-struct Version {
-	std::string content;
-	int64_t revision = 0;
-};
-
 // Batch is a transaction: edits that commit makes one revision. One that goes without
 // a commit changes nothing. Flags and expected revisions are those of stardust.h.
 class Batch {
 public:
 	explicit Batch(stardust_batch handle) : handle_(handle) {}
+
+	// These see one revision with the batch's edits. The commit checks what they saw.
+	Version read_file(const std::string &path) { return read_with(stardust_batch_read_file, get(), path); }
+	Document stat(const std::string &path) { return Document(check(stardust_batch_stat(get(), c_path(path)))); }
+	Document attributes(const std::string &path) { return Document(check(stardust_batch_attributes(get(), c_path(path)))); }
+	Document list(const std::string &path) { return Document(check(stardust_batch_list(get(), c_path(path)))); }
+	Stream open_file(const std::string &path) {
+		stardust_stream stream = 0;
+		check(stardust_batch_open_file(get(), c_path(path), &stream));
+		return Stream(stream);
+	}
 
 	void write_file(const std::string &path, std::string_view bytes, stardust_flags flags = 0, int64_t expected = 0) {
 		check(stardust_batch_write_file(get(), c_path(path), bytes.data(), bytes.size(), flags, expected));
@@ -266,6 +295,7 @@ public:
 	stardust_batch get() const { return handle_.get(); }
 
 private:
+	friend class Database;
 	Handle<stardust_batch, stardust_batch_release> handle_;
 };
 
@@ -295,16 +325,10 @@ public:
 		check(stardust_db_call(handle_, "objects", operation, request.get(), &document));
 		return Document(document);
 	}
-	Version read_file(const std::string &path) const {
-		std::string content;
-		stardust_version version{4096, 0};
-		while (static_cast<size_t>(version.size) > content.size()) {
-			content.resize(static_cast<size_t>(version.size));
-			check(stardust_db_read_file(handle_, c_path(path), content.data(), content.size(), &version));
-		}
-		content.resize(static_cast<size_t>(version.size));
-		return {std::move(content), version.revision};
-	}
+	Version read_file(const std::string &path) const { return read_with(stardust_db_read_file, handle_, path); }
+	Document stat(const std::string &path) const { return Document(check(stardust_db_stat(handle_, c_path(path)))); }
+	// list returns all nodes of a directory, at one revision.
+	Document list(const std::string &path) const { return Document(check(stardust_db_list(handle_, c_path(path), nullptr, 0))); }
 	Document write_file(const std::string &path, std::string_view bytes, stardust_flags flags = 0, int64_t expected = 0) const {
 		return Document(check(stardust_db_write_file_if(handle_, c_path(path), bytes.data(), bytes.size(), flags, expected)));
 	}
@@ -318,6 +342,19 @@ public:
 		stardust_batch batch = 0;
 		check(stardust_db_batch(handle_, cancel != nullptr ? cancel->get() : 0, &batch));
 		return Batch(batch);
+	}
+	// atomically calls build with a batch and commits that, and does both again after a
+	// conflict: see stardust_db_atomically. What build throws ends it, and is passed on.
+	int64_t atomically(const std::function<void(Batch &)> &build, std::chrono::milliseconds timeout = {}) const {
+		Building building{build, nullptr};
+		int64_t revision = 0;
+		stardust_result result = stardust_db_atomically(handle_, Building::run, &building, timeout.count(), &revision);
+		if (building.thrown) {
+			stardust_result_release(result);
+			std::rethrow_exception(building.thrown);
+		}
+		check(result);
+		return revision;
 	}
 	Stream upload() const { return stream("upload", {}); }
 	Stream open(const Document &request) const { return stream("open", request); }
@@ -352,6 +389,24 @@ public:
 	stardust_db get() const { return handle_; }
 
 private:
+	struct Building {
+		const std::function<void(Batch &)> &build;
+		std::exception_ptr thrown;
+
+		static stardust_result run(void *context, stardust_batch handle) noexcept {
+			auto *self = static_cast<Building *>(context);
+			Batch batch(handle);
+			self->thrown = nullptr;
+			try {
+				self->build(batch);
+			} catch (...) {
+				self->thrown = std::current_exception();
+			}
+			batch.handle_.release(); // it is the library's
+			// This call fails, and with the batch's own error if that has ended it.
+			return self->thrown ? stardust_batch_require(handle, nullptr, 0) : 0;
+		}
+	};
 	Stream stream(const char *operation, const Document &request) const {
 		stardust_stream stream = 0;
 		check(stardust_db_plugin_stream_open(handle_, "objects", operation, request.get(), &stream));

@@ -91,9 +91,17 @@ export interface OpenOptions {
   encryption?: { passphrase?: string; identities?: string[]; recipients?: string[]; optional?: boolean };
 }
 
-/** A call that is aborted rejects with the signal's reason. */
+/**
+ * A call that is aborted rejects with the signal's reason. A write has then changed nothing. If it may have
+ * been made, it rejects with the reason "unknown_outcome" instead. AbortSignal.timeout gives it a deadline.
+ */
 export interface Abortable {
   signal?: AbortSignal;
+}
+
+export interface RetryOptions extends Abortable {
+  /** For how many milliseconds to try, and to wait. Without it, conflicts are tried again for 30 seconds. */
+  timeout?: number;
 }
 
 export interface ForgetOptions extends Abortable {
@@ -170,8 +178,8 @@ export class Stream {
   size(): number;
 }
 
-/** What a database and a snapshot have in common. Paths begin at the root, with or without a slash. */
-export interface View extends Owner {
+/** The reads of a database, a snapshot and a transaction. Paths begin at the root, with or without a slash. */
+export interface Reader {
   readFile(path: string, options: BufferEncoding | (ReadOptions & { encoding: BufferEncoding })): Promise<string>;
   readFile(path: string, options?: ReadOptions | null): Promise<Buffer>;
   /** Returns a file's content, and the revision that a write which depends on it should expect. */
@@ -179,19 +187,22 @@ export interface View extends Owner {
   /** Reads the content that the file has when the stream opens it. */
   createReadStream(path: string, options?: BufferEncoding | ReadStreamOptions): Readable;
   stat(path: string): Promise<Stats>;
-  /** Returns all attributes of a file or directory. */
-  attributes(place: Place): Promise<Attributes>;
   exists(path: string): Promise<boolean>;
   readdir(path: string, options: { withFileTypes: true; recursive?: boolean }): Promise<Entry[]>;
   readdir(path?: string, options?: { withFileTypes?: false; recursive?: boolean }): Promise<string[]>;
-  /** Yields a directory's entries in the order of their names, a page at a time. */
+  /** Yields a directory's entries in the order of their names. All are of one revision. */
   list(path?: string): AsyncGenerator<Entry, void>;
-  /** Yields all that is beneath a directory, each directory before its entries. */
+  /** Yields all that is beneath a directory, each directory before its entries. All is of one revision. */
   walk(path?: string): AsyncGenerator<Entry & { path: string }, void>;
+}
 
+/** What a database and a snapshot have in common. */
+export interface View extends Reader, Owner {
+  /** Returns all attributes of a file or directory. */
+  attributes(place: Place): Promise<Attributes>;
   /** Runs an operation of the objects plugin. */
   call(operation: string, request: Request): any;
-  callAsync(operation: string, request: Request): Promise<any>;
+  callAsync(operation: string, request: Request, options?: Abortable): Promise<any>;
   /** Copies a file or directory to a directory of the operating system. */
   export(place: Place, to: LocalPath, options?: Request, watch?: Watch): Report;
   exportAsync(place: Place, to: LocalPath, options?: Abortable & TransferOptions & { replace?: boolean }): Promise<Report>;
@@ -206,9 +217,13 @@ export class Snapshot {
 
 /**
  * The edits of a transaction. They take effect at its commit, in the order of their calls, and each sees
- * those before it. No read sees them until then. One that fails ends the transaction. It cannot append.
+ * those before it. One that fails ends the transaction. It cannot append.
+ *
+ * Its reads see one revision, with its own edits. The commit fails with the reason "stale_revision" if
+ * another writer has changed what they saw. Finish reading a stream before the callback ends.
  */
-export interface Transaction extends Pick<Database, "writeFile" | "mkdir" | "rename" | "rm" | "rmdir" | "unlink"> {
+export interface Transaction extends Reader, Pick<Database, "writeFile" | "mkdir" | "rename" | "rm" | "rmdir" | "unlink"> {
+  attributes(path: string): Promise<Attributes>;
   patch(path: string, patch: Attributes | string, options?: Expecting): Promise<void>;
   /** Refuses the transaction unless a node still has a revision, as for a file that was only read. */
   require(path: string, revision: Integer): Promise<void>;
@@ -228,6 +243,11 @@ export class Database {
 
   /** Commits the edits that build makes as one revision, and returns it: 0 if nothing changed. If build throws, nothing changes. */
   transaction(build: (transaction: Transaction) => unknown, options?: Abortable): Promise<number>;
+  /**
+   * As transaction, but returns what build does. If another writer has changed what the transaction read, it pauses
+   * and calls build again, so that must have no other effect than its edits. In the end it rejects with the last conflict.
+   */
+  atomically<T>(build: (transaction: Transaction) => T | PromiseLike<T>, options?: RetryOptions): Promise<T>;
   /** Stores a file, with missing directories, in one commit. */
   writeFile(path: string, data: Data | Pieces, options?: BufferEncoding | WriteOptions): Promise<void>;
   appendFile(path: string, data: Data, options?: BufferEncoding | WriteOptions): Promise<void>;
@@ -236,27 +256,27 @@ export class Database {
    * is never ended changes nothing either, and the process emits a DataDroppedWarning.
    */
   createWriteStream(path: string, options?: BufferEncoding | WriteStreamOptions): Writable;
-  mkdir(path: string, options?: { recursive?: boolean }): Promise<void>;
+  mkdir(path: string, options?: Abortable & { recursive?: boolean }): Promise<void>;
   /** exclusive refuses to replace anything. */
-  rename(from: string, to: string, options?: Expecting & { exclusive?: boolean }): Promise<void>;
+  rename(from: string, to: string, options?: Abortable & Expecting & { exclusive?: boolean }): Promise<void>;
   /** Removes in one commit. History keeps what is removed. */
-  rm(path: string, options?: Expecting & { recursive?: boolean; force?: boolean }): Promise<void>;
-  rmdir(path: string, options?: Expecting): Promise<void>;
-  unlink(path: string, options?: Expecting): Promise<void>;
+  rm(path: string, options?: Abortable & Expecting & { recursive?: boolean; force?: boolean }): Promise<void>;
+  rmdir(path: string, options?: Abortable & Expecting): Promise<void>;
+  unlink(path: string, options?: Abortable & Expecting): Promise<void>;
   /**
    * Changes attributes by a merge patch (RFC 7396) in one commit, and returns them all: null removes
    * a member, objects merge, and anything else replaces. A string is DUST. With expectedRevision,
    * the patch is refused unless the node still has that revision.
    */
-  patch(place: Place, patch: Attributes | string, options?: { expectedRevision?: Integer }): Promise<Attributes>;
+  patch(place: Place, patch: Attributes | string, options?: Abortable & Expecting): Promise<Attributes>;
 
   /** Returns the versions that a path had, the oldest first. asOf(version.since) shows one. */
   history(path: string): Promise<Version[]>;
   snapshot(): Snapshot;
   asOf(revision: Revision): Snapshot;
   /** Names a revision, the latest by default, which forget then keeps. A tag that exists is moved. */
-  setTag(name: string, revision?: Revision): Promise<void>;
-  removeTag(name: string): Promise<void>;
+  setTag(name: string, revision?: Revision, options?: Abortable): Promise<void>;
+  removeTag(name: string, options?: Abortable): Promise<void>;
   /** Returns the tags in the order of their names. */
   tags(): Promise<Tag[]>;
   /** Drops for good the revisions that no rule keeps. */

@@ -281,6 +281,40 @@ withDatabase("a transaction is one revision, or nothing", async (db) => {
   assert.equal(db.info().lastRevision, revision);
 });
 
+withDatabase("a transaction reads its own edits, and runs again after a conflict", async (db) => {
+  await db.writeFile("/inbox/a", "a");
+  const warnings = [];
+  process.on("warning", (warning) => warnings.push(warning.code));
+  const large = randomBytes(9 << 20);
+  const seen = await db.atomically(async (tx) => {
+    const names = await tx.readdir("/inbox");
+    assert.equal(await tx.exists("/done"), false);
+    tx.rename("/inbox", "/done");
+    tx.writeFile("/done/large", large);
+    assert.deepEqual([await tx.readFile("/done/a", "utf8"), (await tx.stat("/done/large")).size], ["a", large.length]);
+    assert.ok(large.equals(await buffer(tx.createReadStream("/done/large"))));
+    if (names.length === 1) await db.writeFile("/inbox/b", "b");
+    return names;
+  });
+  assert.deepEqual([seen, await db.readdir("/done")], [["a", "b"], ["a", "b", "large"]]);
+  await db.writeFile("/large", large);
+  assert.ok(large.equals(await db.readFile("/large")));
+  assert.deepEqual(warnings, ["STARDUST_OUTSIDE_TRANSACTION"]);
+  const doomed = db.transaction(async (tx) => {
+    tx.unlink("/none");
+    assert.fail(await tx.exists("/other"));
+  });
+  await assert.rejects(doomed, /edit 1/);
+});
+
+withDatabase("a listing and a walk read one revision", async (db) => {
+  await db.transaction((tx) => Promise.all(Array.from({ length: 1500 }, (_, i) => tx.mkdir(`/d/${i}`, { recursive: true }))));
+  const [list, walk] = [db.list("/d"), db.walk()];
+  await Promise.all([list.next(), walk.next()]);
+  await db.rm("/d", { recursive: true });
+  assert.deepEqual([(await Readable.from(list).toArray()).length, (await Readable.from(walk).toArray()).length], [1499, 1500]);
+});
+
 withDatabase("no thread and no exit leaves a lock or a log", async (_, directory) => {
   const script = `
     const { Worker } = require("node:worker_threads");

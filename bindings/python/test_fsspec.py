@@ -340,9 +340,74 @@ def test_a_handler_that_closes_a_writer_stores_its_file(fs):
     assert fs.cat("text") == b"whole"
 
 
-def test_the_database_stays_open_and_others_write_meanwhile(fs):
+def test_others_that_ask_to_share_write_meanwhile_and_the_rest_wait(fs):
     with fs.open("held", "wb"):
         program = "import fsspec; fsspec.filesystem('stardust', database='db').pipe('other', b'text')"
         subprocess.run([sys.executable, "-c", program], check=True, timeout=120)
+        with pytest.raises(stardust.Error, match="in_use"):
+            stardust.Database("db", lock_timeout=0)
     assert fs.cat("other") == b"text"
+
+
+def test_the_database_is_closed_after_each_use_unless_it_is_kept_open(fs):
+    fs.pipe("a", b"a")
+    assert (os.listdir(), stardust.live_handles()) == (["db"], 0)
+    fsspec.filesystem("stardust", database="db", keep_open=600).pipe("b", b"b")
     assert stardust.live_handles() == 1
+    stardust.Database("db", lock_timeout=0).close()
+
+
+def test_an_encrypted_database_works_by_url_beside_its_own_handle(fs):
+    with stardust.Database("db", passphrase="secret") as db:
+        with fsspec.open("stardust://a::./db", "wb", passphrase="secret") as file:
+            file.write(b"text")
+        assert db.read_bytes("a") == b"text"
+        with pytest.raises(PermissionError):
+            fs.cat("a")
+
+
+def test_a_walk_and_a_glob_read_one_revision(fs, monkeypatch):
+    fs.pipe({"a/1": b"", "b/2": b""})
+    walk = fs.walk("/")
+    next(walk)
+    fs.mv("b/2", "a/2")
+    assert [files for _, _, files in walk] == [["1"], ["2"]]
+    ls = type(fs).ls
+
+    def disturbed(self, path, *arguments, **options):
+        if path == "/a":
+            monkeypatch.setattr(type(fs), "ls", ls)
+            fs.mv("a/1", "b/1")
+        return ls(self, path, *arguments, **options)
+
+    monkeypatch.setattr(type(fs), "ls", disturbed)
+    assert fs.glob("/*/*") == ["/a/1", "/a/2"]
+
+
+def test_a_transaction_removes_no_file_that_its_pattern_has_not_seen(fs):
+    fs.pipe("in/a", b"")
+    with pytest.raises(stardust.Error, match="stale_revision"), fs.transaction:
+        fs.rm("in/*")
+        fsspec.filesystem("stardust", database="db").pipe("in/b", b"")
+    assert fs.find("/") == ["/in/a", "/in/b"]
+
+
+def test_a_move_that_is_too_large_for_one_commit_is_several(fs, monkeypatch):
+    monkeypatch.setattr("stardust._fsspec_edits._STEPS", 3)
+    monkeypatch.setattr("stardust._fsspec_edits._READS", 5)
+    fs.pipe({"to/from/kept": b"", **{f"from/{number}": b"" for number in range(8)}})
+    fs.mv("from", "to", recursive=True)
+    assert (fs.ls("/", detail=False), len(fs.ls("to/from"))) == (["/to"], 9)
+    assert len({one["revision"] for one in fs.ls("to/from")}) > 2
+
+
+def test_a_pickled_file_system_equals_its_original_and_a_forked_worker_writes(fs):
+    assert pickle.loads(pickle.dumps(fs)) == fs != fsspec.filesystem("stardust", database="other")
+    program = """
+import multiprocessing, fsspec
+fs = fsspec.filesystem("stardust", database="db", lock_timeout=100)
+with fs.open("parent", "wb"), multiprocessing.get_context("fork").Pool(2) as pool:
+    pool.map(fs.touch, "abcd")
+"""
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=300)
+    assert fs.find("/") == ["/a", "/b", "/c", "/d", "/parent"]

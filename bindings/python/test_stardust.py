@@ -109,7 +109,7 @@ class Files(Case):
         for name in "xyz":
             self.db.write_bytes("/a/" + name, b"")
         self.db.rename("/a/x", "/a/b/x")
-        with mock.patch("stardust._database._PAGE", 2):
+        with mock.patch("stardust._snapshot._PAGE", 2):
             self.assertEqual(list(self.db.walk()), [("/", ["a"], []), ("/a", ["b"], ["y", "z"]), ("/a/b", [], ["x"])])
         self.assertEqual((self.db.isdir("a"), self.db.isfile("a"), self.db.exists("/a/y/z")), (True, False, False))
         self.db.rmtree("/a")

@@ -3,6 +3,7 @@
 import os
 import signal
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import stardust
@@ -24,6 +25,59 @@ class Transactions(Case):
         self.assertEqual(self.db.read_version("/live/f"), (content + b"!", tx.revision))
         self.assertEqual((self.db.listdir(), self.db.attributes("/live/f")["owner"]), (["live"], "ada"))
         self.assertRaisesRegex(ValueError, "closed", tx.mkdir, "/late")
+
+    def test_it_reads_one_revision_with_its_own_edits(self):
+        self.db.write_text("/d/old", "old")
+        with self.db.transaction() as tx:
+            self.assertFalse(tx.exists("/d/new"))
+            tx.write_bytes("/d/new", bytes(300_000))
+            tx.rename("/d", "/e")
+            tx.patch("/e/old", {"owner": "ada"})
+            with tx.open("/e/old") as file:
+                self.assertEqual((file.read(), tx.read_bytes("/e/new")), ("old", bytes(300_000)))
+            self.assertEqual(list(tx.walk()), [("/", ["e"], []), ("/e", [], ["new", "old"])])
+            self.assertEqual((tx.stat("/e/new")["size"], tx.attributes("/e/old")["owner"]), (300_000, "ada"))
+        self.assertEqual(self.db.listdir("/e"), ["new", "old"])
+
+    def test_a_read_does_not_hide_an_edit_that_is_refused(self):
+        with self.assertRaisesRegex(FileNotFoundError, "edit 1"), self.db.transaction() as tx:
+            tx.remove("/none")
+            tx.exists("/other")
+            self.fail()
+
+    def test_a_conflict_runs_the_function_again_until_the_deadline(self):
+        def archive(tx):
+            names = tx.listdir("/inbox")
+            tx.write_text("/archive", " ".join(names))
+            tx.rmtree("/inbox")
+            if len(names) < enough:
+                rival.submit(self.db.write_text, f"/inbox/{len(names)}", "").result()
+            return names
+
+        self.db.mkdir("/inbox")
+        with ThreadPoolExecutor(1) as rival:
+            enough = 2
+            self.assertEqual(self.db.atomically(archive), ["0", "1"])
+            self.db.mkdir("/inbox")
+            enough = 1_000_000
+            self.assertRaisesRegex(stardust.Error, "stale_revision|timed_out", self.db.atomically, archive, timeout=0.5)
+        self.assertEqual(self.db.read_text("/archive"), "0 1")
+
+    def test_a_conflict_that_no_writer_has_caused_is_raised_at_once(self):
+        calls = []
+        stale = self.db.write_text("/f", "old")["revision"]
+        self.db.write_text("/f", "new")
+        self.assertRaisesRegex(stardust.Error, "stale_revision", self.db.atomically, lambda tx: calls.append(tx.require("/f", stale)))
+        self.assertEqual(len(calls), 1)
+
+    def test_a_listing_and_a_walk_read_one_revision(self):
+        with self.db.transaction() as tx:
+            for number in range(1500):
+                tx.mkdir(f"/d/{number}", parents=True)
+        listing, walk = self.db.scandir("/d"), self.db.walk()
+        next(listing), next(walk)
+        self.db.rmtree("/d")
+        self.assertEqual((len(list(listing)), len(next(walk)[1])), (1499, 1500))
 
     def test_any_failure_commits_nothing(self):
         def swallowed(tx):

@@ -33,5 +33,7 @@ func stardust_db_patch(handle C.stardust_db, entity C.int64_t, patch C.stardust_
 	if err != nil {
 		return fail(err)
 	}
-	return give(d.db.Patch(int64(entity), given, int64(expectedRevision)))
+	return d.run(func() C.stardust_result {
+		return give(d.db.PatchContext(d.ctx, int64(entity), given, int64(expectedRevision)))
+	})
 }

@@ -20,12 +20,17 @@ type batch struct {
 	edits *stardust.Batch
 	of    *database
 	ctx   context.Context //nolint:containedctx // of its cancel handle
+	began int64           // the latest revision at its beginning
 
 	mu sync.Mutex
 	// unfinished counts the files that were begun and not added, by their paths.
 	unfinished map[string]int
 	// err is the first refusal of an argument, which the Batch has not seen.
 	err error
+}
+
+func newBatch(ctx context.Context, of *database, edits *stardust.Batch) *batch {
+	return &batch{edits: edits, of: of, ctx: ctx, unfinished: make(map[string]int)}
 }
 
 func (*batch) kind() kind { return kindBatch }
@@ -56,19 +61,28 @@ func stardust_db_batch(handle C.stardust_db, cancel C.stardust_cancel, into *C.s
 	if into == nil {
 		return fail(isNull("batch"))
 	}
-	d, badDatabase := openDatabase(handle)
-	ctx, badCancel := contextOf(cancel)
-	if err := cmp.Or(badDatabase, badCancel); err != nil {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	ctx, err := d.contextOf(cancel)
+	if err != nil {
+		return fail(err)
+	}
+	now, err := d.db.Snapshot()
+	if err != nil {
 		return fail(err)
 	}
 	edits := d.db.Tree().WithContext(ctx).NewBatch(nil)
 	if err := edits.Err(); err != nil {
 		return fail(err)
 	}
-	return hand(into, &batch{edits: edits, of: d, ctx: ctx, unfinished: make(map[string]int)})
+	b := newBatch(ctx, d, edits)
+	b.began = now.Revision()
+	return hand(into, b)
 }
 
-// inBatch checks the arguments that edits share, and calls add. Any error ends the batch.
+// inBatch checks the arguments that edits share, and calls add.
 func inBatch(handle C.stardust_batch, path *C.stardust_const_char, flags, allowed C.stardust_flags, add func(*batch, place) error) C.stardust_result {
 	b, err := get[*batch](table, uint64(handle))
 	if err != nil {
@@ -78,12 +92,17 @@ func inBatch(handle C.stardust_batch, path *C.stardust_const_char, flags, allowe
 	if err == nil {
 		err = add(b, p)
 	}
+	return b.outcome(err)
+}
+
+// outcome returns the result of an edit. Any error ends the batch.
+func (b *batch) outcome(err error) C.stardust_result {
 	if err == nil {
 		return 0
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.err = cmp.Or(b.err, err)
+	b.err = cmp.Or(b.err, b.edits.Err(), err) // a read may have ended it
 	b.discard()
 	return failEdit(b.err)
 }
@@ -100,12 +119,21 @@ func failEdit(err error) C.stardust_result {
 
 //export libstardust_batch_write_file
 func libstardust_batch_write_file(handle C.stardust_batch, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
-	return inBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p place) error {
-		source, err := view(data, length)
-		if err != nil {
-			return err
-		}
-		return b.edits.WriteFile(p.path, source, putOptions(flags, expected))
+	b, err := get[*batch](table, uint64(handle))
+	if err != nil {
+		return fail(err)
+	}
+	p, badPlace := b.of.at(path, flags, C.STARDUST_EXCLUSIVE)
+	var runner *database // only a guest's edit waits for another process
+	if b.of.db.IsGuest() {
+		runner = b.of
+	}
+	source, badData := runner.keep(data, length)
+	if err := cmp.Or(badPlace, badData); err != nil {
+		return b.outcome(err)
+	}
+	return runner.run(func() C.stardust_result {
+		return b.outcome(b.edits.WriteFile(p.path, source, putOptions(flags, expected)))
 	})
 }
 
@@ -130,7 +158,7 @@ func stardust_batch_create_file(handle C.stardust_batch, path *C.stardust_const_
 	if result != 0 {
 		return result
 	}
-	return hand(into, &stream{content: w})
+	return hand(into, &stream{content: w, of: w.place.of})
 }
 
 //export stardust_batch_make_directory
@@ -183,15 +211,31 @@ func stardust_batch_commit(handle C.stardust_batch, revision *C.int64_t) C.stard
 	if err != nil {
 		return fail(err)
 	}
-	defer b.discard()
-	if err := b.incomplete(); err != nil {
-		return failEdit(err)
+	if b.of.background {
+		return b.of.run(b.commitAsJob)
 	}
-	result, err := b.edits.Commit()
+	made, err := b.commit()
 	if err == nil && revision != nil {
-		*revision = C.int64_t(result.Revision)
+		*revision = C.int64_t(made)
 	}
 	return failEdit(err)
+}
+
+func (b *batch) commitAsJob() C.stardust_result {
+	revision, err := b.commit()
+	if err != nil {
+		return failEdit(err)
+	}
+	return giveValue(revision, nil)
+}
+
+func (b *batch) commit() (revision int64, err error) {
+	defer b.discard()
+	if err := b.incomplete(); err != nil {
+		return 0, err
+	}
+	result, err := b.edits.Commit()
+	return result.Revision, err
 }
 
 //export stardust_batch_release

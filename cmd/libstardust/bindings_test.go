@@ -16,12 +16,13 @@ func (l *library) testBindings(t *testing.T) {
 	found := []string{"STARDUST_LIBRARY=" + l.installed("lib/libstardust.so"), "PYTHONDONTWRITEBYTECODE=1"}
 	t.Run("Python", func(t *testing.T) {
 		compareExamples(t, runIn(t, ".", found, need.Program(t, need.Python), filepath.Join(bindings, "python", "example.py"), workDir(t)))
-		runIn(t, filepath.Join(bindings, "python"), found, need.Program(t, need.Python), "-m", "unittest", "test_stardust", "test_files", "test_transactions")
+		runIn(t, filepath.Join(bindings, "python"), found, need.Program(t, need.Python), "-m", "unittest", "test_stardust", "test_files", "test_transactions", "test_workers")
 	})
 	t.Run("Node", func(t *testing.T) {
 		need.Ask(t, need.Koffi)
 		compareExamples(t, runIn(t, ".", found, need.Program(t, need.Node), filepath.Join(bindings, "node", "example.js"), workDir(t)))
 		runIn(t, filepath.Join(bindings, "node"), found, need.Program(t, need.Node), "stardust.test.js")
+		runIn(t, filepath.Join(bindings, "node"), found, need.Program(t, need.Node), "workers.test.js")
 	})
 	example := filepath.Join(bindings, "cpp", "example.cpp")
 	t.Run("g++", func(t *testing.T) { l.testCPlusPlus(t, "g++", example, need.CXX, need.GCCSanitizers) })

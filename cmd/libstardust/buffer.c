@@ -2,7 +2,7 @@
 
 #include "_cgo_export.h"
 
-/* The functions of stardust.h that take a buffer. An empty one may have any
+/* The functions of stardust.h that take a buffer or a context. Those may have any
  * address, even one that means something to Go's garbage collector, so Go gets
  * all of them as numbers. */
 
@@ -40,4 +40,12 @@ STARDUST_EXPORT stardust_result stardust_db_read_file(stardust_db db, const char
 
 STARDUST_EXPORT stardust_result stardust_snapshot_read_file(stardust_snapshot snapshot, const char *path, void *buffer, size_t length, stardust_version *version) {
 	return libstardust_snapshot_read_file(snapshot, path, (uintptr_t)buffer, length, version);
+}
+
+STARDUST_EXPORT stardust_result stardust_batch_read_file(stardust_batch batch, const char *path, void *buffer, size_t length, stardust_version *version) {
+	return libstardust_batch_read_file(batch, path, (uintptr_t)buffer, length, version);
+}
+
+STARDUST_EXPORT stardust_result stardust_db_atomically(stardust_db db, stardust_build_fn build, void *context, int64_t milliseconds, int64_t *revision) {
+	return libstardust_db_atomically(db, build, (uintptr_t)context, milliseconds, revision);
 }

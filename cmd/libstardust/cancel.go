@@ -29,6 +29,14 @@ func contextOf(handle C.stardust_cancel) (context.Context, error) {
 	return c.ctx, nil
 }
 
+// contextOf returns the context of a cancel handle, or for 0 that which the database is bound to.
+func (d *database) contextOf(handle C.stardust_cancel) (context.Context, error) {
+	if handle == 0 {
+		return d.ctx, nil
+	}
+	return contextOf(handle)
+}
+
 //export stardust_cancel_new
 func stardust_cancel_new() C.stardust_cancel {
 	ctx, cancel := context.WithCancel(context.Background())

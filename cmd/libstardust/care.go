@@ -21,7 +21,7 @@ func stardust_db_backup(handle C.stardust_db, path *C.stardust_const_char, watch
 		return fail(err)
 	}
 	to := C.GoString(path)
-	return watched(d, watch, func(ctx context.Context, w *watcher) (*stardust.Document, error) {
+	return watched(d, callbacksOf(watch), func(ctx context.Context, w *watcher) (*stardust.Document, error) {
 		return nil, d.db.Backup(ctx, to, &stardust.BackupOptions{Progress: w.copied()})
 	})
 }
@@ -50,7 +50,7 @@ func stardust_db_check(handle C.stardust_db, watch *C.stardust_const_watch) C.st
 		// A check waits for the one before it, which may wait for this callback.
 		return fail(refused(stardust.StatusInvalidArgument, "a callback can't check the database that its call works on"))
 	}
-	return watched(d, watch, func(ctx context.Context, w *watcher) (*stardust.Document, error) {
+	return watched(d, callbacksOf(watch), func(ctx context.Context, w *watcher) (*stardust.Document, error) {
 		options := &stardust.CheckOptions{Progress: w.checked()}
 		if w.calls.problem != nil {
 			options.Problem = func(err error) { w.problem("", false, err) }

@@ -32,6 +32,10 @@ static inline int stardust_run_problem(stardust_problem_fn fn, uintptr_t context
 	return fn((void *)context, path, skipped, error);
 }
 
+static inline stardust_result stardust_run_build(stardust_build_fn fn, uintptr_t context, stardust_batch batch) {
+	return fn((void *)context, batch);
+}
+
 /* Strings that are there for good. */
 static inline const char *stardust_text_status(stardust_status status) {
 	switch (status) {

@@ -17,24 +17,50 @@ import (
 	"github.com/stardustdb/stardust/cmd/libstardust/internal/appends"
 )
 
-// database is an open database, with the threads that run callbacks of calls on
-// it: those may not close it, as they would wait for themselves.
+// database is what a handle of a database stands for. See stardust_db_bind for those that are bound.
 type database struct {
 	entry
+	*opened
+	ctx               context.Context //nolint:containedctx // of the cancel handle that it is bound to
+	bound, background bool
+}
+
+// opened is an open database, with the threads that run callbacks of calls on
+// it: those may not close it, as they would wait for themselves.
+type opened struct {
 	db       *stardust.DB
 	dir      string // of its file
 	appender *appends.Appender
 	closed   atomic.Bool
 	// unbind keeps the cancel handle that it was opened with from closing it.
 	unbind func() bool
+	// unlist tells forks that it is closed. It may be called again.
+	unlist func()
 
-	mu        sync.Mutex
-	callbacks map[uintptr]int
+	mu          sync.Mutex
+	callbacks   map[uintptr]int
+	stopLeaving func() // nil before stardust_db_leave
 }
 
 func (*database) kind() kind { return kindDB }
 
-func (d *database) discard() { _ = d.db.Close() }
+func (d *database) discard() {
+	if !d.bound {
+		_ = d.close() // nobody is left to tell
+	}
+}
+
+func (o *opened) close() error {
+	o.mu.Lock()
+	o.closed.Store(true)
+	stop := o.stopLeaving
+	o.mu.Unlock()
+	if stop != nil {
+		stop()
+	}
+	defer o.unlist()
+	return o.db.Close()
+}
 
 func openDatabase(handle C.stardust_db) (*database, error) {
 	return get[*database](table, uint64(handle))
@@ -88,12 +114,13 @@ func stardust_db_open_until(path *C.stardust_const_char, options C.stardust_docu
 		return fail(err)
 	}
 	file := C.GoString(path)
-	db, err := stardust.Open(file, parsed)
+	db, unlist, err := openUnshared(file, parsed)
 	if err != nil {
 		return fail(err)
 	}
 	absolute, _ := filepath.Abs(file) // Open has done the same
-	d := &database{db: db, dir: filepath.Dir(absolute), appender: appends.New(db.Tree())}
+	d := &database{ctx: context.Background()}
+	d.opened = &opened{db: db, dir: filepath.Dir(absolute), appender: appends.New(db.Tree()), unlist: sync.OnceFunc(unlist)}
 	d.unbind = context.AfterFunc(lifetime, d.discard)
 	return hand(into, d)
 }
@@ -131,18 +158,17 @@ func openOptions(handle C.stardust_document) (*stardust.Options, error) {
 //export stardust_db_close
 func stardust_db_close(handle C.stardust_db) C.stardust_result {
 	d, err := openDatabase(handle)
-	if err == nil && d.inCallback() {
+	if err == nil && !d.bound && d.inCallback() {
 		return fail(refused(stardust.StatusInvalidArgument, "a callback can't close the database that its call works on"))
 	}
 	if err == nil {
 		d, err = end[*database](table, uint64(handle))
 	}
-	if err != nil {
+	if err != nil || d.bound {
 		return fail(err)
 	}
 	d.unbind()
-	d.closed.Store(true)
-	return fail(d.db.Close())
+	return fail(d.close())
 }
 
 //export stardust_db_plugin_call
@@ -151,7 +177,15 @@ func stardust_db_plugin_call(handle C.stardust_db, plugin, operation *C.stardust
 	if err != nil {
 		return fail(err)
 	}
-	return give(pluginCall(d.db.Call, plugin, operation, request))
+	name, op, err := pluginNames(plugin, operation)
+	if err != nil {
+		return fail(err)
+	}
+	r, err := borrow(request, false)
+	if err != nil {
+		return fail(err)
+	}
+	return d.run(func() C.stardust_result { return give(callOf(d, d.objects())(name, op, r)) })
 }
 
 //export stardust_db_call
@@ -163,7 +197,7 @@ func stardust_db_call(handle C.stardust_db, plugin, operation *C.stardust_const_
 	if err != nil {
 		return fail(err)
 	}
-	returned, err := pluginCall(d.db.Call, plugin, operation, request)
+	returned, err := pluginCall(callOf(d, d.objects()), plugin, operation, request)
 	if err != nil {
 		return fail(err)
 	}

@@ -30,14 +30,19 @@ func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char
 	if err != nil {
 		return fail(err)
 	}
-	source, err := view(data, length)
+	source, err := p.of.keep(data, length)
 	if err != nil {
 		return fail(err)
 	}
+	return p.of.run(func() C.stardust_result { return p.write(source, flags, expected) })
+}
+
+func (p place) write(source []byte, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
 	var written stardust.Record
+	var err error
 	options := putOptions(flags, expected)
 	if flags&C.STARDUST_APPEND != 0 {
-		written, err = p.of.appender.Append(p.path, io.NewSectionReader(bytes.NewReader(source), 0, int64(length)), *options)
+		written, err = p.of.appender.Append(p.of.ctx, p.path, io.NewSectionReader(bytes.NewReader(source), 0, int64(len(source))), *options)
 	} else {
 		written, err = p.tree().WriteFile(p.path, source, options)
 	}
@@ -92,7 +97,7 @@ func stardust_db_create_file_if(handle C.stardust_db, path *C.stardust_const_cha
 	if err != nil {
 		return fail(p.putError(err, expected))
 	}
-	return hand(into, &stream{content: w})
+	return hand(into, &stream{content: w, of: p.of})
 }
 
 // newUpload returns the writer of a whole file.
@@ -117,7 +122,7 @@ func (p place) newAppend(options *stardust.PutOptions, shared bool) (*fileWriter
 	}
 	more := spool.In(p.of.dir)
 	w := &fileWriter{place: p, to: more, free: more.Close, finish: func() (*stardust.Document, error) {
-		written, err := p.of.appender.Append(p.path, more.Reader(), *options)
+		written, err := p.of.appender.Append(p.of.ctx, p.path, more.Reader(), *options)
 		return nodeDocument(written, p.putError(err, expected))
 	}}
 	w.size.Store(old.Size)

@@ -30,7 +30,7 @@ func stardust_db_forget(handle C.stardust_db, options C.stardust_document, cance
 	if err != nil {
 		return fail(err)
 	}
-	ctx, err := contextOf(cancel)
+	ctx, err := d.contextOf(cancel)
 	if err != nil {
 		return fail(err)
 	}
@@ -39,11 +39,13 @@ func stardust_db_forget(handle C.stardust_db, options C.stardust_document, cance
 	if err := readOptions(options, set); err != nil {
 		return fail(err)
 	}
-	r, err := d.db.Forget(ctx, given)
-	if err != nil {
-		return fail(err)
-	}
-	return give(documentOf(forgetReport{r.Kept, r.Forgotten, r.Versions, r.Payloads, r.PayloadBytes, r.Chunks, r.ChunkBytes}))
+	return d.run(func() C.stardust_result {
+		r, err := d.db.Forget(ctx, given)
+		if err != nil {
+			return fail(err)
+		}
+		return give(documentOf(forgetReport{r.Kept, r.Forgotten, r.Versions, r.Payloads, r.PayloadBytes, r.Chunks, r.ChunkBytes}))
+	})
 }
 
 func setForgetOption(o *stardust.ForgetOptions, name string, value stardust.Value) (err error) {
@@ -89,13 +91,15 @@ func stardust_db_compact(handle C.stardust_db, cancel C.stardust_cancel) C.stard
 	if err != nil {
 		return fail(err)
 	}
-	ctx, err := contextOf(cancel)
+	ctx, err := d.contextOf(cancel)
 	if err != nil {
 		return fail(err)
 	}
-	r, err := d.db.Compact(ctx, nil)
-	if err != nil {
-		return fail(err)
-	}
-	return give(documentOf(compactReport{r.SizeBefore, r.SizeAfter, r.StoredBefore, r.StoredAfter, r.Waiting}))
+	return d.run(func() C.stardust_result {
+		r, err := d.db.Compact(ctx, nil)
+		if err != nil {
+			return fail(err)
+		}
+		return give(documentOf(compactReport{r.SizeBefore, r.SizeAfter, r.StoredBefore, r.StoredAfter, r.Waiting}))
+	})
 }

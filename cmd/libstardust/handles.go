@@ -24,13 +24,14 @@ const (
 	kindCancel
 	kindResult
 	kindBatch
+	kindJob
 )
 
 // kindBits is how many bits of a handle its kind takes.
 const kindBits = 4
 
 func (k kind) String() string {
-	return [1 << kindBits]string{"nothing", "a database", "a document", "a stream", "a snapshot", "a hold", "a cancel handle", "a result", "a batch"}[k&(1<<kindBits-1)]
+	return [1 << kindBits]string{"nothing", "a database", "a document", "a stream", "a snapshot", "a hold", "a cancel handle", "a result", "a batch", "a job"}[k&(1<<kindBits-1)]
 }
 
 // object is what a handle may stand for. Its kind doesn't depend on its value.
@@ -51,6 +52,8 @@ type handles struct {
 	// segments hold the slots; segment i has firstSlots<<i of them, when there
 	// are so many.
 	segments [indexBits]atomic.Pointer[[]slot]
+
+	jobsEnded counter
 
 	mu   sync.Mutex
 	free []uint64 // indexes of slots without an object
@@ -82,6 +85,8 @@ func (e *entry) place() *entry { return e }
 func newHandles() *handles {
 	return &handles{first: 1<<8 + rand.Uint64N(generationMask/4)}
 }
+
+func kindOf(handle uint64) kind { return kind(handle & (1<<kindBits - 1)) }
 
 func indexOf(handle uint64) uint64 { return handle >> kindBits & (1<<indexBits - 1) }
 
@@ -189,11 +194,11 @@ func (h *handles) release(handle uint64) {
 
 // refuse says what is wrong with a handle that is not a live one of a kind.
 func (h *handles) refuse(handle uint64, want kind) error {
-	got := kind(handle & (1<<kindBits - 1))
+	got := kindOf(handle)
 	switch {
 	case handle == 0:
 		return refused(stardust.StatusInvalidArgument, "the handle of "+want.String()+" is 0, which is never valid")
-	case got == 0 || got > kindBatch || !h.gave(handle):
+	case got == 0 || got > kindJob || !h.gave(handle):
 		return refused(stardust.StatusInvalidArgument, "the handle of "+want.String()+" was not issued by this library")
 	case got != want:
 		return refused(stardust.StatusInvalidArgument, "the handle refers to "+got.String()+", where "+want.String()+" is needed")

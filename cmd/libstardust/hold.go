@@ -24,7 +24,7 @@ func stardust_db_hold_writes(handle C.stardust_db, cancel C.stardust_cancel, int
 	if err != nil {
 		return fail(err)
 	}
-	ctx, err := contextOf(cancel)
+	ctx, err := d.contextOf(cancel)
 	if err != nil {
 		return fail(err)
 	}

@@ -8,7 +8,7 @@ import "C"
 import (
 	"cmp"
 	"errors"
-	"strconv"
+	"iter"
 	"strings"
 	"time"
 
@@ -36,13 +36,10 @@ func inDatabase(handle C.stardust_db, path *C.stardust_const_char, flags, allowe
 }
 
 func (d *database) at(path *C.stardust_const_char, flags, allowed C.stardust_flags) (place, error) {
-	switch {
-	case path == nil:
+	if path == nil {
 		return place{}, isNull("path")
-	case flags&^allowed != 0:
-		return place{}, refused(stardust.StatusInvalidArgument, "flags: this call does not take "+strconv.Itoa(int(flags&^allowed)))
 	}
-	return place{d.db, d, d.db.Objects(), withoutDots(C.GoString(path)), d.db.Snapshot}, nil
+	return place{d.db, d, d.objects(), withoutDots(C.GoString(path)), d.db.Snapshot}, checkFlags(flags, allowed)
 }
 
 func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (place, error) {
@@ -183,6 +180,13 @@ type datedNode struct {
 
 func (p place) stat() (datedNode, error) {
 	info, err := p.tree().Stat(p.path)
+	if err != nil {
+		return datedNode{}, err
+	}
+	return p.dated(&info)
+}
+
+func (p place) dated(info *stardust.FileInfo) (_ datedNode, err error) {
 	r, modified := info.Record, info.ModTime()
 	year := modified.UTC().Year()
 	if year < 0 || year > 9999 { // RFC 3339 has four digits
@@ -211,17 +215,35 @@ func stardust_snapshot_list(handle C.stardust_snapshot, path, after *C.stardust_
 	return giveValue(p.list(C.GoString(after), uint64(limit)))
 }
 
-func (p place) list(after string, limit uint64) ([]node, error) {
-	directory, err := p.resolveDirectory()
-	if err != nil {
-		return nil, err
+// list finds the directory and its nodes at one revision. It takes no pin that would wait for a
+// forget, and so begins again if one has come between.
+func (p place) list(after string, limit uint64) (page []node, err error) {
+	for forgotten := int64(-1); ; {
+		at, failed := p.snapshot()
+		if failed != nil || at.Revision() == forgotten {
+			return nil, cmp.Or(failed, err)
+		}
+		p.objects, forgotten = at.Objects(), at.Revision()
+		var directory stardust.Record
+		directory, err = p.resolveDirectory()
+		if err == nil {
+			page, err = firstNodes(p.tree().ChildrenAfter(directory.Entity, after), limit)
+		}
+		if err == nil || asError(err).Code != stardust.CodeForgotten {
+			return page, err
+		}
 	}
+}
+
+// firstNodes returns those of a listing up to a limit, or all for 0.
+func firstNodes(listing iter.Seq2[stardust.Record, error], limit uint64) ([]node, error) {
 	page := []node{}
-	for r, err := range p.tree().ChildrenAfter(directory.Entity, after) {
+	for r, err := range listing {
 		if err != nil {
 			return nil, err
 		}
-		if page = append(page, node(r)); uint64(len(page)) == limit {
+		page = append(page, node(r))
+		if uint64(len(page)) == limit {
 			break
 		}
 	}
@@ -258,7 +280,7 @@ func stardust_db_make_directory(handle C.stardust_db, path *C.stardust_const_cha
 	if err != nil {
 		return fail(err)
 	}
-	return giveNode(p.tree().Mkdir(p.path, mkdirOptions(flags)))
+	return p.of.run(func() C.stardust_result { return giveNode(p.tree().Mkdir(p.path, mkdirOptions(flags))) })
 }
 
 //export stardust_db_move
@@ -273,7 +295,9 @@ func stardust_db_move_if(handle C.stardust_db, from, to *C.stardust_const_char, 
 	if err := cmp.Or(badFrom, badTo); err != nil {
 		return fail(err)
 	}
-	return giveNode(source.tree().Rename(source.path, target.path, renameOptions(flags, expected)))
+	return source.of.run(func() C.stardust_result {
+		return giveNode(source.tree().Rename(source.path, target.path, renameOptions(flags, expected)))
+	})
 }
 
 //export stardust_db_remove
@@ -287,5 +311,5 @@ func stardust_db_remove_if(handle C.stardust_db, path *C.stardust_const_char, fl
 	if err != nil {
 		return fail(err)
 	}
-	return fail(p.tree().Delete(p.path, deleteOptions(flags, expected)))
+	return p.of.run(func() C.stardust_result { return fail(p.tree().Delete(p.path, deleteOptions(flags, expected))) })
 }

@@ -160,6 +160,13 @@ func libstardust_result_release(handle C.stardust_result) C.stardust_status {
 	if handle == noRoom {
 		return C.STARDUST_OK
 	}
+	if kindOf(uint64(handle)) == kindJob {
+		j, err := end[*job](table, uint64(handle))
+		if err == nil {
+			j.discard()
+		}
+		return statusOf(err)
+	}
 	r, err := end[*result](table, uint64(handle))
 	if err != nil {
 		return statusOf(err)

@@ -37,9 +37,10 @@
  * The library runs threads of its own from the moment it is loaded. Do not unload it.
  *
  * Fork. Those threads do not survive fork(): the child must not call the library,
- * not even to end a handle, before exec(). The parent goes on as before. Its files
- * are closed on exec, and stardust_db_close frees the database for others even
- * while such a child lives.
+ * not even to end a handle, before exec(). The parent goes on as before. On Linux,
+ * with /proc, the child lets go of the parent's locks, pins, sockets and temporary
+ * files as it begins. Elsewhere it keeps them until it calls exec() or ends, but
+ * stardust_db_close frees the database for others even while such a child lives.
  *
  * Signals. The library's threads block the signals that others send, so those
  * reach the program's threads, and sigwait() and signalfd() work. The exceptions
@@ -62,7 +63,7 @@ extern "C" {
  * The version of this interface. It grows when functions are added; a library
  * with another major part (the version divided by 1000) is not compatible.
  */
-#define STARDUST_ABI_VERSION 1004
+#define STARDUST_ABI_VERSION 1005
 
 /* Why a call failed: the statuses of docs/objects.md. */
 typedef int32_t stardust_status;
@@ -103,7 +104,8 @@ enum {
 	STARDUST_RECURSIVE = 4, /* also the directories above it, or all beneath it */
 	STARDUST_DIRECTORY = 8, /* the path must be a directory */
 	STARDUST_SHARED = 16,   /* others may write the file during an append; since version 1003 */
-	STARDUST_IF_EXISTS = 32 /* there need be nothing to remove; since version 1004 */
+	STARDUST_IF_EXISTS = 32, /* there need be nothing to remove; since version 1004 */
+	STARDUST_BACKGROUND = 64 /* writes return a job; since version 1005 */
 };
 
 typedef uint64_t stardust_db;       /* an open database; stardust_db_close */
@@ -229,6 +231,7 @@ stardust_status stardust_document_release(stardust_document document);
  *   guest         false waits for a running serve, mount or watch as for any writer
  *   shared        true lets any number of processes and handles write the file:
  *                 one holds it, and when that ends, one of its guests takes over
+ *   sharedOnly    true, with shared, admits no guest that has not asked to share
  *   compression   none or zstd, for new content
  *   encryption    {passphrase "..." identities [...] recipients [...]}: a new file
  *                 gets all these keys, and any one opens it; with optional true, a
@@ -382,7 +385,8 @@ stardust_result stardust_db_resolve(stardust_db db, const char *path, int64_t *e
 stardust_result stardust_db_stat(stardust_db db, const char *path);
 
 /* Returns an array of a directory's nodes in the byte order of their names: those
- * behind the name after (NULL: from the first), at most limit (0: all). */
+ * behind the name after (NULL: from the first), at most limit (0: all). One call
+ * reads one revision. To read one revision in several calls, list a snapshot. */
 stardust_result stardust_db_list(stardust_db db, const char *path, const char *after, size_t limit);
 
 /* Opens a reader of a file's content, which later writes don't change. Until it is
@@ -446,7 +450,7 @@ stardust_result stardust_db_remove_if(stardust_db db, const char *path, stardust
 /*
  * Begins a batch: up to 100,000 edits that become one revision, or nothing
  * (docs/transactions.md). They take effect at the commit, in their order, and each
- * sees those before it. No read sees them until then. cancel may be 0.
+ * sees those before it. Until then only the batch's own reads see them. cancel may be 0.
  *
  * The edits are like the calls of a database, but return no node, and take no
  * STARDUST_APPEND. One that fails ends the batch, and the commit returns its error
@@ -476,6 +480,84 @@ stardust_result stardust_batch_commit(stardust_batch batch, int64_t *revision);
 /* Ends a batch, and drops it unless it was committed. Returns STARDUST_OK, or
  * STARDUST_CLOSED or STARDUST_INVALID_ARGUMENT for what is no live batch. */
 stardust_status stardust_batch_release(stardust_batch batch);
+
+/* ---- Batches that read: since version 1005 -------------------------------- */
+
+/*
+ * These read the revision that was the latest at the batch's first read, with the
+ * batch's edits. The commit returns STARDUST_CONFLICT stale_revision if another
+ * writer has changed what was read: a node, the absence of one, or a listing.
+ *
+ * A read that finds nothing does not end the batch. One that follows an edit which
+ * cannot be made does, and returns that edit's error. So does one beyond 100,000
+ * paths and listed names: STARDUST_INVALID_ARGUMENT too_large.
+ *
+ * A node that the batch has made has a negative entity and the revision 0. Read a
+ * stream before the batch ends.
+ */
+stardust_result stardust_batch_stat(stardust_batch batch, const char *path);
+stardust_result stardust_batch_attributes(stardust_batch batch, const char *path);
+stardust_result stardust_batch_list(stardust_batch batch, const char *path);
+stardust_result stardust_batch_open_file(stardust_batch batch, const char *path, stardust_stream *stream);
+stardust_result stardust_batch_read_file(stardust_batch batch, const char *path, void *buffer, size_t length, stardust_version *version);
+
+/* Reads and edits a batch, which it neither commits nor releases. It returns 0, or
+ * the result of a call that failed, which the library takes over. It runs on the
+ * calling thread, and must return: no longjmp, no C++ exception. */
+typedef stardust_result (*stardust_build_fn)(void *context, stardust_batch batch);
+
+/*
+ * Calls build with a new batch, and commits that unless build returns a failure.
+ * After stale_revision it pauses and begins again, so build must have no other effect
+ * than its edits. It returns the last conflict when the milliseconds are over, and at
+ * once one that no other writer can have caused. The milliseconds also end a wait
+ * for a holder. With 0 it tries for 30 seconds, and waits without a limit. revision
+ * is as for stardust_batch_commit.
+ */
+stardust_result stardust_db_atomically(stardust_db db, stardust_build_fn build, void *context, int64_t milliseconds, int64_t *revision);
+
+/* For a program that begins again by itself. Gives the pause that
+ * stardust_db_atomically would make after this batch's conflict, which follows a
+ * number of earlier ones. Gives -1 if no other writer can have caused it. */
+stardust_result stardust_batch_backoff(stardust_batch batch, int32_t conflicts, int64_t *microseconds);
+
+/* ---- Waiting: since version 1005 ------------------------------------------ */
+
+/*
+ * Gives another handle of the same database. Its writes stop waiting once cancel is
+ * canceled, and so do those of the batches and uploads that it begins. Such a write
+ * returns STARDUST_CANCELED if nothing has changed, and STARDUST_UNAVAILABLE
+ * unknown_outcome if the holder may have made it. cancel may be 0. It also stands
+ * in where a call takes a cancel handle and is given 0.
+ *
+ * stardust_db_close of that handle ends the handle alone. Flags: STARDUST_BACKGROUND.
+ *
+ * With that flag, the calls that may wait for a commit or a holder return a job in
+ * place of their result, and go on in the background. They copy the caller's bytes.
+ * Documents must stay live until the job has ended. These calls are stardust_db_
+ * plugin_call, write_file, make_directory, move, remove (also with _if), patch,
+ * set_tag, remove_tag, forget, compact, and both imports without callbacks;
+ * stardust_stream_write and finish; a guest's stardust_batch_write_file; and
+ * stardust_batch_commit, which then returns its revision as a document.
+ */
+stardust_result stardust_db_bind(stardust_db db, stardust_cancel cancel, stardust_flags flags, stardust_db *bound);
+
+/* Returns 0 while *result is a job that goes on. Otherwise it returns 1, and has
+ * replaced a job by its result. stardust_result_release ends a job's handle, and
+ * lets its call go on. */
+int stardust_result_poll(stardust_result *result);
+
+/* Returns how many jobs of this process have ended. While that equals seen, it waits
+ * for the next, at most for some milliseconds. */
+uint64_t stardust_jobs_wait(uint64_t seen, int64_t milliseconds);
+
+/* Returns 1 while the database writes through another process, and otherwise 0. */
+int stardust_db_is_guest(stardust_db db);
+
+/* Announces a close that will follow the program's last writes. From now on, as during
+ * stardust_db_close, a holder that does not answer for two seconds is given up, and
+ * the writes fail. Returns as stardust_cancel_now does. */
+stardust_status stardust_db_leave(stardust_db db);
 
 /* ---- Attributes and tags: since version 1003 ------------------------------ */
 

@@ -16,6 +16,7 @@ import (
 type stream struct {
 	entry
 	content
+	of *database // nil for the reader of a file
 	// position is held while a call moves it: one read in C may take several in Go.
 	position sync.Mutex
 }
@@ -54,11 +55,11 @@ func stardust_db_plugin_stream_open(handle C.stardust_db, plugin, operation *C.s
 	if err != nil {
 		return fail(err)
 	}
-	s, err := d.db.Stream(name, op, r)
+	s, err := d.objects().Stream(name, op, r)
 	if err != nil {
 		return fail(err)
 	}
-	return hand(into, &stream{content: s})
+	return hand(into, &stream{content: s, of: d})
 }
 
 //export libstardust_stream_write
@@ -67,12 +68,14 @@ func libstardust_stream_write(handle C.stardust_stream, data C.uintptr_t, length
 	if err != nil {
 		return fail(err)
 	}
-	source, err := view(data, length)
+	source, err := s.of.keep(data, length)
 	if err != nil {
 		return fail(err)
 	}
-	_, err = s.Write(source)
-	return fail(err)
+	return s.of.run(func() C.stardust_result {
+		_, err := s.Write(source)
+		return fail(err)
+	})
 }
 
 //export stardust_stream_finish
@@ -81,7 +84,7 @@ func stardust_stream_finish(handle C.stardust_stream) C.stardust_result {
 	if err != nil {
 		return fail(err)
 	}
-	return give(s.Finish())
+	return s.of.run(func() C.stardust_result { return give(s.Finish()) })
 }
 
 //export libstardust_stream_read

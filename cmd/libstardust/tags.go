@@ -6,7 +6,6 @@ package main
 import "C"
 
 import (
-	"context"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -14,7 +13,7 @@ import (
 )
 
 // withName checks the arguments that the calls of this file share.
-func withName(handle C.stardust_db, name *C.stardust_const_char) (*stardust.DB, string, error) {
+func withName(handle C.stardust_db, name *C.stardust_const_char) (*database, string, error) {
 	d, err := openDatabase(handle)
 	if err != nil {
 		return nil, "", err
@@ -22,7 +21,7 @@ func withName(handle C.stardust_db, name *C.stardust_const_char) (*stardust.DB, 
 	if name == nil {
 		return nil, "", isNull("name")
 	}
-	return d.db, C.GoString(name), nil
+	return d, C.GoString(name), nil
 }
 
 //export stardust_db_find_revision
@@ -30,11 +29,11 @@ func stardust_db_find_revision(handle C.stardust_db, name *C.stardust_const_char
 	if into == nil {
 		return fail(isNull("revision"))
 	}
-	db, text, err := withName(handle, name)
+	d, text, err := withName(handle, name)
 	if err != nil {
 		return fail(err)
 	}
-	revision, err := history.Resolve(db, text, time.Now())
+	revision, err := history.Resolve(d.db, text, time.Now())
 	if err != nil {
 		return fail(err)
 	}
@@ -44,20 +43,20 @@ func stardust_db_find_revision(handle C.stardust_db, name *C.stardust_const_char
 
 //export stardust_db_set_tag
 func stardust_db_set_tag(handle C.stardust_db, name *C.stardust_const_char, revision C.int64_t) C.stardust_result {
-	db, tag, err := withName(handle, name)
+	d, tag, err := withName(handle, name)
 	if err != nil {
 		return fail(err)
 	}
-	return fail(db.SetTag(context.Background(), tag, int64(revision)))
+	return d.run(func() C.stardust_result { return fail(d.db.SetTag(d.ctx, tag, int64(revision))) })
 }
 
 //export stardust_db_remove_tag
 func stardust_db_remove_tag(handle C.stardust_db, name *C.stardust_const_char) C.stardust_result {
-	db, tag, err := withName(handle, name)
+	d, tag, err := withName(handle, name)
 	if err != nil {
 		return fail(err)
 	}
-	return fail(db.RemoveTag(context.Background(), tag))
+	return d.run(func() C.stardust_result { return fail(d.db.RemoveTag(d.ctx, tag)) })
 }
 
 //export stardust_db_tags

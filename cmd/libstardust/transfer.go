@@ -111,12 +111,21 @@ func importInto(handle C.stardust_db, from *C.stardust_const_char, target func()
 	if err != nil {
 		return fail(err)
 	}
-	root, err := os.OpenRoot(C.GoString(from))
+	source, calls := C.GoString(from), callbacksOf(watch)
+	run := func() C.stardust_result { return d.importFrom(source, target, given, calls) }
+	if calls.none() {
+		return d.run(run)
+	}
+	return run()
+}
+
+func (d *database) importFrom(source string, target func() (int64, error), given *transferOptions, calls callbacks) C.stardust_result {
+	root, err := os.OpenRoot(source)
 	if err != nil {
 		return fail(sourceError(err))
 	}
 	defer root.Close()
-	return watched(d, watch, func(ctx context.Context, w *watcher) (*stardust.Document, error) {
+	return watched(d, calls, func(ctx context.Context, w *watcher) (*stardust.Document, error) {
 		into, err := target()
 		if err != nil {
 			return withReport(newTransferReport(nil), err)
@@ -155,7 +164,7 @@ func export(d *database, objects stardust.Objects, entity C.int64_t, to *C.stard
 		return fail(err)
 	}
 	target := C.GoString(to)
-	return watched(d, watch, func(ctx context.Context, w *watcher) (*stardust.Document, error) {
+	return watched(d, callbacksOf(watch), func(ctx context.Context, w *watcher) (*stardust.Document, error) {
 		report, err := objects.Tree().Export(ctx, int64(entity), target, &stardust.ExportOptions{
 			Workers: given.workers, Replace: given.replace, Progress: w.transferred(), Problem: w.left(),
 			Exclude: given.exclude, Delete: given.delete, DeleteExcluded: given.deleteExcluded, Guards: given.guards,

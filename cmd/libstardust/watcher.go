@@ -33,21 +33,27 @@ type callbacks struct {
 	cancel   C.stardust_cancel
 }
 
-// watched runs a call with the callbacks and the cancel handle of given,
-// which may be nil.
-func watched(d *database, given *C.stardust_const_watch, call func(context.Context, *watcher) (*stardust.Document, error)) C.stardust_result {
-	w := &watcher{of: d, events: make(chan func()), done: make(chan struct{})}
-	if given != nil {
-		w.calls = callbacks{progress: given.progress, problem: given.problem, context: number(given.context), cancel: given.cancel}
+// callbacksOf copies a caller's watch, which may be nil.
+func callbacksOf(given *C.stardust_const_watch) callbacks {
+	if given == nil {
+		return callbacks{}
 	}
-	parent, err := contextOf(w.calls.cancel)
+	return callbacks{progress: given.progress, problem: given.problem, context: number(given.context), cancel: given.cancel}
+}
+
+func (c callbacks) none() bool { return c.progress == nil && c.problem == nil }
+
+// watched runs a call with a caller's callbacks and cancel handle.
+func watched(d *database, calls callbacks, call func(context.Context, *watcher) (*stardust.Document, error)) C.stardust_result {
+	w := &watcher{of: d, calls: calls, events: make(chan func()), done: make(chan struct{})}
+	parent, err := d.contextOf(w.calls.cancel)
 	if err != nil {
 		return fail(err)
 	}
 	ctx, stop := context.WithCancel(parent)
 	defer stop()
 	w.stop = stop
-	if w.calls.progress == nil && w.calls.problem == nil {
+	if calls.none() {
 		return give(call(ctx, w))
 	}
 	var document *stardust.Document

@@ -1,6 +1,7 @@
 // Databases and their snapshots.
 "use strict";
 
+/** @import { KoffiFunction } from "koffi" */
 /** @import * as api from "../stardust" */
 
 const { resolve } = require("node:path");
@@ -10,12 +11,15 @@ const { done, doneAsync, output, outputAsync, withRequest, withRequestAsync } = 
 const { Owner, Stream } = require("./handles");
 const { Flag, c } = require("./library");
 const lifetime = require("./lifetime");
+const { entryOf } = require("./reader");
 const { writeStream } = require("./streams");
 const { Transaction } = require("./transaction");
 const { ended, warnOfAll } = require("./unfinished");
-const { View, entryOf } = require("./view");
+const { View } = require("./view");
 const { abortable, silentWatch, watched } = require("./watch");
+const { Lane, PIECE, Writer } = require("./writer");
 
+const WRITES = ["create", "update", "move", "remove"]; // operations of the objects plugin
 const PLUGINS = { plugins: { objects: {} } };
 
 /** @implements {api.Snapshot} */
@@ -64,6 +68,7 @@ async function inTurn(path, open) {
 class Database extends View {
   /** @type {Promise<void> | undefined} */
   #closing;
+  #lane = new Lane();
 
   /**
    * @param {api.LocalPath | Opened} path
@@ -105,6 +110,7 @@ class Database extends View {
 
   /** @param {number} handle */
   async #closeWhenSettled(handle) {
+    c.db_leave(handle);
     await Promise.all([this.settled(), ended(this)]);
     lifetime.closing(handle);
     try {
@@ -118,25 +124,120 @@ class Database extends View {
     return this.closeAsync();
   }
 
+  /**
+   * Lends the writer of one call.
+   * @template T
+   * @param {number} handle
+   * @param {api.Abortable | undefined} options
+   * @param {(writer: Writer) => Promise<T>} use
+   */
+  async #writing(handle, options, use) {
+    const writer = new Writer(handle, this.#lane, options?.signal);
+    try {
+      return await use(writer);
+    } finally {
+      writer.close();
+    }
+  }
+
+  /**
+   * Makes a write of the library, whose first argument is the database.
+   * @param {number} handle
+   * @param {api.Abortable | undefined} options
+   * @param {KoffiFunction} call
+   * @param {unknown[]} values
+   */
+  #write(handle, options, call, ...values) {
+    return this.#writing(handle, options, (writer) => writer.call(call, writer.handle, ...values));
+  }
+
+  /**
+   * Is atPath for a write.
+   * @template T
+   * @param {string} path
+   * @param {(handle: number) => Promise<T>} call
+   */
+  #change(path, call) {
+    Transaction.warnIfInside(this);
+    return this.atPath(path, call);
+  }
+
+  /**
+   * Runs a long write, which has a lane of its own so that it holds up no short one.
+   * @param {api.Abortable | undefined} options
+   * @param {(writer: Writer, document: number) => Promise<any>} call
+   */
+  async #long({ signal, ...options } = {}, call) {
+    const writer = new Writer(this.live(), new Lane(), signal);
+    try {
+      return await withRequestAsync(options, (given) => call(writer, given));
+    } finally {
+      writer.close();
+    }
+  }
+
   /** @type {api.Database["transaction"]} */
   async transaction(build, options) {
-    return this.track(Transaction.run(this.live(), build, options?.signal));
+    Transaction.warnIfInside(this);
+    return this.track(this.#writing(this.live(), options, (writer) => Transaction.once(this, writer, build)));
+  }
+
+  /**
+   * @template T
+   * @param {(transaction: api.Transaction) => T | PromiseLike<T>} build
+   * @param {api.RetryOptions} options
+   */
+  async atomically(build, options = {}) {
+    if (options.timeout !== undefined) integer(options.timeout, "timeout", 0, 2 ** 31 - 1);
+    Transaction.warnIfInside(this);
+    return this.track(this.#writing(this.live(), options, (writer) => Transaction.repeatedly(this, writer, build, options)));
+  }
+
+  /** @type {api.Database["call"]} */
+  call(operation, request) {
+    if (WRITES.includes(operation)) Transaction.warnIfInside(this);
+    return super.call(operation, request);
+  }
+
+  /** @type {api.Database["callAsync"]} */
+  async callAsync(operation, request, options) {
+    if (!WRITES.includes(operation)) return super.callAsync(operation, request);
+    Transaction.warnIfInside(this);
+    return this.track(withRequestAsync(request, (given) => this.#write(this.live(), options, c.db_plugin_call, "objects", operation, given)));
   }
 
   /** @type {api.Database["writeFile"]} */
   async writeFile(path, data, options) {
-    const { encoding, flag, signal } = optionsOf(options);
-    const flags = writeFlags(flag);
-    const expected = expectedOf(optionsOf(options));
-    signal?.throwIfAborted();
-    await this.atPath(path, async (handle) => {
-      if (isPieces(data)) {
-        const open = () => outputAsync(c.db_create_file_if, handle, path, flags, expected);
-        return pipeline(data, copies, writeStream(this, path, open, { encoding }), { signal });
-      }
-      const bytes = bytesOf(data, encoding);
-      return doneAsync(c.db_write_file_if, handle, path, bytes, bytes.length, flags, expected);
+    const all = optionsOf(options);
+    const conditions = [writeFlags(all.flag), expectedOf(all)];
+    all.signal?.throwIfAborted();
+    await this.#change(path, async (handle) => {
+      if (isPieces(data)) return this.#writePieces(handle, path, data, conditions, all);
+      const bytes = bytesOf(data, all.encoding);
+      if (bytes.length <= PIECE) return this.#write(handle, all, c.db_write_file_if, path, bytes, bytes.length, ...conditions);
+      return this.#writing(handle, all, async (writer) =>
+        writer.upload(await outputAsync(c.db_create_file_if, writer.handle, path, ...conditions), [bytes], all));
     });
+  }
+
+  /**
+   * @param {number} handle
+   * @param {string} path
+   * @param {api.Pieces} pieces
+   * @param {api.Integer[]} conditions
+   * @param {api.ReadOptions} options
+   */
+  async #writePieces(handle, path, pieces, conditions, { encoding, signal }) {
+    const writer = new Writer(handle, this.#lane);
+    const open = () => outputAsync(c.db_create_file_if, writer.handle, path, ...conditions);
+    const { stream, fate } = writeStream(this, path, writer, open, { encoding });
+    try {
+      await pipeline(pieces, copies, stream, { signal });
+    } catch (error) { // an abort ends the pipeline at once, also during the commit
+      stream.destroy();
+      const made = await fate();
+      if (made !== true) throw made || error;
+    }
   }
 
   /** @type {api.Database["appendFile"]} */
@@ -150,21 +251,23 @@ class Database extends View {
     const flags = writeFlags(all.flags);
     const expected = expectedOf(all);
     if ("start" in all && all.start) throw wrongValue("start is no option: a file is written from its beginning, or appended to");
-    const stream = writeStream(this, text(path, "path"), () => opened, all);
+    text(path, "path");
+    const writer = new Writer(this.handle, this.#lane);
     // The stream asks for its file a tick later. By then closeAsync may have begun, which waits for it.
-    const opened = this.atPath(path, (handle) => outputAsync(c.db_create_file_if, handle, path, flags, expected));
-    return stream;
+    const opened = this.#change(path, () => outputAsync(c.db_create_file_if, writer.handle, path, flags, expected));
+    return writeStream(this, path, writer, () => opened, all).stream;
   }
 
   /** @type {api.Database["mkdir"]} */
-  async mkdir(path, { recursive } = {}) {
-    await this.atPath(path, (handle) => doneAsync(c.db_make_directory, handle, path, recursive ? Flag.RECURSIVE : Flag.EXCLUSIVE));
+  async mkdir(path, options) {
+    const flags = options?.recursive ? Flag.RECURSIVE : Flag.EXCLUSIVE;
+    await this.#change(path, (handle) => this.#write(handle, options, c.db_make_directory, path, flags));
   }
 
   /** @type {api.Database["rename"]} */
   async rename(from, to, options) {
     const flags = options?.exclusive ? Flag.EXCLUSIVE : 0;
-    await this.atPath(from, (handle) => doneAsync(c.db_move_if, handle, from, text(to, "path"), flags, expectedOf(options)));
+    await this.#change(from, (handle) => this.#write(handle, options, c.db_move_if, from, text(to, "path"), flags, expectedOf(options)));
   }
 
   /** @type {api.Database["rm"]} */
@@ -185,20 +288,21 @@ class Database extends View {
   /**
    * @param {string} path
    * @param {number} flags
-   * @param {api.Expecting} [options]
+   * @param {api.Expecting & api.Abortable} [options]
    */
   #remove(path, flags, options) {
-    return this.atPath(path, (handle) => doneAsync(c.db_remove_if, handle, path, flags, expectedOf(options)));
+    return this.#change(path, (handle) => this.#write(handle, options, c.db_remove_if, path, flags, expectedOf(options)));
   }
 
   /** @type {api.Database["patch"]} */
   async patch(place, patch, options = {}) {
     if (typeof options !== "object") throw wrongType("options must be an object, such as { expectedRevision }");
-    const unknown = Object.keys(options).find((name) => name !== "expectedRevision");
-    if (unknown) throw wrongValue(`${unknown} is no option; the only one is expectedRevision`);
+    const unknown = Object.keys(options).find((name) => !["expectedRevision", "signal"].includes(name));
+    if (unknown) throw wrongValue(`${unknown} is no option; there are expectedRevision and signal`);
     const expected = expectedOf(options);
+    Transaction.warnIfInside(this);
     return withRequestAsync(patchText(patch), (given) =>
-      this.atNode(place, (handle, entity) => doneAsync(c.db_patch, handle, entity, given, expected)));
+      this.atNode(place, (handle, entity) => this.#write(handle, options, c.db_patch, entity, given, expected)));
   }
 
   /** @type {api.Database["history"]} */
@@ -222,13 +326,15 @@ class Database extends View {
   }
 
   /** @type {api.Database["setTag"]} */
-  async setTag(name, revision = "latest") {
-    await this.track(doneAsync(c.db_set_tag, this.live(), text(name, "name"), this.#revision(revision)));
+  async setTag(name, revision = "latest", options = {}) {
+    Transaction.warnIfInside(this);
+    await this.track(this.#write(this.live(), options, c.db_set_tag, text(name, "name"), this.#revision(revision)));
   }
 
   /** @type {api.Database["removeTag"]} */
-  async removeTag(name) {
-    await this.track(doneAsync(c.db_remove_tag, this.live(), text(name, "name")));
+  async removeTag(name, options) {
+    Transaction.warnIfInside(this);
+    await this.track(this.#write(this.live(), options, c.db_remove_tag, text(name, "name")));
   }
 
   /** @type {api.Database["tags"]} */
@@ -240,12 +346,12 @@ class Database extends View {
 
   /** @type {api.Database["forget"]} */
   forget(options) {
-    return abortable(options, (cancel, given) => doneAsync(c.db_forget, this.live(), given, cancel));
+    return this.#long(options, (writer, given) => writer.call(c.db_forget, writer.handle, given, 0));
   }
 
   /** @type {api.Database["compact"]} */
   compact(options) {
-    return abortable(options, (cancel) => doneAsync(c.db_compact, this.live(), cancel));
+    return this.#long(options, (writer) => writer.call(c.db_compact, writer.handle, 0));
   }
 
   /** @type {api.Database["keys"]} */
@@ -319,15 +425,17 @@ class Database extends View {
 
   /** @type {api.Database["import"]} */
   import(from, into = 0, options, watch) {
+    Transaction.warnIfInside(this);
     const { call, target } = importTo(into);
     return withRequest(options, (given) => watched(watch, (w) => call(this.live(), localPath(from), target, given, w)));
   }
 
   /** @type {api.Database["importAsync"]} */
   importAsync(from, into = 0, options) {
-    return abortable(options, (cancel, given) => {
+    Transaction.warnIfInside(this);
+    return this.#long(options, (writer, given) => {
       const { call, target } = importTo(into);
-      return doneAsync(call, this.live(), localPath(from), target, given, silentWatch(cancel));
+      return writer.call(call, writer.handle, localPath(from), target, given, null);
     });
   }
 }

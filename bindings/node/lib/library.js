@@ -43,8 +43,8 @@ const ProblemFn = type("stardust_problem_fn", "int stardust_problem_fn(void *con
 type("stardust_watch", { progress: koffi.pointer(ProgressFn), problem: koffi.pointer(ProblemFn), context: "void *", cancel: "uint64_t" });
 
 const version = library.func("uint32_t stardust_abi_version()")();
-if (version < 1004 || version >= 2000) {
-  throw new Error(`libstardust has the interface ${version}; this package needs 1004 to 1999`);
+if (version < 1005 || version >= 2000) {
+  throw new Error(`libstardust has the interface ${version}; this package needs 1005 to 1999`);
 }
 
 /**
@@ -122,7 +122,18 @@ for (const declaration of [
   "uint64_t stardust_batch_patch(uint64_t batch, const char *path, uint64_t patch, int64_t expected)",
   "uint64_t stardust_batch_require(uint64_t batch, const char *path, int64_t revision)",
   "uint64_t stardust_batch_require_free(uint64_t batch, const char *path)",
-  "uint64_t stardust_batch_commit(uint64_t batch, _Out_ int64_t *revision)",
+  "uint64_t stardust_batch_commit(uint64_t batch, void *revision)",
+  "uint64_t stardust_batch_stat(uint64_t batch, const char *path)",
+  "uint64_t stardust_batch_attributes(uint64_t batch, const char *path)",
+  "uint64_t stardust_batch_list(uint64_t batch, const char *path)",
+  "uint64_t stardust_batch_open_file(uint64_t batch, const char *path, _Out_ uint64_t *stream)",
+  "uint64_t stardust_batch_read_file(uint64_t batch, const char *path, void *buffer, size_t length, void *version)",
+  "uint64_t stardust_batch_backoff(uint64_t batch, int32_t conflicts, _Out_ int64_t *microseconds)",
+  "uint64_t stardust_db_bind(uint64_t db, uint64_t cancel, uint32_t flags, _Out_ uint64_t *bound)",
+  "uint64_t stardust_db_plugin_call(uint64_t db, const char *plugin, const char *operation, uint64_t request)",
+  "int32_t stardust_db_leave(uint64_t db)",
+  "int stardust_result_poll(_Inout_ uint64_t *result)",
+  "uint64_t stardust_jobs_wait(uint64_t seen, int64_t milliseconds)",
   "int32_t stardust_batch_release(uint64_t batch)",
   "uint64_t stardust_db_batch(uint64_t db, uint64_t cancel, _Out_ uint64_t *batch)",
   "uint64_t stardust_db_read_file(uint64_t db, const char *path, void *buffer, size_t length, void *version)",
@@ -137,6 +148,6 @@ for (const declaration of [
 }
 
 const Format = { DUST: 0, JSON: 1 };
-const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16, IF_EXISTS: 32 };
+const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16, IF_EXISTS: 32, BACKGROUND: 64 };
 
 module.exports = { CError, CProgress, Flag, Format, ProblemFn, ProgressFn, c };

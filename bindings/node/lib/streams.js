@@ -2,11 +2,12 @@
 "use strict";
 
 /** @import * as api from "../stardust" */
+/** @import { Writer } from "./writer" */
 /** @typedef {(error?: Error | null) => void} Callback */
 
 const { Readable, Writable } = require("node:stream");
 const { integer } = require("./arguments");
-const { doneAsync, onPool, outputAsync } = require("./calls");
+const { onPool, outputAsync } = require("./calls");
 const { aboutPath } = require("./errors");
 const { c } = require("./library");
 const { watch } = require("./unfinished");
@@ -74,25 +75,53 @@ function readStream(path, open, { start = 0, end = Infinity, highWaterMark = HIG
 }
 
 /**
+ * Returns a stream that commits a file, and the promise of the commit's fate: true if it was made, its
+ * error if that is unknown, and otherwise false. The stream closes the writer.
  * @param {object} database
  * @param {string} path
+ * @param {Writer} writer
  * @param {() => Promise<number>} open
  * @param {api.WriteStreamOptions} options
  */
-function writeStream(database, path, open, { highWaterMark = HIGH_WATER_MARK, encoding, signal }) {
+function writeStream(database, path, writer, open, { highWaterMark = HIGH_WATER_MARK, encoding, signal }) {
   const file = new File(path, open);
+  /** @type {Promise<boolean | Error>} */
+  let fate = Promise.resolve(false);
   const stream = new Writable({
     ...file.lifecycle, highWaterMark, signal, defaultEncoding: encoding ?? undefined,
     writev(pieces, callback) {
       const data = pieces.length === 1 ? pieces[0].chunk : Buffer.concat(pieces.map(({ chunk }) => chunk));
-      file.report(doneAsync(c.stream_write, file.handle, data, data.length), callback);
+      const written = writer.write(file.handle, data);
+      fate = written.then(() => false, () => false);
+      file.report(written, callback);
     },
     final(callback) {
-      file.report(doneAsync(c.stream_finish, file.handle), callback);
+      const finished = writer.call(c.stream_finish, file.handle);
+      fate = finished.then(() => true, (error) => error?.reason === "unknown_outcome" && error);
+      file.report(finished, callback);
+    },
+    destroy(error, callback) {
+      writer.abort();
+      fate.then((known) => {
+        writer.close();
+        file.lifecycle.destroy(known instanceof Error ? known : error, callback);
+      });
     },
   });
-  watch(stream, path, database, file.free);
-  return stream;
+  watch(stream, path, database, freeing(file, writer));
+  return { stream, fate: () => fate };
+}
+
+/**
+ * Returns what ends a stream that was collected. Made elsewhere, it would keep the stream alive.
+ * @param {File} file
+ * @param {Writer} writer
+ */
+function freeing(file, writer) {
+  return () => {
+    file.free();
+    writer.close();
+  };
 }
 
 module.exports = { readStream, writeStream };

@@ -2,55 +2,156 @@
 "use strict";
 
 /** @import * as api from "../stardust" */
+/** @import { Writer } from "./writer" */
 
+const { AsyncLocalStorage } = require("node:async_hooks");
+const { performance } = require("node:perf_hooks");
+const { setTimeout: sleep } = require("node:timers/promises");
 const { bytesOf, expectedOf, integer, isPieces, optionsOf, patchText, text, writeFlags, wrongValue } = require("./arguments");
 const { doneAsync, onPool, output, outputAsync, withRequestAsync } = require("./calls");
 const { StardustError, aboutPath, closed } = require("./errors");
 const { Flag, c } = require("./library");
+const { Reader } = require("./reader");
+const { PIECE } = require("./writer");
+
+const RETRY_TIMEOUT = 30_000; // milliseconds
+
+/**
+ * The transactions whose callbacks have led to the code that is running.
+ * @type {AsyncLocalStorage<Transaction[]>}
+ */
+const entered = new AsyncLocalStorage();
+let building = 0; // callbacks under way; without any, entered costs the program's promises nothing
 
 /** @implements {api.Transaction} */
-class Transaction {
-  #handle;
+class Transaction extends Reader {
+  #database;
+  #writer;
   #open = true;
+  #hasWarned = false;
   /**
-   * The last edit. Each waits for the one before it, so they keep the order of their calls, and after a
-   * failure all fail.
+   * The last call. Each waits for the one before it, so they keep their order, and after an edit that
+   * has failed all fail.
    * @type {Promise<unknown>}
    */
   #last = Promise.resolve();
 
-  /** @param {number} handle */
-  constructor(handle) {
-    this.#handle = handle;
+  /**
+   * @param {object} database
+   * @param {Writer} writer
+   */
+  constructor(database, writer) {
+    super(output(c.db_batch, writer.handle, 0), c.batch_release, "batch");
+    this.#database = database;
+    this.#writer = writer;
   }
 
   /**
    * Commits the edits that build adds, and returns the revision.
-   * @param {number} database
+   * @param {object} database
+   * @param {Writer} writer
    * @param {(transaction: api.Transaction) => unknown} build
-   * @param {AbortSignal} [signal]
    */
-  static async run(database, build, signal) {
-    signal?.throwIfAborted();
-    const transaction = new Transaction(output(c.db_batch, database, 0));
+  static async once(database, writer, build) {
+    const transaction = new Transaction(database, writer);
     try {
-      await build(transaction);
-      transaction.#open = false;
-      await transaction.#last;
-      signal?.throwIfAborted();
-      return await transaction.#commit();
+      return (await transaction.#run(build)).revision;
     } finally {
-      transaction.#open = false;
-      await onPool(c.batch_release, transaction.#handle);
+      await onPool(c.batch_release, transaction.handle);
     }
   }
 
-  async #commit() {
+  /**
+   * Is Database.atomically. The library says how long to pause.
+   * @template T
+   * @param {object} database
+   * @param {Writer} writer
+   * @param {(transaction: api.Transaction) => T | PromiseLike<T>} build
+   * @param {api.RetryOptions} options
+   */
+  static async repeatedly(database, writer, build, { signal, timeout }) {
+    const deadline = performance.now() + (timeout ?? RETRY_TIMEOUT);
+    const timer = timeout === undefined ? undefined : setTimeout(writer.abort, timeout);
+    let last;
     try {
-      return await outputAsync(c.batch_commit, this.#handle);
+      for (let conflicts = 0; ; conflicts++) {
+        let pause = -1;
+        let transaction;
+        try {
+          transaction = new Transaction(database, writer);
+          return (await transaction.#run(build)).value;
+        } catch (error) {
+          if (!(error instanceof StardustError) || !transaction) throw error;
+          if (error.status === "canceled") throw last ?? error;
+          if (error.reason === "stale_revision") pause = output(c.batch_backoff, transaction.handle, conflicts) / 1000;
+          if (pause < 0 || performance.now() + pause >= deadline) throw error;
+          last = error;
+        } finally {
+          if (transaction) await onPool(c.batch_release, transaction.handle);
+        }
+        await sleep(pause);
+        signal?.throwIfAborted();
+      }
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /**
+   * Warns, once for each transaction, of a write that its callback makes on the database.
+   * @param {object} database
+   */
+  static warnIfInside(database) {
+    const inside = entered.getStore()?.findLast((one) => one.#database === database && one.#open);
+    if (!inside || inside.#hasWarned) return;
+    inside.#hasWarned = true;
+    process.emitWarning("this write is no part of the open transaction, and stays if that fails; make it on tx of: db.transaction((tx) => …)", {
+      type: "OutsideTransactionWarning", code: "STARDUST_OUTSIDE_TRANSACTION",
+    });
+  }
+
+  /**
+   * @template T
+   * @param {(transaction: api.Transaction) => T | PromiseLike<T>} build
+   */
+  async #run(build) {
+    let value;
+    building++;
+    try {
+      value = await entered.run([...(entered.getStore() ?? []), this], build, this);
+    } finally {
+      this.#open = false;
+      building--;
+      if (building === 0) entered.disable();
+    }
+    await this.#last;
+    try {
+      /** @type {number} */
+      const revision = await this.#writer.call(c.batch_commit, this.handle, null);
+      return { value, revision };
     } catch (error) {
       throw error instanceof StardustError ? aboutPath(error, error.report?.path) : error;
     }
+  }
+
+  /**
+   * Runs a read in its turn. Its failure does not end the transaction.
+   * @protected
+   * @template T
+   * @param {(handle: number) => Promise<T>} call
+   */
+  schedule(call) {
+    if (!this.#open) return Promise.reject(closed("the transaction has ended"));
+    const before = this.#last;
+    const read = before.then(() => call(this.handle));
+    this.#last = read.catch(() => before);
+    this.#last.catch(() => {}); // the transaction reports it
+    return read;
+  }
+
+  /** @type {api.Transaction["attributes"]} */
+  attributes(path) {
+    return this.atPath(path, (handle) => doneAsync(c.batch_attributes, handle, path));
   }
 
   /**
@@ -77,36 +178,25 @@ class Transaction {
   writeFile(path, data, options) {
     return this.#edit(path, async () => {
       const all = optionsOf(options);
-      if (writeFlags(all.flag) & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file, and write it with expectedRevision");
+      if (writeFlags(all.flag) & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file from it, and write it whole");
       const conditions = [writeFlags(all.flag), expectedOf(all)];
       all.signal?.throwIfAborted();
-      if (!isPieces(data)) {
-        const bytes = bytesOf(data, all.encoding);
-        return doneAsync(c.batch_write_file, this.#handle, path, bytes, bytes.length, ...conditions);
-      }
-      const stream = await outputAsync(c.batch_create_file, this.#handle, path, ...conditions);
-      try {
-        for await (const piece of data) {
-          all.signal?.throwIfAborted();
-          const bytes = bytesOf(piece, all.encoding);
-          await doneAsync(c.stream_write, stream, bytes, bytes.length);
-        }
-        return await doneAsync(c.stream_finish, stream);
-      } finally {
-        await onPool(c.stream_close, stream);
-      }
+      const bytes = isPieces(data) ? undefined : bytesOf(data, all.encoding);
+      if (bytes && bytes.length <= PIECE) return this.#writer.callOnPool(c.batch_write_file, this.handle, path, bytes, bytes.length, ...conditions);
+      const stream = await outputAsync(c.batch_create_file, this.handle, path, ...conditions);
+      return this.#writer.upload(stream, bytes ? [bytes] : /** @type {api.Pieces} */ (data), all);
     });
   }
 
   /** @type {api.Transaction["mkdir"]} */
   mkdir(path, options) {
-    return this.#edit(path, () => doneAsync(c.batch_make_directory, this.#handle, path, options?.recursive ? Flag.RECURSIVE : Flag.EXCLUSIVE));
+    return this.#edit(path, () => doneAsync(c.batch_make_directory, this.handle, path, options?.recursive ? Flag.RECURSIVE : Flag.EXCLUSIVE));
   }
 
   /** @type {api.Transaction["rename"]} */
   rename(from, to, options) {
     const flags = options?.exclusive ? Flag.EXCLUSIVE : 0;
-    return this.#edit(from, () => doneAsync(c.batch_move, this.#handle, from, text(to, "path"), flags, expectedOf(options)));
+    return this.#edit(from, () => doneAsync(c.batch_move, this.handle, from, text(to, "path"), flags, expectedOf(options)));
   }
 
   /** @type {api.Transaction["rm"]} */
@@ -130,23 +220,23 @@ class Transaction {
    * @param {api.Expecting} [options]
    */
   #remove(path, flags, options) {
-    return this.#edit(path, () => doneAsync(c.batch_remove, this.#handle, path, flags, expectedOf(options)));
+    return this.#edit(path, () => doneAsync(c.batch_remove, this.handle, path, flags, expectedOf(options)));
   }
 
   /** @type {api.Transaction["patch"]} */
   patch(path, patch, options) {
     return this.#edit(path, () =>
-      withRequestAsync(patchText(patch), (given) => doneAsync(c.batch_patch, this.#handle, path, given, expectedOf(options))));
+      withRequestAsync(patchText(patch), (given) => doneAsync(c.batch_patch, this.handle, path, given, expectedOf(options))));
   }
 
   /** @type {api.Transaction["require"]} */
   require(path, revision) {
-    return this.#edit(path, () => doneAsync(c.batch_require, this.#handle, path, integer(revision, "revision")));
+    return this.#edit(path, () => doneAsync(c.batch_require, this.handle, path, integer(revision, "revision")));
   }
 
   /** @type {api.Transaction["requireFree"]} */
   requireFree(path) {
-    return this.#edit(path, () => doneAsync(c.batch_require_free, this.#handle, path));
+    return this.#edit(path, () => doneAsync(c.batch_require_free, this.handle, path));
   }
 }
 

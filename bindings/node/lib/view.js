@@ -3,64 +3,20 @@
 
 /** @import * as api from "../stardust" */
 
-const { posix } = require("node:path");
-const { integer, localPath, optionsOf, text } = require("./arguments");
+const { integer, localPath, text } = require("./arguments");
 const { doneAsync, output, outputAsync, valueOf, withRequest, withRequestAsync } = require("./calls");
-const { StardustError, aboutPath } = require("./errors");
-const { Owner } = require("./handles");
+const { aboutPath } = require("./errors");
 const { c } = require("./library");
-const { readStream } = require("./streams");
+const { Reader, entryOf, walk } = require("./reader");
 const { abortable, silentWatch, watched } = require("./watch");
 
 const PAGE = 1000; // entries of a listing that one call fetches
 
-/** What a file is read into. */
-class Room {
-  /** A stardust_version: the size and the revision. */
-  version = new BigInt64Array(new ArrayBuffer(16));
-
-  /** @param {number} size in bytes */
-  constructor(size) {
-    this.bytes = Buffer.allocUnsafeSlow(size);
-  }
-}
-
-// A few reads at a time get a room for most files. The others first ask for the size.
-const ROOMS = 16;
-const ROOM_SIZE = 128 << 10;
-/** @type {Room[]} */
-const freeRooms = [];
-let roomsMade = 0;
-
-function takeRoom() {
-  if (freeRooms.length > 0 || roomsMade === ROOMS) return freeRooms.pop();
-  roomsMade++;
-  return new Room(ROOM_SIZE);
-}
-
-class Entry {
-  kind = "";
-
-  isFile() {
-    return this.kind === "file";
-  }
-
-  isDirectory() {
-    return this.kind === "directory";
-  }
-}
-
-/**
- * Returns a node of the library as an Entry, with its times as dates.
- * @param {api.Report} node
- * @returns {any}
- */
-function entryOf({ modified, time, ...node }) {
-  return Object.assign(new Entry(), node, modified && { mtime: new Date(modified) }, time && { time: new Date(time) });
-}
+/** Releases the snapshot of a listing that was neither finished nor returned. To release one twice does no harm. */
+const abandoned = new FinalizationRegistry(c.snapshot_release);
 
 /** @implements {api.View} */
-class View extends Owner {
+class View extends Reader {
   #prefix;
   /** @type {Set<Promise<unknown>>} */
   #pending = new Set();
@@ -71,7 +27,7 @@ class View extends Owner {
    * @param {"db" | "snapshot"} prefix of its functions in the library
    */
   constructor(handle, end, prefix) {
-    super(handle, end);
+    super(handle, end, prefix);
     this.#prefix = prefix;
   }
 
@@ -81,19 +37,12 @@ class View extends Owner {
   }
 
   /**
-   * Runs a call by path, whose errors are like those of fs.
    * @protected
    * @template T
-   * @param {string} path
    * @param {(handle: number) => Promise<T>} call
    */
-  async atPath(path, call) {
-    text(path, "path");
-    try {
-      return await this.track(call(this.live()));
-    } catch (error) {
-      throw aboutPath(error, path);
-    }
+  schedule(call) {
+    return this.track(call(this.live()));
   }
 
   /**
@@ -137,105 +86,62 @@ class View extends Owner {
     return Promise.allSettled(this.#pending);
   }
 
-  /**
-   * @param {string} path
-   * @param {BufferEncoding | api.ReadOptions | null} [options]
-   * @returns {Promise<any>}
-   */
-  async readFile(path, options) {
-    const { encoding, signal } = optionsOf(options);
-    signal?.throwIfAborted();
-    const { content } = await this.readVersion(path);
-    signal?.throwIfAborted();
-    return encoding ? content.toString(encoding) : content;
-  }
-
-  /** @type {api.View["readVersion"]} */
-  readVersion(path) {
-    return this.atPath(path, async (handle) => {
-      const lent = takeRoom();
-      try {
-        for (let room = lent ?? new Room(0); ;) {
-          await doneAsync(this.#function("read_file"), handle, path, room.bytes, room.bytes.length, room.version);
-          const size = Number(room.version[0]);
-          if (size <= room.bytes.length) {
-            const content = room === lent ? Buffer.allocUnsafeSlow(size) : room.bytes.subarray(0, size);
-            if (room === lent) room.bytes.copy(content);
-            return { content, revision: Number(room.version[1]) };
-          }
-          room = new Room(size);
-        }
-      } finally {
-        if (lent) freeRooms.push(lent);
-      }
-    });
-  }
-
-  /** @type {api.View["createReadStream"]} */
-  createReadStream(path, options) {
-    const open = () => this.atPath(path, (handle) => outputAsync(this.#function("open_file"), handle, path));
-    return readStream(text(path, "path"), open, optionsOf(options));
-  }
-
-  /** @type {api.View["stat"]} */
-  async stat(path) {
-    return entryOf(await this.atPath(path, (handle) => doneAsync(this.#function("stat"), handle, path)));
-  }
-
   /** @type {api.View["attributes"]} */
   attributes(place) {
     return this.atNode(place, (handle, entity) => doneAsync(this.#function("attributes"), handle, entity));
   }
 
-  /** @type {api.View["exists"]} */
-  async exists(path) {
-    try {
-      await this.stat(path);
-      return true;
-    } catch (error) {
-      if (!(error instanceof StardustError) || error.reason === "forgotten") throw error;
-      if (["ENOENT", "ENOTDIR"].includes(error.code)) return false;
-      throw error;
-    }
-  }
-
-  /**
-   * @param {string} path
-   * @param {{withFileTypes?: boolean, recursive?: boolean}} options
-   * @returns {Promise<any[]>}
-   */
-  async readdir(path = "/", { withFileTypes, recursive } = {}) {
-    const all = [];
-    if (recursive) {
-      const top = posix.resolve("/", text(path, "path"));
-      for await (const entry of this.walk(path)) all.push(withFileTypes ? entry : posix.relative(top, entry.path));
-    } else {
-      for await (const entry of this.list(path)) all.push(withFileTypes ? entry : entry.name);
-    }
-    return all;
-  }
-
   /** @type {api.View["list"]} */
   async *list(path = "/") {
-    for (let after = ""; ;) {
-      /** @type {api.Report[]} */
-      const page = await this.atPath(path, (handle) => doneAsync(this.#function("list"), handle, path, after, PAGE));
-      yield* page.map(entryOf);
-      if (page.length < PAGE) return;
-      after = page[PAGE - 1].name;
+    let page = await this.#page(path, "");
+    if (page.length < PAGE) {
+      yield* page;
+      return;
+    }
+    const { view, release } = await this.#atOneRevision(path);
+    try {
+      if (view !== this) page = await view.#page(path, "");
+      yield* page;
+      while (page.length === PAGE) {
+        page = await view.#page(path, page[PAGE - 1].name);
+        yield* page;
+      }
+    } finally {
+      release();
     }
   }
 
   /** @type {api.View["walk"]} */
   async *walk(path = "/") {
-    for (const waiting = [path]; waiting.length > 0;) {
-      const directory = /** @type {string} */ (waiting.pop());
-      for await (const entry of this.list(directory)) {
-        const found = Object.assign(entry, { path: posix.join("/", directory, entry.name) });
-        if (found.isDirectory()) waiting.push(found.path);
-        yield found;
-      }
+    const { view, release } = await this.#atOneRevision(path);
+    try {
+      yield* walk(view, path);
+    } finally {
+      release();
     }
+  }
+
+  /**
+   * @param {string} path
+   * @param {string} after
+   * @returns {Promise<api.Entry[]>}
+   */
+  async #page(path, after) {
+    const nodes = await this.atPath(path, (handle) => doneAsync(this.#function("list"), handle, path, after, PAGE));
+    return nodes.map(entryOf);
+  }
+
+  /**
+   * Lends a view of the same files that no writer changes.
+   * @param {string} path for an error
+   * @returns {Promise<{view: View, release: () => void}>}
+   */
+  async #atOneRevision(path) {
+    if (this.#prefix === "snapshot") return { view: this, release() {} };
+    const snapshot = await this.atPath(path, (handle) => outputAsync(c.db_snapshot, handle));
+    const view = new View(snapshot, c.snapshot_release, "snapshot");
+    abandoned.register(view, snapshot);
+    return { view, release: () => view.close() };
   }
 
   /** @type {api.View["call"]} */
@@ -262,4 +168,4 @@ class View extends Owner {
   }
 }
 
-module.exports = { View, entryOf };
+module.exports = { View };

@@ -10,7 +10,7 @@ Requests and results are Python values, as the json module has them. Calls that 
 stardust.Error, which is an OSError.
 """
 
-from ._database import Database, Snapshot
+from ._database import Database
 from ._errors import (
     CANCELED,
     CLOSED,
@@ -26,6 +26,7 @@ from ._errors import (
     Error,
 )
 from ._library import Progress, abi_version, live_handles
+from ._snapshot import Snapshot
 from ._stream import Stream
 from ._transaction import Transaction
 from ._types import Key, Node, Stat, Tag, Version

@@ -8,7 +8,7 @@ import operator
 import os
 from contextlib import contextmanager, suppress
 from ctypes import byref, c_int64, c_size_t, c_uint64, c_void_p
-from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, Mapping, NoReturn
+from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, Mapping
 
 from ._errors import OK, Error, closed, error_of, invalid
 from ._library import DUST, JSON, CError, c
@@ -124,10 +124,30 @@ def as_bytes(data: Bytes) -> bytes:
     return bytes(data)
 
 
-class Owner:
-    """Has a handle, which ends with close(), a with statement or the object."""
+ELSEWHERE = 1, -1  # Owner._held of one that was pickled in another process
 
-    _handle = 0
+
+class Owner:
+    """Has a handle, which ends with close(), a with statement or the object. A forked child does not have it."""
+
+    _held = 0, 0  # the handle, and c.forks in the process that it belongs to
+
+    @property
+    def _handle(self) -> int:
+        handle, forks = self._held
+        return handle if forks == c.forks else 0
+
+    @_handle.setter
+    def _handle(self, handle: int) -> None:
+        self._held = handle, c.forks
+
+    def _is_inherited(self) -> bool:
+        """Reports whether it is open in another process, and not in this one."""
+        return bool(self._held[0]) and not self._handle
+
+    def _reopen(self) -> None:
+        """Gives an inherited one a handle."""
+        raise closed(f"the {type(self).__name__.lower()} belongs to the process that forked this one")
 
     def _end(self, handle: int) -> None:
         raise NotImplementedError
@@ -144,14 +164,18 @@ class Owner:
         self._handle = handle.value
 
     def _live(self) -> int:
-        if not self._handle:
+        handle, forks = self._held
+        if not handle:
             raise closed(f"the {type(self).__name__.lower()} is closed")
+        if forks == c.forks:
+            return handle
+        self._reopen()
         return self._handle
 
     def close(self) -> None:
         handle, self._handle = self._handle, 0
         try:
-            if handle and not c.forked:
+            if handle:
                 self._end(handle)
         except Error:
             raise
@@ -169,5 +193,5 @@ class Owner:
     def __del__(self) -> None:
         self.close()
 
-    def __reduce_ex__(self, _: object) -> NoReturn:
+    def __reduce_ex__(self, _: object) -> Any:
         raise TypeError(f"cannot pickle or copy a {type(self).__name__}: open it where it is used")

@@ -1,18 +1,16 @@
-"""Databases and their snapshots."""
+"""Databases."""
 
 from __future__ import annotations
 
-import ctypes
-import io
 import os
-import posixpath
 import threading
-import time
 import weakref
+from ctypes import byref, c_uint64
 from datetime import date, datetime, timedelta, timezone
-from typing import IO, Any, BinaryIO, Callable, Iterator, Literal, Mapping, Sequence, TextIO, cast, overload
+from typing import Any, Callable, Mapping, Sequence, TypeVar, cast
 
 from ._calls import (
+    ELSEWHERE,
     Owner,
     as_bytes,
     document,
@@ -28,235 +26,23 @@ from ._calls import (
     tree_path,
     value_of,
 )
-from ._errors import Error, invalid, read_only
-from ._file import Upload, open_file
-from ._library import DIRECTORY, EXCLUSIVE, RECURSIVE, CVersion, c
+from ._errors import invalid
+from ._file import Upload
+from ._library import DIRECTORY, EXCLUSIVE, RECURSIVE, c
+from ._opening import Handle, Opening, reopening, seconds
+from ._snapshot import Snapshot, View, is_path
 from ._stream import Stream
-from ._transaction import Transaction, entered
-from ._types import Attributes, Bytes, Key, Node, Path, Place, Report, Request, Revision, Stat, Tag, Version
+from ._transaction import Transaction, atomically, entered
+from ._types import Attributes, Bytes, Key, Node, Path, Place, Report, Request, Revision, Tag, Version
+from ._waits import Waits
 from ._watch import Cancel, OnProblem, OnProgress, Watch
 
-_PAGE = 1000  # nodes of a listing that one call fetches
-_SMALL = 128 << 10  # bytes of a file that one call reads
-_LOCK_TIMEOUT, _LOCK_STEP = 5000, 250  # milliseconds; Ctrl-C is noticed between two steps
+_WRITES = "create", "update", "move", "remove"  # operations of the objects plugin
 
-_TextMode = Literal["r", "rt", "w", "wt", "x", "xt", "a", "at", "r+", "w+", "x+", "a+"]
-_BinaryMode = Literal["rb", "wb", "xb", "ab", "r+b", "w+b", "x+b", "a+b", "rb+", "wb+", "xb+", "ab+"]
+_T = TypeVar("_T")
 
 # The databases that this process has open for writing, by their real paths.
 writers: weakref.WeakValueDictionary[str, Database] = weakref.WeakValueDictionary()
-# Told the real path of a database that is about to be opened for writing.
-before_writing: list[Callable[[str], None]] = []
-
-
-class _Room:
-    """What a file is read into."""
-
-    def __init__(self, size: int) -> None:
-        self.bytes: Any = ctypes.create_string_buffer(size)
-        self.version = CVersion()
-        self.arguments = ctypes.addressof(self.bytes), size, ctypes.addressof(self.version)
-
-
-_rooms: list[_Room] = []  # those that no thread is using
-
-
-class View(Owner):
-    """What a database and a snapshot of it have in common. Paths begin at the root, with or without a slash."""
-
-    _prefix: str
-    _callbacks: threading.local  # depth counts the callbacks of the database that a thread is in
-    _uploads: weakref.WeakSet[Upload]  # of a database: the files that were opened for writing
-
-    def _function(self, name: str) -> Callable[..., int]:
-        return cast(Callable[..., int], getattr(c, self._prefix + name))
-
-    def _writable(self) -> int:
-        """Returns the handle of the database that writes go to."""
-        raise read_only("a snapshot cannot be written to")
-
-    def _payload(self, request: Request) -> Stream:
-        raise invalid("a snapshot opens paths; its database opens digests")
-
-    def _watch(self, progress: OnProgress, problem: OnProblem, cancel: Cancel | None) -> Watch:
-        def counted(callback: Callable[..., object]) -> Callable[..., object]:
-            def run(*arguments: object) -> object:
-                depth = getattr(self._callbacks, "depth", 0)
-                self._callbacks.depth = depth + 1
-                try:
-                    return callback(*arguments)
-                finally:
-                    self._callbacks.depth = depth
-
-            return run
-
-        return Watch(counted(progress) if progress else None, counted(problem) if problem else None, cancel)
-
-    def _entity(self, place: Place) -> int:
-        if not _is_path(place):
-            return integer(cast(int, place), "entity")
-        with tree_path(cast(Path, place)) as name:
-            return number(self._function("resolve"), self._live(), name)
-
-    def call(self, operation: str, request: Request) -> Any:
-        """Runs an operation of the objects plugin."""
-        with document(request) as given:
-            return value_of(new_handle(self._function("call"), self._live(), b"objects", text(operation, "operation"), given))
-
-    def export(
-        self, entity: Place, to: Path, options: Request = None,
-        progress: OnProgress = None, problem: OnProblem = None, cancel: Cancel | None = None,
-    ) -> Report:
-        """Copies a file or directory, given by its path or entity, to a directory of the operating system."""
-        with document(options) as given:
-            arguments = self._live(), self._entity(entity), local_path(to), given
-            return cast(Report, self._watch(progress, problem, cancel).run(self._function("export"), *arguments))
-
-    @overload
-    def open(self, request: Mapping[str, Any]) -> Stream: ...
-
-    @overload
-    def open(
-        self, request: Path, mode: _TextMode = ..., buffering: int = ...,
-        encoding: str | None = ..., errors: str | None = ..., newline: str | None = ..., *, expected_revision: int = ...,
-    ) -> TextIO: ...
-
-    @overload
-    def open(self, request: Path, mode: _BinaryMode, buffering: int = ..., *, expected_revision: int = ...) -> BinaryIO: ...
-
-    @overload
-    def open(
-        self, request: Path, mode: str, buffering: int = ...,
-        encoding: str | None = ..., errors: str | None = ..., newline: str | None = ..., *, expected_revision: int = ...,
-    ) -> IO[Any]: ...
-
-    def open(
-        self, request: Any, mode: str | None = None, buffering: int = -1,
-        encoding: str | None = None, errors: str | None = None, newline: str | None = None, *, expected_revision: int = 0,
-    ) -> Any:
-        """Opens the file at a path as the built-in open does; text is UTF-8 by default.
-
-        What is written becomes visible in one commit, with missing directories, when the file
-        is closed; if its with statement ends in an exception, nothing changes. A file that is
-        never closed is dropped with a DataDroppedWarning. Only modes with + can seek while
-        writing, and they hold the file in memory.
-
-        A request with a digest, and no mode, opens that payload as a Stream.
-        """
-        if mode is None and _names_payload(request):
-            return self._payload(request)
-        return open_file(self, request, "r" if mode is None else mode, buffering, encoding, errors, newline, None, expected_revision)
-
-    def read_bytes(self, path: Path) -> bytes:
-        return self.read_version(path)[0]
-
-    def read_version(self, path: Path) -> tuple[bytes, int]:
-        """Returns a file's content, and the revision that a write which depends on it should expect."""
-        try:
-            small = _rooms.pop()
-        except IndexError:
-            small = _Room(_SMALL)
-        read = getattr(c, self._prefix + "read_file")
-        try:  # tree_path would take as long as the read
-            name = text(os.fspath(path), "path")
-            room = small
-            while True:
-                done(read(self._live(), name, *room.arguments))
-                size = room.version.size
-                if size <= len(room.bytes):
-                    return room.bytes[:size], room.version.revision
-                room = _Room(size)
-        except Error as error:
-            error.filename = os.fspath(path)
-            raise
-        finally:
-            _rooms.append(small)
-
-    def read_text(self, path: Path, encoding: str | None = None, errors: str | None = None) -> str:
-        return io.TextIOWrapper(io.BytesIO(self.read_bytes(path)), encoding or "utf-8", errors).read()
-
-    def stat(self, path: Path) -> Stat:
-        with tree_path(path) as name:
-            return cast(Stat, done(self._function("stat")(self._live(), name)))
-
-    def attributes(self, path: Place) -> Attributes:
-        """Returns all attributes of a file or directory, given by its path or entity."""
-        return cast(Attributes, done(self._function("attributes")(self._live(), self._entity(path))))
-
-    def _kind(self, path: Path) -> str | None:
-        try:
-            return self.stat(path)["kind"]
-        except (FileNotFoundError, NotADirectoryError) as error:
-            if isinstance(error, Error) and error.code == "forgotten":
-                raise  # nobody knows any more what the revision had
-            return None
-
-    def exists(self, path: Path) -> bool:
-        return self._kind(path) is not None
-
-    def isfile(self, path: Path) -> bool:
-        return self._kind(path) == "file"
-
-    def isdir(self, path: Path) -> bool:
-        return self._kind(path) == "directory"
-
-    def scandir(self, path: Path = "/") -> Iterator[Node]:
-        """Yields a directory's nodes in the order of their names, a page at a time."""
-        after = b""
-        while True:
-            with tree_path(path) as name:
-                page: list[Node] = done(self._function("list")(self._live(), name, after, _PAGE))
-            yield from page
-            if len(page) < _PAGE:
-                return
-            after = page[-1]["name"].encode()
-
-    def listdir(self, path: Path = "/") -> list[str]:
-        return [node["name"] for node in self.scandir(path)]
-
-    def walk(self, top: Path = "/") -> Iterator[tuple[str, list[str], list[str]]]:
-        """Yields what os.walk does, from the top down."""
-        with tree_path(top) as name:
-            waiting = [name.decode()]
-        while waiting:
-            path = waiting.pop()
-            directories: list[str] = []
-            files: list[str] = []
-            for node in self.scandir(path):
-                (files if node["kind"] == "file" else directories).append(node["name"])
-            yield path, directories, files
-            waiting.extend(posixpath.join(path, directory) for directory in reversed(directories))
-
-
-def _is_path(place: Place) -> bool:
-    return isinstance(place, (str, bytes, os.PathLike))
-
-
-def _names_payload(request: object) -> bool:
-    """Tells a request of the operation open, which may be DUST text, from a path."""
-    if isinstance(request, str) and "digest" in request:
-        try:
-            request = value_of(parse(request))
-        except (Error, UnicodeError):
-            return False
-        return isinstance(request, dict) and "digest" in request
-    return request is None or isinstance(request, (Mapping, list))
-
-
-class Snapshot(View):
-    """The tree at a revision."""
-
-    _prefix = "snapshot_"
-
-    def __init__(self, handle: int, database: Database) -> None:
-        self._handle = handle
-        self._database, self._callbacks = database, database._callbacks
-
-    def _end(self, handle: int) -> None:
-        c.snapshot_release(handle)
-
-    def revision(self) -> int:
-        return number(c.snapshot_revision, self._live())
 
 
 class Hold(Owner):
@@ -275,7 +61,10 @@ class Database(View):
     options are those of stardust_db_open in stardust.h, and the keywords add to them. With a
     passphrase, age identities or recipients, a new file is encrypted. lock_timeout is how many
     seconds to wait for another writer; None means five. With shared, any number of processes write
-    the file at once.
+    the file at once. A write that has waited for write_timeout seconds raises TimeoutError if it has
+    changed nothing, and otherwise an Error with the code unknown_outcome.
+
+    In another process, after a fork or a pickle, it opens its file again. A pickle has the keys.
 
     A write with an expected_revision raises an Error with the code stale_revision unless its node
     has that revision. One with exclusive raises FileExistsError unless the name is free.
@@ -286,10 +75,8 @@ class Database(View):
     def __init__(
         self, path: Path, options: Request = "plugins {objects {}}", *, read_only: bool = False,
         passphrase: str | None = None, identities: Sequence[str] | None = None, recipients: Sequence[str] | None = None,
-        lock_timeout: float | None = None, shared: bool = False,
+        lock_timeout: float | None = None, shared: bool = False, write_timeout: float | None = None,
     ) -> None:
-        self._callbacks = threading.local()
-        self._uploads = weakref.WeakSet()
         milliseconds = None if lock_timeout is None else timedelta(seconds=lock_timeout) // timedelta(milliseconds=1)
         keys = _given(passphrase=passphrase, identities=identities, recipients=recipients)
         more = _given(readOnly=read_only or None, encryption=keys or None, lockTimeout=milliseconds, shared=shared or None)
@@ -297,38 +84,87 @@ class Database(View):
         if not isinstance(given, dict):
             raise invalid("options: must be an object")
         given.update(more)
-        file = local_path(path)
-        real = os.path.realpath(os.fsdecode(file))
+        self._prepare(Opening(local_path(path), given, seconds(write_timeout, "write_timeout")))
         try:
-            for prepare in [] if given.get("readOnly") else before_writing:
-                prepare(real)
-            self._open(file, given)
-            if not given.get("readOnly"):
-                writers[real] = self
+            self._opening.open(self)
         except BaseException:
             self.close()
             raise
+        self._note_writer()
 
-    def _open(self, file: bytes, options: dict[str, Any]) -> None:
-        """Waits for another writer in short steps."""
-        timeout = options.get("lockTimeout", _LOCK_TIMEOUT)
-        in_steps = isinstance(timeout, int) and _LOCK_STEP < timeout <= 24 * 3600 * 1000 and not options.get("readOnly")
-        began = time.monotonic()
-        while True:
-            try:
-                with document({**options, "lockTimeout": _LOCK_STEP if in_steps else timeout}) as given:
-                    return self._acquire(c.db_open, file, given)
-            except Error as error:
-                waited = 1000 * (time.monotonic() - began)
-                if not (in_steps and error.code == "in_use" and _LOCK_STEP <= waited < timeout):
-                    raise
+    def _prepare(self, opening: Opening) -> None:
+        self._opening = opening
+        self._callbacks = threading.local()
+        self._uploads: weakref.WeakSet[Upload] = weakref.WeakSet()  # the files that were opened for writing
+        self._reads_only = False  # until the first write; see _reopen
+        self._earlier: Handle | None = None  # what it read with until then
+
+    def _note_writer(self) -> None:
+        if not self._opening.options.get("readOnly"):
+            writers[self._opening.real_path] = self
+
+    def __reduce_ex__(self, _: object) -> Any:
+        return object.__new__, (type(self),), (self._opening, bool(self._held[0]))
+
+    def __setstate__(self, state: tuple[Opening, bool]) -> None:
+        opening, is_open = state
+        self._prepare(opening)
+        self._held = ELSEWHERE if is_open else (0, 0)
+
+    def _reopen(self) -> None:
+        """Without shared, the first process may still be the file's writer. So this one only reads for as long as it can."""
+        with reopening():
+            if self._is_inherited():
+                self._reads_only = not self._opening.options.get("shared")
+                self._handle = self._opening.again(self._reads_only).take()
+                if not self._reads_only:
+                    self._note_writer()
+
+    def _writer(self) -> int:
+        """Returns the handle for a call that may write."""
+        handle = self._live()
+        if not self._reads_only or self._opening.options.get("readOnly"):
+            return handle
+        with reopening():
+            if self._reads_only:
+                other = self._opening.again(reads_only=False)
+                self._handle, other._handle = other._handle, self._handle
+                self._earlier, self._reads_only = other, False
+                self._note_writer()
+        return self._live()
 
     def _end(self, handle: int) -> None:
         try:
+            if self._earlier:
+                self._earlier.close()
             done(c.db_close(handle))
         finally:
             for upload in list(self._uploads):
                 upload.warn_if_open()
+
+    def _at_one_revision(self) -> Snapshot:
+        return self.snapshot()
+
+    def _waits(self, handle: int) -> Waits:
+        return Waits(handle, self._opening.write_timeout)
+
+    def _write(self, handle: int, function: Callable[..., int], *arguments: object) -> Any:
+        with self._waits(handle) as waits:
+            return waits.begin(function, *arguments)
+
+    def call(self, operation: str, request: Request) -> Any:
+        if operation not in _WRITES:
+            return super().call(operation, request)
+        returned = c_uint64()
+        with document(request) as given:
+            self._write(self._writer(), c.db_call, b"objects", text(operation, "operation"), given, byref(returned))
+        return value_of(returned.value)
+
+    def _create_file(self, name: bytes, flags: int, revision: int) -> Upload:
+        waits = self._waits(self._writable())
+        upload = Upload(waits.handle(c.db_create_file_if, name, flags, revision), True, self, waits)
+        self._uploads.add(upload)
+        return upload
 
     def _outside_callbacks(self, action: str) -> None:
         if getattr(self._callbacks, "depth", 0):  # it would wait for itself
@@ -345,7 +181,8 @@ class Database(View):
 
     def upload(self) -> Stream:
         """Begins a payload without a name."""
-        return Stream(new_handle(c.db_plugin_stream_open, self._live(), b"objects", b"upload", 0), True, self)
+        waits = self._waits(self._writer())
+        return Stream(waits.handle(c.db_plugin_stream_open, b"objects", b"upload", 0), True, self, waits)
 
     def put(self, data: Bytes) -> Report:
         """Publishes bytes as one payload without a name."""
@@ -355,17 +192,26 @@ class Database(View):
 
     def _at(self, function: Callable[..., int], path: Path, *arguments: object) -> Any:
         with tree_path(path) as name:
-            return done(function(self._writable(), name, *arguments))
+            return self._write(self._writable(), function, name, *arguments)
 
     def transaction(self) -> Transaction:
         """Begins edits that become one revision. Make them on the result: with db.transaction() as tx."""
         return Transaction(self)
 
+    def atomically(self, function: Callable[[Transaction], _T], *, timeout: float | None = None) -> _T:
+        """Calls a function with a transaction, commits that, and returns what the function did.
+
+        If another writer has changed what the transaction read, it pauses and calls the function again.
+        So that must have no other effect than its edits. After timeout seconds it raises the last
+        conflict. The timeout also ends a wait, as write_timeout does. Without one, it tries for 30 seconds.
+        """
+        return atomically(self, function, seconds(timeout, "timeout"))
+
     def _writable(self) -> int:
         """Returns the handle for a write, which in the with statement of a transaction would pass for one of its edits."""
         if any(one._database is self and one._handle for one in entered.get()):
             raise invalid("this write would not be part of the open transaction; make it on tx of: with db.transaction() as tx")
-        return self._live()
+        return self._writer()
 
     def write_bytes(self, path: Path, data: Bytes, *, expected_revision: int = 0, exclusive: bool = False) -> Node:
         """Stores a file, with missing directories, in one commit."""
@@ -408,7 +254,7 @@ class Database(View):
         With an expected_revision, the patch is refused unless the node still has that revision.
         """
         with patch_document(patch) as given:
-            return cast(Attributes, done(c.db_patch(self._writable(), self._entity(path), given, expected(expected_revision))))
+            return cast(Attributes, self._write(self._writable(), c.db_patch, self._entity(path), given, expected(expected_revision)))
 
     def history(self, path: Path) -> list[Version]:
         """Returns the versions that a path had, the oldest first. as_of(version["since"]) shows one."""
@@ -429,31 +275,31 @@ class Database(View):
             unnamed=unnamed, dryRun=dry_run,
         )
         with document(options) as given:
-            return cast(Report, Watch().run_cancelable(c.db_forget, self._live(), given))
+            return cast(Report, Watch().run_cancelable(c.db_forget, self._writer(), given))
 
     def compact(self) -> Report:
         """Gives free space back to the file system."""
-        return cast(Report, Watch().run_cancelable(c.db_compact, self._live()))
+        return cast(Report, Watch().run_cancelable(c.db_compact, self._writer()))
 
     def keys(self) -> list[Key]:
         """Returns the keys that open the file; a plain one has none."""
         return cast("list[Key]", done(c.db_keys(self._live())))
 
     def add_passphrase(self, passphrase: str, label: str = "") -> Key:
-        return cast(Key, done(c.db_add_passphrase(self._live(), text(passphrase, "passphrase"), text(label, "label"))))
+        return cast(Key, done(c.db_add_passphrase(self._writer(), text(passphrase, "passphrase"), text(label, "label"))))
 
     def add_recipient(self, recipient: str) -> Key:
-        return cast(Key, done(c.db_add_recipient(self._live(), text(recipient, "recipient"))))
+        return cast(Key, done(c.db_add_recipient(self._writer(), text(recipient, "recipient"))))
 
     def remove_key(self, number: int) -> None:
-        done(c.db_remove_key(self._live(), integer(number, "number", 32)))
+        done(c.db_remove_key(self._writer(), integer(number, "number", 32)))
 
     def info(self) -> Report:
         return cast(Report, done(c.db_info(self._live())))
 
     def hold_writes(self, cancel: Cancel | None = None) -> Hold:
         """Refuses all writes until it is closed: use it in a with statement."""
-        return Hold(self._live(), cancel._handle if cancel else 0)
+        return Hold(self._writer(), cancel._handle if cancel else 0)
 
     def snapshot(self) -> Snapshot:
         return Snapshot(new_handle(c.db_snapshot, self._live()), self)
@@ -477,10 +323,10 @@ class Database(View):
 
     def set_tag(self, name: str, revision: Revision = "latest") -> None:
         """Names a revision, which forget then keeps. A tag that exists is moved."""
-        done(c.db_set_tag(self._live(), text(name, "name"), self._revision(revision)))
+        self._write(self._writer(), c.db_set_tag, text(name, "name"), self._revision(revision))
 
     def remove_tag(self, name: str) -> None:
-        done(c.db_remove_tag(self._live(), text(name, "name")))
+        self._write(self._writer(), c.db_remove_tag, text(name, "name"))
 
     def tags(self) -> list[Tag]:
         """Returns the tags in the order of their names."""
@@ -508,10 +354,10 @@ class Database(View):
         source = local_path(path)
         watch = self._watch(progress, problem, cancel)
         with document(options) as given:
-            if _is_path(into):
+            if is_path(into):
                 target = text(os.fspath(cast(Path, into)), "into")
-                return cast(Report, watch.run(c.db_import_path, self._live(), source, target, given))
-            return cast(Report, watch.run(c.db_import, self._live(), source, integer(cast(int, into), "into"), given))
+                return cast(Report, watch.run(c.db_import_path, self._writer(), source, target, given))
+            return cast(Report, watch.run(c.db_import, self._writer(), source, integer(cast(int, into), "into"), given))
 
 
 def _given(**members: object) -> dict[str, object]:

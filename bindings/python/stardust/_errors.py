@@ -65,6 +65,10 @@ class Invalid(Error, ValueError):
     pass
 
 
+class TimedOut(Error, TimeoutError):
+    pass
+
+
 class DataDroppedWarning(RuntimeWarning):
     """A file was written but not closed, so nothing of it was stored.
 
@@ -79,6 +83,7 @@ _BY_CODE: dict[str, tuple[type[Error], int]] = {
     "not_a_directory": (NotADirectory, errno.ENOTDIR),
     "not_empty": (Error, errno.ENOTEMPTY),
     "no_space": (Error, errno.ENOSPC),
+    "timed_out": (TimedOut, errno.ETIMEDOUT),
     "read_only": (NotPermitted, errno.EROFS),
     "key_required": (NotPermitted, errno.EACCES),
     "wrong_key": (NotPermitted, errno.EACCES),
@@ -115,6 +120,10 @@ def invalid(message: str) -> Error:
 
 def closed(message: str) -> Error:
     return _restore(CLOSED, "", "", "closed: " + message)
+
+
+def timed_out() -> Error:
+    return _restore(CANCELED, "timed_out", "", "canceled (timed_out): the write was not made in time, and has changed nothing")
 
 
 def read_only(message: str) -> Error:

@@ -18,12 +18,12 @@ from typing import IO, TYPE_CHECKING, Any, Callable, cast
 
 from ._calls import expected, new_handle, tree_path
 from ._errors import DataDroppedWarning, invalid
-from ._library import APPEND, EXCLUSIVE, SHARED, c
+from ._library import APPEND, EXCLUSIVE, SHARED
 from ._stream import Stream
 from ._types import Path
 
 if TYPE_CHECKING:
-    from ._database import View
+    from ._view import Reader
 
 _BUFFER = 128 << 10  # bytes; a call of the library costs as much as copying some thousands
 _FLAGS = {"r": 0, "w": 0, "x": EXCLUSIVE, "a": APPEND | SHARED}
@@ -58,7 +58,7 @@ class Upload(_File):
 
     def close(self) -> None:
         try:
-            if self._handle:
+            if self._held[0]:  # one of the parent of a fork raises
                 self.finish()
         finally:
             self.discard()
@@ -68,7 +68,7 @@ class Upload(_File):
 
     def warn_if_open(self) -> None:
         """Says, once, that the file will not be stored."""
-        if self._handle and self.worth_a_warning and not c.forked:
+        if self._handle and self.worth_a_warning:
             self.worth_a_warning = False
             message = f"{str(self.name)!r} was not closed, so what was written to it is dropped; close it, or use a with statement"
             warnings.warn_explicit(message, DataDroppedWarning, *self.opened_at)
@@ -210,13 +210,10 @@ class Text(io.TextIOWrapper):
 
 
 def open_file(
-    view: View, path: Path, mode: str, buffering: int, encoding: str | None, errors: str | None, newline: str | None,
-    after_close: Callable[[], None] | None = None, expected_revision: int = 0, batch: int = 0,
+    view: Reader, path: Path, mode: str, buffering: int, encoding: str | None, errors: str | None, newline: str | None,
+    after_close: Callable[[], None] | None = None, expected_revision: int = 0,
 ) -> IO[Any]:
-    """Opens a file as the built-in open does. after_close is called when the file has ended, in whatever way.
-
-    With the handle of a batch, a file that is written goes into that.
-    """
+    """Opens a file as the built-in open does. after_close is called when the file has ended, in whatever way."""
     if not re.fullmatch(r"\+?[bt]?[rwxa]", "".join(sorted(mode, key="+btrwxa".find))):
         raise invalid(f"invalid mode: {mode!r}")
     is_text = "b" not in mode
@@ -231,7 +228,7 @@ def open_file(
     raw: _File
     if "+" in mode:
         content = _content(view, path, letter)
-        raw = _upload(view, path, letter, expected_revision, batch)
+        raw = _upload(view, path, letter, expected_revision)
         binary = _Draft(content, raw, letter)
     elif letter == "r":
         if expected_revision:
@@ -239,7 +236,7 @@ def open_file(
         raw = _reader(view, path)
         binary = io.BufferedReader(raw, size)
     else:
-        raw = _upload(view, path, letter, expected_revision, batch)
+        raw = _upload(view, path, letter, expected_revision)
         raw.is_text = is_text
         binary = _Writer(raw, size)
     raw.after_close = after_close
@@ -250,27 +247,25 @@ def open_file(
     return file
 
 
-def _content(view: View, path: Path, letter: str) -> bytes:
+def _content(view: Reader, path: Path, letter: str) -> bytes:
     if letter == "r" or letter == "a" and view.exists(path):
         with _reader(view, path) as reader:
             return reader.readall()
     return b""
 
 
-def _reader(view: View, path: Path) -> _File:
+def _reader(view: Reader, path: Path) -> _File:
     with tree_path(path) as name:
         reader = _File(new_handle(view._function("open_file"), view._live(), name), False, view)
     reader.name = _Name(os.fsdecode(path))
     return reader
 
 
-def _upload(view: View, path: Path, letter: str, revision: int, batch: int) -> Upload:
-    create = c.batch_create_file if batch else c.db_create_file_if
+def _upload(view: Reader, path: Path, letter: str, revision: int) -> Upload:
     with tree_path(path) as name:
-        upload = Upload(new_handle(create, batch or view._writable(), name, _FLAGS[letter], expected(revision)), True, view)
+        upload = view._create_file(name, _FLAGS[letter], expected(revision))
     upload.name = _Name(os.fsdecode(path))
     upload.opened_at = _caller()
-    view._uploads.add(upload)
     return upload
 
 

@@ -1,7 +1,7 @@
 """The databases of fsspec's file systems, which nobody closes.
 
-A database is closed a short time after its last loan has ended. If it stayed open for good, its latest
-commits would stay in the log beside the file.
+A database is closed when its last loan ends. If it stayed open, its latest commits would stay in the
+log beside the file, and programs that do not share it would wait.
 """
 
 from __future__ import annotations
@@ -14,25 +14,37 @@ import weakref
 from contextlib import suppress
 from typing import Any, Callable
 
-from ._database import Database, before_writing, writers
-from ._library import c
+from ._database import Database, writers
+from ._library import after_fork
+from ._opening import before_writing
 
-_IDLE = 1.0  # seconds
+_SWEEP = 0.1  # seconds between two looks at the databases that are kept open
+# A program that has not asked to share the file may rely on having it to itself.
+_WRITER = {"plugins": {"objects": {}}, "shared": True, "sharedOnly": True}
 
 
 class Loan:
     """Keeps a database open until it is given back. One that an interrupt loses ends when it is collected."""
 
-    def __init__(self, database: Database, lent: _Lent | None = None) -> None:
+    _lent: _Lent | None = None
+
+    def __init__(self, database: Database, lent: _Lent | None = None, keep_open: float = 0) -> None:
         self.database = database
+        self._keep_open = keep_open
         self._lent = lent
         if lent:
             lent.loans.add(self)
 
     def give_back(self) -> None:
-        if self._lent:
-            self._lent.used = time.monotonic()
-            self._lent.loans.discard(self)
+        lent, self._lent = self._lent, None
+        if lent is None:
+            return
+        with _lock:
+            lent.loans.discard(self)
+            lent.until = max(lent.until, time.monotonic() + self._keep_open)
+            _close_unused(when_due=True)
+
+    __del__ = give_back
 
     def __enter__(self) -> Database:
         return self.database
@@ -45,31 +57,37 @@ class _Lent:
     def __init__(self, database: Database) -> None:
         self.database = database
         self.loans: weakref.WeakSet[Loan] = weakref.WeakSet()
-        self.used = time.monotonic()
+        self.until = float("-inf")  # by time.monotonic; it stays open so long without a loan
 
 
 _lock = threading.RLock()  # the collector may end a file while this thread borrows a database
-_lent: dict[tuple[str, int, str, bool], _Lent] = {}  # by path, inode, keys, and whether it is written
+_lent: dict[tuple[str, int, str, bool], _Lent] = {}  # by path, inode, options, and whether it is written
 _sweeper: threading.Thread | None = None
+_keys_that_fit: weakref.WeakKeyDictionary[Database, set[str]] = weakref.WeakKeyDictionary()  # of the program's own
 
 
-def borrow(path: str, write: bool, keys: dict[str, Any], lock_timeout: float | None) -> Loan:
-    """Lends the database at a real path, which it opens unless it is open."""
+def borrow(path: str, write: bool, options: dict[str, Any], lock_timeout: float | None, keep_open: float) -> Loan:
+    """Lends the database at a real path, which it opens with some keywords of Database unless it is open."""
     with _lock:
-        _start_sweeper()
-        known = path, _inode(path), repr(keys)  # no database is lent to whoever lacks its keys
+        if keep_open:
+            _start_sweeper()
+        known = path, _inode(path), repr(options)  # no database is lent to whoever lacks its keys
         if (*known, True) not in _lent:
-            own = _opened_by_the_program(path)
+            own = _opened_by_the_program(path, options)
             if own is not None:
                 return Loan(own)
         lent = _lent.get((*known, True)) or _lent.get((*known, write))
-        if lent is None:
-            _close_unused(path)  # perhaps of a file that this one has replaced
-            lent = _Lent(Database(path, read_only=not write, shared=write, lock_timeout=lock_timeout, **keys))
-            _lent[path, _inode(path), repr(keys), write] = lent
-            if write:
-                writers.pop(path, None)  # it is lent only by a loan
-        return Loan(lent.database, lent)
+        if lent is not None:
+            return Loan(lent.database, lent, keep_open)
+        _close_unused(path)  # perhaps of a file that this one has replaced
+        if write:
+            lent = _Lent(Database(path, _WRITER, lock_timeout=lock_timeout, **options))
+            writers.pop(path, None)  # it is lent only by a loan
+        else:
+            lent = _Lent(Database(path, read_only=True, lock_timeout=lock_timeout, **options))
+        loan = Loan(lent.database, lent, keep_open)
+        _lent[path, _inode(path), repr(options), write] = lent
+        return loan
 
 
 def _inode(path: str) -> int:
@@ -79,17 +97,17 @@ def _inode(path: str) -> int:
         return 0
 
 
-def _close_unused(path: str | None = None, idle: float = 0) -> None:
-    """Closes the databases, of one path or all, that have had no loan for some seconds."""
+def _close_unused(path: str | None = None, when_due: bool = False) -> None:
+    """Closes the databases, of one path or all, that have no loan."""
     with _lock:
         for key, lent in list(_lent.items()):
-            if path in (None, key[0]) and not lent.loans and time.monotonic() - lent.used >= idle:
-                del _lent[key]
+            if path in (None, key[0]) and not lent.loans and not (when_due and time.monotonic() < lent.until):
+                _lent.pop(key, None)
                 with suppress(OSError):  # its commits are durable, and the file may have been removed
                     lent.database.close()
 
 
-before_writing.append(_close_unused)  # or the program's own database would be the guest of an idle one
+before_writing.append(_close_unused)  # or the program's own database would wait for an idle one
 
 
 def _start_sweeper() -> None:
@@ -102,19 +120,23 @@ def _start_sweeper() -> None:
 def _sweep() -> None:
     global _sweeper
     while True:
-        time.sleep(_IDLE / 4)
+        time.sleep(_SWEEP)
         with _lock:
-            _close_unused(idle=_IDLE)
+            _close_unused(when_due=True)
             if not _lent:
                 _sweeper = None
                 return
 
 
-def _opened_by_the_program(path: str) -> Database | None:
-    """Returns the plain database that the program writes itself, for which a second writer would wait in vain."""
+def _opened_by_the_program(path: str, options: dict[str, Any]) -> Database | None:
+    """Returns the database that the program writes itself, for which a second writer would wait in vain."""
     database = writers.get(path)
-    if database is None or not database._handle or database.keys():
+    if database is None or not database._handle:
         return None
+    fitting = _keys_that_fit.setdefault(database, set())
+    if repr(options) not in fitting and database.keys():
+        Database(path, read_only=True, **options).close()  # raises unless the keys open the file
+    fitting.add(repr(options))
     return database
 
 
@@ -129,10 +151,13 @@ class _Exit:
     _GRACE = 0.1  # seconds
 
     def __init__(self) -> None:
+        self.reset()
+        atexit.register(self._wait)
+
+    def reset(self) -> None:
         self._open = 0
         self._last_end = -self._GRACE
         self._ended = threading.Condition(_lock)
-        atexit.register(self._wait)
 
     def watch(self, loan: Loan) -> Callable[[], None]:
         """Counts a file as open, and returns the function for it to call at its end."""
@@ -149,12 +174,21 @@ class _Exit:
         return end
 
     def _wait(self) -> None:
-        if c.forked:  # the lock may be that of a thread which is gone
-            return
         with self._ended:  # which also waits for an end that has begun
-            self._ended.wait_for(lambda: not self._open, 3 * self._GRACE)  # the program may have left one open
+            self._ended.wait_for(lambda: self._open <= 0, 3 * self._GRACE)  # the program may have left one open
         time.sleep(max(self._last_end + self._GRACE - time.monotonic(), 0))
         _close_unused()
 
 
 before_exit = _Exit()
+
+
+def _forget_the_parent() -> None:
+    """Its databases are not open here, and the lock may be that of a thread which is gone."""
+    global _lock
+    _lock = threading.RLock()
+    _lent.clear()
+    before_exit.reset()
+
+
+after_fork(_forget_the_parent)

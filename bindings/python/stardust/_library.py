@@ -5,12 +5,15 @@ from __future__ import annotations
 import ctypes
 import glob
 import os
+import shutil
 import sys
+import threading
 from ctypes import POINTER, c_char_p, c_int, c_int32, c_int64, c_size_t, c_uint32, c_uint64, c_void_p
-from typing import Any
+from typing import Any, Callable
 
 DUST, JSON = 0, 1
 EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS = 1, 2, 4, 8, 16, 32
+_RTLD_DI_LINKMAP, _MFD_CLOEXEC = 2, 1
 _NAME = {"win32": "stardust.dll", "darwin": "libstardust.1.dylib"}.get(sys.platform, "libstardust.so.1")
 
 
@@ -51,6 +54,8 @@ def _prototypes() -> dict[str, list[Any]]:
         "document_text": [result, handle, c_int32, POINTER(c_void_p), POINTER(c_size_t)],
         "document_release": [status, handle],
         "db_open": [result, text, handle, out],
+        "db_bind": [result, handle, handle, flags, out],
+        "db_is_guest": [c_int, handle],
         "db_close": [result, handle],
         "db_call": [result, handle, text, text, handle, out],
         "db_plugin_stream_open": [result, handle, text, text, handle, out],
@@ -81,6 +86,12 @@ def _prototypes() -> dict[str, list[Any]]:
         "batch_patch": [result, handle, text, handle, c_int64],
         "batch_require": [result, handle, text, c_int64],
         "batch_require_free": [result, handle, text],
+        "batch_stat": [result, handle, text],
+        "batch_attributes": [result, handle, text],
+        "batch_list": [result, handle, text],
+        "batch_open_file": [result, handle, text, out],
+        "batch_read_file": [result, handle, text, c_void_p, c_size_t, c_void_p],
+        "batch_backoff": [result, handle, c_int32, POINTER(c_int64)],
         "batch_commit": [result, handle, POINTER(c_int64)],
         "batch_release": [status, handle],
         "db_attributes": [result, handle, c_int64],
@@ -121,18 +132,51 @@ def _prototypes() -> dict[str, list[Any]]:
     }
 
 
-def _load() -> dict[str, Any]:
+def _open_library() -> ctypes.CDLL:
     """Loads the library that STARDUST_LIBRARY names, else the wheel's, else the system's."""
     bundled = os.path.join(os.path.dirname(os.path.abspath(__file__)), _NAME)
     try:
-        library = ctypes.CDLL(os.environ.get("STARDUST_LIBRARY") or (bundled if os.path.exists(bundled) else _NAME))
+        return ctypes.CDLL(os.environ.get("STARDUST_LIBRARY") or (bundled if os.path.exists(bundled) else _NAME))
     except OSError as error:
         if glob.glob("/lib/ld-musl-*"):
             raise OSError(f"{error}; musl, as on Alpine, cannot load a library written in Go: use an image with glibc") from error
         raise
+
+
+def _file_of(library: ctypes.CDLL) -> str | None:
+    """Returns the file that a library was loaded from, where a forked child can load a copy of it."""
+    if sys.platform != "linux":
+        return None
+    link_map = POINTER(c_char_p)()  # its second member is the name
+    loader = ctypes.CDLL(None)
+    if not hasattr(loader, "dlinfo") or loader.dlinfo(c_void_p(library._handle), _RTLD_DI_LINKMAP, ctypes.byref(link_map)):
+        return None
+    return os.path.abspath(os.fsdecode(link_map[1]))
+
+
+def _open_copy(file: str | None, forks: int) -> ctypes.CDLL:
+    """Loads the library again, since the threads of the parent's are gone. docs/decisions/0024-c-library.md says why that is sound."""
+    refusal = "stardust was used before fork(), and its threads are gone: start workers by 'spawn'"
+    create = file and getattr(ctypes.CDLL(None, use_errno=True), "memfd_create", None)  # some builds of Python lack os.memfd_create
+    if not file or not create:
+        raise RuntimeError(refusal)
+    try:
+        descriptor = create(b"libstardust", _MFD_CLOEXEC)
+        if descriptor < 0:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        with open(descriptor, "wb") as copy, open(file, "rb") as source:
+            shutil.copyfileobj(source, copy, 1 << 20)
+            copy.flush()
+            # The loader would answer the name of an ancestor's copy with that copy.
+            return ctypes.CDLL(f"/proc/self/fd/{'./' * forks}{copy.fileno()}")
+    except OSError as error:
+        raise RuntimeError(f"{refusal} (a copy of the library could not be loaded: {error})") from error
+
+
+def _functions(library: ctypes.CDLL) -> dict[str, Any]:
     version = library.stardust_abi_version()
-    if not 1004 <= version < 2000:
-        raise ImportError(f"libstardust has the interface {version}; this package needs 1004 to 1999")
+    if not 1005 <= version < 2000:
+        raise ImportError(f"libstardust has the interface {version}; this package needs 1005 to 1999")
     functions = {}
     for name, (returns, *takes) in _prototypes().items():
         function = functions[name] = getattr(library, "stardust_" + name)
@@ -140,25 +184,44 @@ def _load() -> dict[str, Any]:
     return functions
 
 
-class _Library:
-    """Loads the library at the first call, so that a program may import this and then fork."""
+def after_fork(reset: Callable[[], None]) -> None:
+    """Has a function called in each forked child."""
+    if sys.platform != "win32":
+        os.register_at_fork(after_in_child=reset)
 
-    forked = False
+
+class _Library:
+    """Loads the library at the first call, and again at the first call of a forked child."""
+
+    def __init__(self) -> None:
+        self.forks = 0  # between the program's first process and this one
+        self._loaded_in: int | None = None  # the value of forks in the process that loaded it first
+        self._file: str | None = None
+        self._loading = threading.RLock()
+        if sys.platform != "win32":  # no child gets a library that is half loaded
+            os.register_at_fork(before=self._loading.acquire, after_in_parent=self._loading.release, after_in_child=self._forget)
 
     def __getattr__(self, name: str) -> Any:
-        if self.forked:
-            raise RuntimeError("stardust was used before fork(), and its threads are gone: start workers by 'spawn'")
         if name not in _prototypes():
             raise AttributeError(name)
-        functions = _load()
-        if sys.platform != "win32":
-            os.register_at_fork(after_in_child=self._forget)
-        vars(self).update(functions)
-        return functions[name]
+        with self._loading:
+            if name not in vars(self):
+                vars(self).update(_functions(self._open()))
+        return vars(self)[name]
+
+    def _open(self) -> ctypes.CDLL:
+        if self._loaded_in not in (None, self.forks):
+            return _open_copy(self._file, self.forks)
+        library = _open_library()
+        self._file = _file_of(library)
+        self._loaded_in = self.forks
+        return library
 
     def _forget(self) -> None:
-        vars(self).clear()
-        self.forked = True
+        for name in vars(self).keys() - {"forks", "_loaded_in", "_file", "_loading"}:
+            delattr(self, name)
+        self.forks += 1
+        self._loading.release()
 
 
 c = _Library()

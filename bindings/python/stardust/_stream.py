@@ -6,21 +6,23 @@ import ctypes
 import io
 import os
 from ctypes import byref, c_int64, c_size_t
-from typing import Any
+from typing import Any, Callable
 
 from ._calls import Owner, as_bytes, done, integer
 from ._errors import invalid
 from ._library import c
 from ._types import Report
+from ._waits import Waits
 
 
 class Stream(Owner, io.RawIOBase):
     """An upload, with write and finish, or a reader. An upload that is closed unfinished stores nothing."""
 
-    def __init__(self, handle: int, upload: bool, source: Owner | None = None) -> None:
+    def __init__(self, handle: int, upload: bool, source: Owner | None = None, waits: Waits | None = None) -> None:
         io.RawIOBase.__init__(self)
         self._handle, self._upload = handle, upload
         self._source = source  # which would close when nothing refers to it
+        self._waits = waits
         self.mode = "wb" if upload else "rb"
 
     def _end(self, handle: int) -> None:
@@ -29,7 +31,10 @@ class Stream(Owner, io.RawIOBase):
     def close(self) -> None:
         Owner.close(self)
         io.RawIOBase.close(self)
-        self._source = None
+        self._source = self._waits = None
+
+    def _write(self, function: Callable[..., int], *arguments: object) -> Any:
+        return self._waits.call(function, *arguments) if self._waits else done(function(*arguments))
 
     def writable(self) -> bool:
         return self._upload
@@ -42,12 +47,12 @@ class Stream(Owner, io.RawIOBase):
 
     def write(self, data: Any) -> int:
         whole = as_bytes(data)
-        done(c.stream_write(self._live(), whole, len(whole)))
+        self._write(c.stream_write, self._live(), whole, len(whole))
         return len(whole)
 
     def finish(self) -> Report:
         """Publishes what was written; returns digest, size and deduplicated."""
-        published: Report = done(c.stream_finish(self._live()))
+        published: Report = self._write(c.stream_finish, self._live())
         return published
 
     def readinto(self, buffer: Any) -> int:

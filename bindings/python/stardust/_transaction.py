@@ -3,42 +3,80 @@
 from __future__ import annotations
 
 import os
+import time
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import IO, TYPE_CHECKING, Any, Iterator, Mapping
+from ctypes import byref, c_int64, c_uint64
+from typing import IO, TYPE_CHECKING, Any, Callable, Iterator, Mapping, TypeVar, cast
 
-from ._calls import Owner, as_bytes, done, expected, new_handle, number, patch_document, text, tree_path
-from ._errors import invalid
-from ._file import open_file
+from ._calls import as_bytes, done, expected, number, patch_document, text, tree_path
+from ._errors import Error, invalid
+from ._file import Upload, open_file
 from ._library import DIRECTORY, EXCLUSIVE, IF_EXISTS, RECURSIVE, c
-from ._types import Bytes, Path
+from ._types import Attributes, Bytes, Node, Path
+from ._view import Reader
+from ._waits import Waits
 
 if TYPE_CHECKING:
     from typing_extensions import Self
 
     from ._database import Database
 
+_RETRY_TIMEOUT = 30  # seconds
+
+_T = TypeVar("_T")
+
 # The transactions whose with statements this thread or task is in.
 entered: ContextVar[tuple[Transaction, ...]] = ContextVar("entered", default=())
 
 
-class Transaction(Owner):
+class Transaction(Reader):
     """Edits that the end of a with statement commits as one revision. An exception drops them all.
 
-    They take effect at the commit, in their order, and each sees those before it. No read sees
-    them until then. So the commit raises the error of an edit that is refused; its report has the
-    edit's number and path. An edit that raises ends the transaction. Any thread may add edits.
+    They take effect at the commit, in their order, and each sees those before it. So the commit
+    raises the error of an edit that is refused; its report has the edit's number and path. An edit
+    that raises ends the transaction. Any thread may add edits.
+
+    Its reads see one revision, with its own edits. The commit raises an Error with the code
+    stale_revision if another writer has changed what they saw. Database.atomically then tries again.
     """
 
+    _prefix = "batch_"
     revision = 0  # after the commit; 0 if nothing changed
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: Database, deadline: float | None = None) -> None:
         self._database = database
+        self._deadline = deadline  # by time.monotonic
         self._failure: BaseException | None = None
-        self._handle = new_handle(c.db_batch, database._live(), 0)
+        self._conflicts: int | None = None  # those before it, if it is run again after one
+        self._pause = -1  # in microseconds before that; negative if it would be in vain
+        self._begin()
+
+    def _begin(self) -> None:
+        self._waits = Waits(self._database._writer(), self._timeout())
+        self._handle = self._waits.handle(c.db_batch, 0)
+
+    def _timeout(self) -> float | None:
+        """Returns for how many seconds the next call may wait."""
+        each = self._database._opening.write_timeout
+        if self._deadline is None:
+            return each
+        left = max(self._deadline - time.monotonic(), 0)
+        return left if each is None else min(left, each)
+
+    def _write(self, function: Callable[..., int], *arguments: object) -> None:
+        self._waits.timeout = self._timeout()
+        self._waits.call(function, self._live(), *arguments)
 
     def _end(self, handle: int) -> None:
-        c.batch_release(handle)
+        try:
+            if self._conflicts is not None and not self.revision:
+                self._pause = number(c.batch_backoff, handle, self._conflicts)
+        except Error:
+            pass  # the database is closed
+        finally:
+            c.batch_release(handle)
+            self._waits.close()
 
     def __enter__(self) -> Self:
         entered.set((*entered.get(), self))
@@ -47,7 +85,7 @@ class Transaction(Owner):
     def __exit__(self, failure: object = None, *_: object) -> None:
         entered.set(tuple(one for one in entered.get() if one is not self))
         try:
-            if failure is None and (self._handle or self._failure):
+            if failure is None and (self._held[0] or self._failure):
                 self.commit()
         finally:
             self.close()
@@ -58,10 +96,18 @@ class Transaction(Owner):
         if failure:
             raise failure
         try:
-            self.revision = number(c.batch_commit, self._live())
+            revision = c_int64()
+            self._write(c.batch_commit, byref(revision))
+            self.revision = revision.value
         finally:
             self.close()
         return self.revision
+
+    def _commit_and_go_on(self) -> None:
+        """Commits the edits so far. It cannot be run again afterwards."""
+        self._conflicts = None
+        self.commit()
+        self._begin()
 
     @contextmanager
     def _edit(self, path: Path) -> Iterator[bytes]:
@@ -79,7 +125,7 @@ class Transaction(Owner):
         """Stores a file, with missing directories. exclusive requires that the name is free."""
         with self._edit(path) as name:
             whole = as_bytes(data)
-            done(c.batch_write_file(self._handle, name, whole, len(whole), EXCLUSIVE if exclusive else 0, expected(expected_revision)))
+            self._write(c.batch_write_file, name, whole, len(whole), EXCLUSIVE if exclusive else 0, expected(expected_revision))
 
     def write_text(
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
@@ -90,14 +136,33 @@ class Transaction(Owner):
         self.write_bytes(path, encoded, expected_revision=expected_revision, exclusive=exclusive)
 
     def open(
-        self, path: Path, mode: str, buffering: int = -1, encoding: str | None = None, errors: str | None = None,
+        self, path: Path, mode: str = "r", buffering: int = -1, encoding: str | None = None, errors: str | None = None,
         newline: str | None = None, *, expected_revision: int = 0,
     ) -> IO[Any]:
-        """Opens a file with the mode w or x. Closing it adds it, and must come before the commit."""
+        """Opens a file with the mode r, w or x. Closing one that is written adds it. Use either before the commit."""
+        if "r" in mode and "+" not in mode:
+            return open_file(self, path, mode, buffering, encoding, errors, newline, None, expected_revision)
         with self._edit(path):
             if "r" in mode or "a" in mode:
-                raise invalid(f"mode {mode!r}: a transaction writes whole files, with w or x; read from the database")
-            return open_file(self._database, path, mode, buffering, encoding, errors, newline, None, expected_revision, self._handle)
+                raise invalid(f"mode {mode!r}: a transaction writes whole files, with w or x")
+            return open_file(self, path, mode, buffering, encoding, errors, newline, None, expected_revision)
+
+    def _create_file(self, name: bytes, flags: int, revision: int) -> Upload:
+        stream = c_uint64()
+        self._write(c.batch_create_file, name, flags, revision, byref(stream))
+        upload = Upload(stream.value, True, self._database, self._waits)
+        self._database._uploads.add(upload)
+        return upload
+
+    def scandir(self, path: Path = "/") -> Iterator[Node]:
+        with tree_path(path) as name:
+            nodes: list[Node] = done(c.batch_list(self._live(), name))
+        yield from nodes
+
+    def attributes(self, path: Path) -> Attributes:
+        """Returns all attributes of a file or directory."""
+        with tree_path(path) as name:
+            return cast(Attributes, done(c.batch_attributes(self._live(), name)))
 
     def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> None:
         with self._edit(path) as name:
@@ -138,3 +203,25 @@ class Transaction(Owner):
         """Refuses the transaction if anything has a path."""
         with self._edit(path) as name:
             done(c.batch_require_free(self._handle, name))
+
+
+def atomically(database: Database, function: Callable[[Transaction], _T], timeout: float | None) -> _T:
+    """Is Database.atomically. The library says how long to pause."""
+    deadline = time.monotonic() + (_RETRY_TIMEOUT if timeout is None else timeout)
+    last: Error | None = None
+    conflicts = 0
+    while True:
+        transaction = Transaction(database, None if timeout is None else deadline)
+        transaction._conflicts = conflicts
+        try:
+            with transaction:
+                return function(transaction)
+        except Error as error:
+            if last and error.code == "timed_out" and time.monotonic() >= deadline:
+                raise last from None
+            pause = transaction._pause / 1e6
+            if error.code != "stale_revision" or pause < 0 or time.monotonic() + pause >= deadline:
+                raise
+            last = error
+        time.sleep(pause)
+        conflicts += 1

@@ -8,30 +8,32 @@ Only this module needs fsspec, which finds it by the wheel's entry point.
 
 from __future__ import annotations
 
-import io
 import os
 import posixpath
 import re
-import sys
 import threading
 import warnings
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from datetime import datetime, timezone
-from functools import partial
+from functools import partial, partialmethod
+from glob import has_magic
 from shutil import copyfileobj
-from types import FrameType
-from typing import IO, Any, Callable, Iterator, Sequence, cast
+from typing import Any, Callable, Iterator, Sequence, cast
 
 from fsspec import AbstractFileSystem  # type: ignore[import]
 from fsspec.compression import compr  # type: ignore[import]
 from fsspec.core import get_compression  # type: ignore[import]
 from fsspec.transaction import Transaction  # type: ignore[import]
+from fsspec.utils import tokenize  # type: ignore[import]
 
-from ._database import Database, Snapshot, View
+from ._database import Database
 from ._errors import invalid, read_only
-from ._file import Text, Written, open_file
+from ._file import Text, open_file
 from ._fsspec_edits import Edits, normalize
+from ._fsspec_output import Output
 from ._lending import Loan, before_exit, borrow
+from ._opening import seconds
+from ._snapshot import Snapshot, View
 from ._types import Node, Path, Revision
 
 _COPIED = 1 << 20  # bytes at a time
@@ -48,7 +50,8 @@ class _Transaction(Transaction):  # type: ignore[misc]
         self._depth = 0  # of with blocks
         self._failure: type[BaseException] | None = None
         self._edits: Edits | None = None
-        self._written: dict[str, _Output] = {}  # the last file of each path that is not added yet, and so can be appended to
+        self._ending = ExitStack()  # of their transaction and database
+        self._written: dict[str, Output] = {}  # the last file of each path that is not added yet, and so can be appended to
 
     def __enter__(self) -> _Transaction:  # noqa: PYI034 (Self needs Python 3.11)
         if self._depth == 0:
@@ -68,14 +71,19 @@ class _Transaction(Transaction):  # type: ignore[misc]
 
     def edits(self) -> Edits:
         if self._edits is None:
-            self._edits = Edits(self.fs._borrow(write=True), whole=True)
+            batch = self._ending.enter_context(self.fs._borrow(write=True)).transaction()
+            self._ending.callback(batch.close)
+            self._edits = Edits(batch)
         return self._edits
 
-    def open(self, path: str, mode: str) -> _Output:
+    def open(self, path: str, mode: str) -> Output:
         with self.lock:
             last = self._written.get(path)
-            resumes = last is not None and last.closed and "a" in mode
-            self._written[path] = _Output(last.hand_over() if last and resumes else self.edits().write(path, mode), False)
+            if last and "x" in mode:
+                raise FileExistsError(path)
+            if last and "a" in mode and not last.closed:
+                raise invalid(f"{path}: a transaction can append to its own file only once that is closed")
+            self._written[path] = Output(last.hand_over() if last and "a" in mode else self.edits().write(path, mode), False)
             return self._written[path]
 
     def add_closed_files(self) -> None:
@@ -91,20 +99,17 @@ class _Transaction(Transaction):  # type: ignore[misc]
     def complete(self, commit: bool = True) -> None:
         with self.lock:
             edits, self._edits, self._written = self._edits, None, {}
-            try:
+            with self._ending:
                 super().complete(commit)
                 if commit and edits:
                     edits.batch.commit()
-            finally:
-                if edits:
-                    edits.close()
 
 
 class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
     """The files of a database. Any thread may use it.
 
-    database is the path of its file, or an open Database. A file is opened with shared, and closed
-    a second after its last use; the first write makes it. as_of shows an earlier revision, as
+    database is the path of its file, or an open Database. A file is closed after each use, or
+    keep_open seconds later; the first write makes it. Other writers that ask to share it may. as_of shows an earlier revision, as
     Database.as_of does, and refuses writes. The other options are those of Database.
     """
 
@@ -112,10 +117,12 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
     root_marker = "/"
     transaction_type = _Transaction
     cachable = False  # a relative path or time means something else later
+    _snapshot: Snapshot | None = None  # what it reads, if it is a result of _at_one_revision
 
     def __init__(
         self, database: Path | Database | None = None, *, as_of: Revision | None = None,
         passphrase: str | None = None, identities: Sequence[str] | None = None, lock_timeout: float | None = None,
+        write_timeout: float | None = None, keep_open: float = 0,
         fo: Path | None = None, target_protocol: str | None = None, target_options: object = None, **common: object,
     ) -> None:
         super().__init__()
@@ -131,7 +138,8 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
             raise invalid("the database is named twice: after :: and by the option database")
         self._database: Database | str
         self._database = source if isinstance(source, Database) else os.path.realpath(os.path.expanduser(os.fsdecode(source)))
-        self._keys: dict[str, Any] = {"passphrase": passphrase, "identities": identities}
+        self._options: dict[str, Any] = {"passphrase": passphrase, "identities": identities, "write_timeout": write_timeout}
+        self._keep_open = seconds(keep_open, "keep_open") or 0
         self._lock_timeout = lock_timeout
         self._revision: int | None = None
         if as_of is not None:
@@ -140,7 +148,14 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Gives another process the same file and revision, whatever their names mean by then."""
-        return partial(type(self), self._database, as_of=self._revision, lock_timeout=self._lock_timeout, **self._keys), ()
+        options = {"as_of": self._revision, "lock_timeout": self._lock_timeout, "keep_open": self._keep_open, **self._options}
+        return partial(type(self), **options), (self._database,)
+
+    @property
+    def _fs_token(self) -> str:
+        """Is what fsspec compares. Its own differs in each thread and process."""
+        file = self._database if isinstance(self._database, str) else self._database._opening.real_path
+        return cast(str, tokenize(type(self), file, self._revision, self._options))
 
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:
@@ -151,33 +166,79 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
             raise read_only("a file system with as_of cannot be written to")
         if isinstance(self._database, Database):
             return Loan(self._database)
-        return borrow(self._database, write, self._keys, self._lock_timeout)
+        return borrow(self._database, write, self._options, self._lock_timeout, self._keep_open)
 
     @contextmanager
-    def _editing(self) -> Iterator[Edits]:
-        """Lends the edits of the open transaction, or of one that is committed at the end."""
+    def _in_transaction(self) -> Iterator[Edits]:
+        with self.transaction.lock:
+            self.transaction.add_closed_files()
+            yield self.transaction.edits()
+
+    def _edit(self, change: Callable[[Edits], None]) -> None:
+        """Makes a change in the open transaction, or else in one of its own."""
         if self._intrans:
-            with self.transaction.lock:
-                self.transaction.add_closed_files()
-                yield self.transaction.edits()
-            return
-        if isinstance(self._database, str) and not os.path.exists(self._database):
+            with self._in_transaction() as edits:
+                return change(edits)
+        if not self._has_file():
             raise FileNotFoundError(self._database)  # and none is made
-        edits = Edits(self._borrow(write=True), whole=False)
-        try:
-            yield edits
-            edits.batch.commit()
-        finally:
-            edits.close()
+
+        def attempt(batch: Any) -> None:
+            with self._at_one_revision() as before:
+                change(Edits(batch, before))
+
+        with self._borrow(write=True) as db:
+            db.atomically(attempt)
+
+    def _has_file(self) -> bool:
+        return not isinstance(self._database, str) or os.path.exists(self._database)
 
     @contextmanager
     def _view(self) -> Iterator[View]:
+        if self._snapshot:
+            yield self._snapshot
+            return
         with self._borrow(write=False) as db:
             if self._revision is None:
                 yield db
             else:
                 with _past(db, self._revision) as past:
                     yield past
+
+    @contextmanager
+    def _at_one_revision(self) -> Iterator[StardustFileSystem]:
+        """Lends a copy of this file system whose reads no writer changes."""
+        if self._snapshot or not self._has_file():
+            yield self
+            return
+        with self._view() as view, view._at_one_revision() as snapshot:
+            fixed: StardustFileSystem = object.__new__(type(self))
+            fixed.__dict__.update(vars(self), _snapshot=snapshot)
+            yield fixed
+
+    def _read_many(self, name: str, *arguments: Any, **options: Any) -> Any:
+        """Calls a method of fsspec's own that makes several reads."""
+        with self._at_one_revision() as fixed:
+            return getattr(AbstractFileSystem, name)(fixed, *arguments, **options)
+
+    def _write_many(self, name: str, *arguments: Any, **options: Any) -> Any:
+        """Calls a method of fsspec's own that makes several writes, with the database open for all."""
+        with ExitStack() as loans:
+            if self._has_file():
+                loans.enter_context(self._borrow(write=True))
+            return getattr(AbstractFileSystem, name)(self, *arguments, **options)
+
+    glob = partialmethod(_read_many, "glob")
+    du = partialmethod(_read_many, "du")
+    expand_path = partialmethod(_read_many, "expand_path")
+    get = partialmethod(_read_many, "get")
+    pipe = partialmethod(_write_many, "pipe")
+    put = partialmethod(_write_many, "put")
+    copy = partialmethod(_write_many, "copy")
+
+    def cat(self, path: Any, recursive: bool = False, on_error: str = "raise", **options: Any) -> Any:
+        if isinstance(path, str) and not has_magic(path) and not recursive:
+            return self.cat_file(path, **options)
+        return self._read_many("cat", path, recursive, on_error, **options)
 
     def cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> Any:
         if start is not None or end is not None or options:
@@ -218,8 +279,8 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         return datetime.fromtimestamp(self.info(path).get("mtime", 0), timezone.utc)
 
     def ls(self, path: str, detail: bool = True, **_: object) -> list[Any]:
-        with self._view() as view:
-            itself = self.info(path)
+        with self._at_one_revision() as fixed, fixed._view() as view:
+            itself = fixed.info(path)
             top = itself["name"]
             if itself["type"] == "file":
                 found = [itself]
@@ -228,11 +289,12 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         return found if detail else [one["name"] for one in found]
 
     def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = None, **options: Any) -> Any:
-        return super().walk(path, maxdepth, topdown, on_error or _omit_only_missing, **options)
+        with self._at_one_revision() as fixed:
+            yield from AbstractFileSystem.walk(fixed, path, maxdepth, topdown, on_error or _omit_only_missing, **options)
 
     def find(self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **options: Any) -> Any:
         try:
-            found = super().find(path, maxdepth, withdirs, detail=True, **options)
+            found = self._read_many("find", path, maxdepth, withdirs, detail=True, **options)
         except FileNotFoundError:  # there is no database yet
             found = {}
         if not str(path).startswith(("/", "stardust:")):  # pyarrow refuses names that do not begin as its directory does
@@ -265,7 +327,7 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         loan = self._borrow(writes)
         db, ended = loan.database, before_exit.watch(loan)
         try:
-            view = db if self._revision is None else _past(db, self._revision)
+            view = self._snapshot or (db if self._revision is None else _past(db, self._revision))
             file: Any = open_file(view, path, mode, -1, None, None, None, after_close=ended)
         except BaseException:
             ended()
@@ -273,7 +335,7 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if "+" in mode:
             return file
         if writes:
-            return _Output(file, autocommit)
+            return Output(file, autocommit)
         file.size = file.raw.size()  # fsspec's callers expect it
         return file
 
@@ -282,8 +344,8 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
             with self._borrow(write=True) as db:
                 db.mkdir(self._strip_protocol(path), parents=parents, exist_ok=exist_ok)
             return
-        with self.transaction.lock:
-            self.transaction.edits().make_directory(self._strip_protocol(path), parents, exist_ok)
+        with self._in_transaction() as edits:
+            edits.make_directory(self._strip_protocol(path), parents, exist_ok)
 
     def mkdir(self, path: str, create_parents: bool = True, **_: object) -> None:
         self._make_directory(path, create_parents, exist_ok=False)
@@ -292,21 +354,18 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         self._make_directory(path, True, exist_ok)
 
     def rmdir(self, path: str) -> None:
-        with self._editing() as edits:
-            edits.rmdir(self._strip_protocol(path))
+        self._edit(lambda edits: edits.rmdir(self._strip_protocol(path)))
 
     def rm_file(self, path: str) -> None:
-        with self._editing() as edits:
-            edits.rm_file(self._strip_protocol(path))
+        self._edit(lambda edits: edits.rm_file(self._strip_protocol(path)))
 
     def rm(self, path: str | list[str], recursive: bool = False, maxdepth: int | None = None) -> None:
         """Removes files, and with recursive also directories, in one commit."""
-        with self._editing() as edits:
-            edits.rm(path, recursive, maxdepth)
+        self._edit(lambda edits: edits.rm(path, recursive, maxdepth))
 
     def touch(self, path: str, truncate: bool = True, **options: Any) -> None:
         if self._intrans and not truncate:
-            with self._editing() as edits:
+            with self._in_transaction() as edits:
                 truncate = not edits.exists(path)
             if not truncate:
                 raise NotImplementedError("the time of a file cannot be set")
@@ -314,8 +373,8 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def cp_file(self, path1: str, path2: str, **_: object) -> None:
         if self._intrans:
-            with self.transaction.lock:
-                if self.transaction.edits().has_replaced(self._strip_protocol(path1)):
+            with self._in_transaction() as edits:
+                if edits.has_replaced(self._strip_protocol(path1)):
                     warnings.warn(f"{path1} is copied as it was before the transaction", stacklevel=2)
         if self.info(path1)["type"] == "directory":
             self.makedirs(path2, exist_ok=True)
@@ -325,92 +384,7 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **_: object) -> None:
         """Renames files, and with recursive also directories, in one commit. They keep their attributes and history."""
-        with self._editing() as edits:
-            edits.mv(path1, path2, recursive, maxdepth)
-
-
-class _Output(Written, io.BufferedIOBase):
-    """A file that is written, perhaps through a compressor. Without autocommit, a transaction of fsspec ends it."""
-
-    mode = "wb"
-
-    def __init__(self, file: Any, autocommit: bool) -> None:
-        self._upload = file.raw
-        self._file = file
-        self._sink = file
-        self._autocommit = autocommit
-        self._handled_at_open = sys.exc_info()[1]
-        self._handed_over = False
-
-    def hand_over(self) -> Any:
-        """Returns the file beneath, for another _Output to go on with and to commit."""
-        if self._sink is not self._file:
-            self._sink.close()
-        self._handed_over = True
-        return self._file
-
-    def __del__(self) -> None:
-        if not self._handed_over:
-            super().__del__()
-
-    def compress(self, compressor: Callable[..., IO[bytes]]) -> None:
-        self._sink = compressor(_Compressed(self._file), mode="w")
-
-    def writable(self) -> bool:
-        return True
-
-    def write(self, data: Any) -> int:
-        if self.closed:
-            raise invalid("the file is closed")
-        self._sink.write(data)
-        return memoryview(data).nbytes
-
-    def tell(self) -> int:
-        return int(self._sink.tell())
-
-    def close(self) -> None:
-        if not self.closed and sys.exc_info()[1] not in (None, self._handled_at_open) and _is_cleanup():
-            self.discard()
-        elif self._autocommit:
-            super().close()
-        else:
-            io.BufferedIOBase.close(self)
-
-    def commit(self) -> None:
-        self._wrapper_is_collected = False
-        if not self._handed_over:
-            super().close()
-
-    def _commit(self) -> None:
-        self._sink.close()
-        self._file.close()
-
-    def discard(self) -> None:
-        super().discard()
-        io.BufferedIOBase.close(self)
-
-
-class _Compressed(io.RawIOBase):
-    """What a compressor writes to. One that is collected still writes and closes, which must neither fail nor commit."""
-
-    def __init__(self, file: IO[bytes]) -> None:
-        self._file = file
-
-    def writable(self) -> bool:
-        return True
-
-    def write(self, data: Any) -> int:
-        return memoryview(data).nbytes if self._file.closed else self._file.write(data)
-
-
-def _is_cleanup() -> bool:
-    """Reports whether fsspec, pandas or pyarrow closes a file unasked, as they do also after an exception."""
-    frame: FrameType | None = sys._getframe(2)
-    called = None  # the library's function that the program has entered
-    while frame and str(frame.f_globals.get("__name__")).startswith(("fsspec.", "pandas.", "pyarrow.")):
-        called = frame.f_code.co_name
-        frame = frame.f_back
-    return called not in (None, "close", "__del__")
+        self._edit(lambda edits: edits.mv(path1, path2, recursive, maxdepth))
 
 
 def _past(db: Database, revision: int) -> Snapshot:

@@ -14,6 +14,7 @@ void examples(const char *dir, const char *argument);
 void badinput(const char *dir, const char *argument);
 void features(const char *dir, const char *argument);
 void paths(const char *dir, const char *argument);
+void batches(const char *dir, const char *argument);
 void signals(const char *dir, const char *argument);
 void disk(const char *dir, const char *argument);
 void threads(const char *dir, const char *argument);

@@ -8,7 +8,7 @@ int main(int argc, char **argv) {
 		void (*run)(const char *dir, const char *argument);
 	} programs[] = {
 	    {"examples", examples}, {"badinput", badinput}, {"features", features}, {"paths", paths}, {"signals", signals},
-	    {"disk", disk}, {"threads", threads}, {"garbage", garbage}, {"faulty", faulty},
+	    {"disk", disk}, {"threads", threads}, {"garbage", garbage}, {"faulty", faulty}, {"batches", batches},
 	};
 	const size_t count = sizeof programs / sizeof *programs;
 	int i;

@@ -5,11 +5,11 @@
 package appends
 
 import (
+	"context"
 	"errors"
 	"hash/maphash"
 	"io"
 	"path"
-	"sync"
 
 	"github.com/stardustdb/stardust"
 )
@@ -18,22 +18,32 @@ import (
 type Appender struct {
 	tree stardust.Tree
 	// Appends to one path take turns, or all but one would do their work in vain.
-	turns [64]sync.Mutex
+	turns [64]chan struct{} // each has a token while it is taken
 	seed  maphash.Seed
 }
 
 // New returns the appender of a tree.
-func New(tree stardust.Tree) *Appender { return &Appender{tree: tree, seed: maphash.MakeSeed()} }
+func New(tree stardust.Tree) *Appender {
+	a := &Appender{tree: tree, seed: maphash.MakeSeed()}
+	for i := range a.turns {
+		a.turns[i] = make(chan struct{}, 1)
+	}
+	return a
+}
 
 // Append commits what the file at a path has, followed by more. It makes the file if it is missing.
 // If the options have a condition, it tries once. It returns the errors of [stardust.Tree.OpenFile]
 // and [stardust.Tree.Put].
-func (a *Appender) Append(name string, more *io.SectionReader, options stardust.PutOptions) (stardust.Record, error) {
-	turn := &a.turns[maphash.String(a.seed, path.Clean("/"+name))%uint64(len(a.turns))]
-	turn.Lock()
-	defer turn.Unlock()
+func (a *Appender) Append(ctx context.Context, name string, more *io.SectionReader, options stardust.PutOptions) (stardust.Record, error) {
+	turn := a.turns[maphash.String(a.seed, path.Clean("/"+name))%uint64(len(a.turns))]
+	select {
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
+	case <-ctx.Done():
+		return stardust.Record{}, &stardust.Error{Status: stardust.StatusCanceled, Err: ctx.Err()}
+	}
 	for {
-		written, overtaken, err := a.try(name, io.NewSectionReader(more, 0, more.Size()), options)
+		written, overtaken, err := try(a.tree.WithContext(ctx), name, io.NewSectionReader(more, 0, more.Size()), options)
 		if !overtaken || hasCondition(&options) {
 			return written, err
 		}
@@ -41,9 +51,9 @@ func (a *Appender) Append(name string, more *io.SectionReader, options stardust.
 }
 
 // try also reports whether it failed because of another write to the path.
-func (a *Appender) try(name string, content io.Reader, options stardust.PutOptions) (_ stardust.Record, overtaken bool, _ error) {
+func try(tree stardust.Tree, name string, content io.Reader, options stardust.PutOptions) (_ stardust.Record, overtaken bool, _ error) {
 	var old stardust.Record
-	file, err := a.tree.OpenFile(name)
+	file, err := tree.OpenFile(name)
 	if err == nil {
 		defer file.Close()
 		old, content = file.Info.Record, io.MultiReader(file, content)
@@ -51,7 +61,7 @@ func (a *Appender) try(name string, content io.Reader, options stardust.PutOptio
 		return old, false, err
 	}
 	RequireUnchanged(&options, old)
-	written, err := a.tree.Put(name, content, &options)
+	written, err := tree.Put(name, content, &options)
 	e, ok := errors.AsType[*stardust.Error](err)
 	removed := old.Entity != 0 && errors.Is(err, stardust.StatusNotFound)
 	return written, removed || ok && (e.Code == stardust.CodeStaleRevision || e.Code == stardust.CodeNameTaken), err

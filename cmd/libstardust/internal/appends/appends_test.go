@@ -1,6 +1,7 @@
 package appends
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -29,7 +30,7 @@ func must(t *testing.T, err error) {
 }
 
 func add(a *Appender, name, text string) error {
-	_, err := a.Append(name, io.NewSectionReader(strings.NewReader(text), 0, int64(len(text))), stardust.PutOptions{Parents: true})
+	_, err := a.Append(context.Background(), name, io.NewSectionReader(strings.NewReader(text), 0, int64(len(text))), stardust.PutOptions{Parents: true})
 	return err
 }
 

@@ -1,0 +1,88 @@
+"""How a database is opened, in this process or in another that gets it."""
+
+from __future__ import annotations
+
+import os
+import threading
+import time
+from typing import Any, Callable, ContextManager
+
+from ._calls import Owner, document, done
+from ._errors import Error, invalid
+from ._library import after_fork, c
+
+_LOCK_TIMEOUT, _LOCK_STEP = 5000, 250  # milliseconds; Ctrl-C is noticed between two steps
+
+# Told the real path of a database that is about to be opened for writing.
+before_writing: list[Callable[[str], None]] = []
+
+_reopening = threading.RLock()
+
+
+def reopening() -> ContextManager[object]:
+    """Returns the lock under which a handle of another process is replaced."""
+    return _reopening
+
+
+def _reset() -> None:
+    global _reopening
+    _reopening = threading.RLock()
+
+
+after_fork(_reset)
+
+
+def seconds(value: float | None, name: str) -> float | None:
+    if value is not None and not value >= 0:
+        raise invalid(f"{name}: {value} seconds; it cannot be negative")
+    return value
+
+
+class Handle(Owner):
+    """The handle of a database that no Database has."""
+
+    def _end(self, handle: int) -> None:
+        done(c.db_close(handle))
+
+    def take(self) -> int:
+        handle, self._handle = self._handle, 0
+        return handle
+
+
+class Opening:
+    """A database's file and options. It can be pickled."""
+
+    def __init__(self, file: bytes, options: dict[str, Any], write_timeout: float | None) -> None:
+        self._file = file
+        self.real_path = os.path.realpath(os.fsdecode(file))
+        self.options = options
+        self.write_timeout = write_timeout
+
+    def open(self, owner: Owner) -> None:
+        self._acquire(owner, self._file, self.options)
+
+    def again(self, reads_only: bool) -> Handle:
+        """Opens the same file, whatever the working directory is by now, and makes none."""
+        options = {**self.options, "mustExist": True}
+        options.pop("compression", None)  # the file has it, and it would keep this one from being a guest
+        if reads_only:
+            options["readOnly"] = True
+        handle = Handle()
+        self._acquire(handle, os.fsencode(self.real_path), options)
+        return handle
+
+    def _acquire(self, owner: Owner, file: bytes, options: dict[str, Any]) -> None:
+        """Waits for another writer in short steps."""
+        for prepare in [] if options.get("readOnly") else before_writing:
+            prepare(self.real_path)
+        timeout = options.get("lockTimeout", _LOCK_TIMEOUT)
+        in_steps = isinstance(timeout, int) and _LOCK_STEP < timeout <= 24 * 3600 * 1000 and not options.get("readOnly")
+        began = time.monotonic()
+        while True:
+            try:
+                with document({**options, "lockTimeout": _LOCK_STEP if in_steps else timeout}) as given:
+                    return owner._acquire(c.db_open, file, given)
+            except Error as error:
+                waited = 1000 * (time.monotonic() - began)
+                if not (in_steps and error.code == "in_use" and _LOCK_STEP <= waited < timeout):
+                    raise

@@ -1,0 +1,175 @@
+"""Snapshots, and what they have in common with a database."""
+
+from __future__ import annotations
+
+import os
+import threading
+from contextlib import nullcontext
+from typing import IO, TYPE_CHECKING, Any, BinaryIO, Callable, ContextManager, Iterator, Literal, Mapping, NoReturn, TextIO, cast, overload
+
+from ._calls import ELSEWHERE, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of
+from ._errors import Error, invalid
+from ._file import open_file
+from ._library import c
+from ._opening import reopening
+from ._stream import Stream
+from ._types import Attributes, Node, Path, Place, Report, Request
+from ._view import Reader
+from ._watch import Cancel, OnProblem, OnProgress, Watch
+
+if TYPE_CHECKING:
+    from ._database import Database
+
+_PAGE = 1000  # nodes of a listing that one call fetches
+
+_TextMode = Literal["r", "rt", "w", "wt", "x", "xt", "a", "at", "r+", "w+", "x+", "a+"]
+_BinaryMode = Literal["rb", "wb", "xb", "ab", "r+b", "w+b", "x+b", "a+b", "rb+", "wb+", "xb+", "ab+"]
+
+
+class View(Reader):
+    """What a database and a snapshot of it have in common."""
+
+    _callbacks: threading.local  # depth counts the callbacks of the database that a thread is in
+
+    def __copy__(self, *_: object) -> NoReturn:
+        raise TypeError(f"cannot copy a {type(self).__name__}: share it, or open another")
+
+    __deepcopy__ = __copy__
+
+    def _payload(self, request: Request) -> Stream:
+        raise invalid("a snapshot opens paths; its database opens digests")
+
+    def _watch(self, progress: OnProgress, problem: OnProblem, cancel: Cancel | None) -> Watch:
+        def counted(callback: Callable[..., object]) -> Callable[..., object]:
+            def run(*arguments: object) -> object:
+                depth = getattr(self._callbacks, "depth", 0)
+                self._callbacks.depth = depth + 1
+                try:
+                    return callback(*arguments)
+                finally:
+                    self._callbacks.depth = depth
+
+            return run
+
+        return Watch(counted(progress) if progress else None, counted(problem) if problem else None, cancel)
+
+    def _entity(self, place: Place) -> int:
+        if not is_path(place):
+            return integer(cast(int, place), "entity")
+        with tree_path(cast(Path, place)) as name:
+            return number(self._function("resolve"), self._live(), name)
+
+    def call(self, operation: str, request: Request) -> Any:
+        """Runs an operation of the objects plugin."""
+        with document(request) as given:
+            return value_of(new_handle(self._function("call"), self._live(), b"objects", text(operation, "operation"), given))
+
+    def export(
+        self, entity: Place, to: Path, options: Request = None,
+        progress: OnProgress = None, problem: OnProblem = None, cancel: Cancel | None = None,
+    ) -> Report:
+        """Copies a file or directory, given by its path or entity, to a directory of the operating system."""
+        with document(options) as given:
+            arguments = self._live(), self._entity(entity), local_path(to), given
+            return cast(Report, self._watch(progress, problem, cancel).run(self._function("export"), *arguments))
+
+    @overload
+    def open(self, request: Mapping[str, Any]) -> Stream: ...
+
+    @overload
+    def open(
+        self, request: Path, mode: _TextMode = ..., buffering: int = ...,
+        encoding: str | None = ..., errors: str | None = ..., newline: str | None = ..., *, expected_revision: int = ...,
+    ) -> TextIO: ...
+
+    @overload
+    def open(self, request: Path, mode: _BinaryMode, buffering: int = ..., *, expected_revision: int = ...) -> BinaryIO: ...
+
+    @overload
+    def open(
+        self, request: Path, mode: str, buffering: int = ...,
+        encoding: str | None = ..., errors: str | None = ..., newline: str | None = ..., *, expected_revision: int = ...,
+    ) -> IO[Any]: ...
+
+    def open(
+        self, request: Any, mode: str | None = None, buffering: int = -1,
+        encoding: str | None = None, errors: str | None = None, newline: str | None = None, *, expected_revision: int = 0,
+    ) -> Any:
+        """Opens the file at a path as the built-in open does; text is UTF-8 by default.
+
+        What is written becomes visible in one commit, with missing directories, when the file
+        is closed; if its with statement ends in an exception, nothing changes. A file that is
+        never closed is dropped with a DataDroppedWarning. Only modes with + can seek while
+        writing, and they hold the file in memory.
+
+        A request with a digest, and no mode, opens that payload as a Stream.
+        """
+        if mode is None and _names_payload(request):
+            return self._payload(request)
+        return open_file(self, request, "r" if mode is None else mode, buffering, encoding, errors, newline, None, expected_revision)
+
+    def attributes(self, path: Place) -> Attributes:
+        """Returns all attributes of a file or directory, given by its path or entity."""
+        return cast(Attributes, done(self._function("attributes")(self._live(), self._entity(path))))
+
+    def scandir(self, path: Path = "/") -> Iterator[Node]:
+        page = self._page(path, "")
+        if len(page) < _PAGE:
+            yield from page
+            return
+        with self._at_one_revision() as view:
+            page = page if view is self else view._page(path, "")
+            yield from page
+            while len(page) == _PAGE:
+                page = view._page(path, page[-1]["name"])
+                yield from page
+
+    def _page(self, path: Path, after: str) -> list[Node]:
+        with tree_path(path) as name:
+            return cast("list[Node]", done(self._function("list")(self._live(), name, after.encode(), _PAGE)))
+
+    def _at_one_revision(self) -> ContextManager[View]:
+        return nullcontext(self)
+
+
+def is_path(place: Place) -> bool:
+    return isinstance(place, (str, bytes, os.PathLike))
+
+
+def _names_payload(request: object) -> bool:
+    """Tells a request of the operation open, which may be DUST text, from a path."""
+    if isinstance(request, str) and "digest" in request:
+        try:
+            request = value_of(parse(request))
+        except (Error, UnicodeError):
+            return False
+        return isinstance(request, dict) and "digest" in request
+    return request is None or isinstance(request, (Mapping, list))
+
+
+class Snapshot(View):
+    """The tree at a revision. In another process, after a fork or a pickle, it opens that revision again."""
+
+    _prefix = "snapshot_"
+
+    def __init__(self, handle: int, database: Database) -> None:
+        self._handle = handle
+        self._database, self._callbacks = database, database._callbacks
+        self._number = number(c.snapshot_revision, handle)
+
+    def __reduce_ex__(self, _: object) -> Any:
+        held = ELSEWHERE if self._held[0] else (0, 0)
+        return object.__new__, (type(self),), {"_held": held, "_database": self._database, "_number": self._number}
+
+    def _reopen(self) -> None:
+        with reopening():
+            if self._is_inherited():
+                self._callbacks = self._database._callbacks
+                self._handle = new_handle(c.db_as_of, self._database._live(), self._number)
+
+    def _end(self, handle: int) -> None:
+        c.snapshot_release(handle)
+
+    def revision(self) -> int:
+        self._live()
+        return self._number

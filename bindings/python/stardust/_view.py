@@ -1,0 +1,118 @@
+"""The reads by path, which a database, a snapshot and a transaction have in common."""
+
+from __future__ import annotations
+
+import ctypes
+import io
+import os
+import posixpath
+from contextlib import nullcontext
+from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, cast
+
+from ._calls import Owner, done, text, tree_path
+from ._errors import Error, read_only
+from ._library import CVersion, c
+from ._types import Node, Path, Stat
+
+if TYPE_CHECKING:
+    from ._file import Upload
+
+_SMALL = 128 << 10  # bytes of a file that one call reads
+
+
+class _Room:
+    """What a file is read into."""
+
+    def __init__(self, size: int) -> None:
+        self.bytes: Any = ctypes.create_string_buffer(size)
+        self.version = CVersion()
+        self.arguments = ctypes.addressof(self.bytes), size, ctypes.addressof(self.version)
+
+
+_rooms: list[_Room] = []  # those that no thread is using
+
+
+class Reader(Owner):
+    """Reads files and directories. Paths begin at the root, with or without a slash."""
+
+    _prefix: str  # of its functions in the library
+
+    def _function(self, name: str) -> Callable[..., int]:
+        return cast(Callable[..., int], getattr(c, self._prefix + name))
+
+    def _create_file(self, name: bytes, flags: int, revision: int) -> Upload:
+        raise read_only("a snapshot cannot be written to")
+
+    def _at_one_revision(self) -> ContextManager[Reader]:
+        """Lends a reader of the same files that no other writer changes."""
+        return nullcontext(self)
+
+    def read_bytes(self, path: Path) -> bytes:
+        return self.read_version(path)[0]
+
+    def read_version(self, path: Path) -> tuple[bytes, int]:
+        """Returns a file's content, and the revision that a write which depends on it should expect."""
+        try:
+            small = _rooms.pop()
+        except IndexError:
+            small = _Room(_SMALL)
+        read = getattr(c, self._prefix + "read_file")
+        try:  # tree_path would take as long as the read
+            name = text(os.fspath(path), "path")
+            room = small
+            while True:
+                done(read(self._live(), name, *room.arguments))
+                size = room.version.size
+                if size <= len(room.bytes):
+                    return room.bytes[:size], room.version.revision
+                room = _Room(size)
+        except Error as error:
+            error.filename = os.fspath(path)
+            raise
+        finally:
+            _rooms.append(small)
+
+    def read_text(self, path: Path, encoding: str | None = None, errors: str | None = None) -> str:
+        return io.TextIOWrapper(io.BytesIO(self.read_bytes(path)), encoding or "utf-8", errors).read()
+
+    def stat(self, path: Path) -> Stat:
+        with tree_path(path) as name:
+            return cast(Stat, done(self._function("stat")(self._live(), name)))
+
+    def _kind(self, path: Path) -> str | None:
+        try:
+            return self.stat(path)["kind"]
+        except (FileNotFoundError, NotADirectoryError) as error:
+            if isinstance(error, Error) and (error.code == "forgotten" or error.report):
+                raise  # nobody knows any more what the revision had, or an earlier edit has failed
+            return None
+
+    def exists(self, path: Path) -> bool:
+        return self._kind(path) is not None
+
+    def isfile(self, path: Path) -> bool:
+        return self._kind(path) == "file"
+
+    def isdir(self, path: Path) -> bool:
+        return self._kind(path) == "directory"
+
+    def scandir(self, path: Path = "/") -> Iterator[Node]:
+        """Yields a directory's nodes in the order of their names. All are of one revision."""
+        raise NotImplementedError
+
+    def listdir(self, path: Path = "/") -> list[str]:
+        return [node["name"] for node in self.scandir(path)]
+
+    def walk(self, top: Path = "/") -> Iterator[tuple[str, list[str], list[str]]]:
+        """Yields what os.walk does, from the top down. All is of one revision."""
+        with tree_path(top) as name:
+            waiting = [name.decode()]
+        with self._at_one_revision() as view:
+            while waiting:
+                path = waiting.pop()
+                directories: list[str] = []
+                files: list[str] = []
+                for node in view.scandir(path):
+                    (files if node["kind"] == "file" else directories).append(node["name"])
+                yield path, directories, files
+                waiting.extend(posixpath.join(path, directory) for directory in reversed(directories))

@@ -1,0 +1,44 @@
+//go:build cgo
+
+package main
+
+// #include <stdlib.h>
+// #include "fork.h"
+import "C"
+
+import (
+	"path/filepath"
+	"unsafe"
+
+	"github.com/stardustdb/stardust"
+)
+
+// openUnshared opens a database of which a forked child keeps nothing, until forget is called. See fork_linux.c.
+func openUnshared(file string, options *stardust.Options) (db *stardust.DB, forget func(), err error) {
+	path := C.CString(realPath(file))
+	defer C.free(unsafe.Pointer(path))
+	listed := C.libstardust_fork_list(path) // before there is any lock
+	forget = func() { C.libstardust_fork_unlist(listed) }
+	db, err = stardust.Open(file, options)
+	if err != nil {
+		forget()
+		return nil, nil, err
+	}
+	C.libstardust_fork_identify(listed)
+	return db, forget, nil
+}
+
+// realPath returns the name that the kernel has for a file, which need not exist yet.
+func realPath(file string) string {
+	resolved, err := filepath.EvalSymlinks(file)
+	if err != nil {
+		dir, name := filepath.Split(file)
+		dir, _ = filepath.EvalSymlinks(dir + ".") // or else the open fails
+		resolved = filepath.Join(dir, name)
+	}
+	if filepath.IsAbs(resolved) {
+		return resolved
+	}
+	working, _ := filepath.EvalSymlinks("/proc/self/cwd") // without /proc a child finds no descriptors anyway
+	return filepath.Join(working, resolved)
+}

@@ -1,0 +1,133 @@
+//go:build cgo
+
+package main
+
+// #include "cgo.h"
+import "C"
+
+import (
+	"bytes"
+	"math"
+	"sync"
+	"time"
+)
+
+// job is a call that goes on in the background. C has its handle in place of a result.
+type job struct {
+	entry
+
+	mu      sync.Mutex
+	ended   bool
+	dropped bool // nobody will take the outcome
+	outcome C.stardust_result
+}
+
+func (*job) kind() kind { return kindJob }
+
+func (j *job) discard() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.dropped = true
+	C.stardust_result_release(j.outcome)
+}
+
+func (j *job) end(outcome C.stardust_result) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.ended, j.outcome = true, outcome
+	if j.dropped {
+		C.stardust_result_release(outcome)
+	}
+}
+
+// run makes the part of a call that may wait: at once, or as a job if the handle is bound so. That
+// part must use no memory of the caller's; see keep. A nil database runs it at once.
+func (d *database) run(call func() C.stardust_result) C.stardust_result {
+	if d == nil || !d.background {
+		return call()
+	}
+	j := new(job)
+	var handle C.stardust_result
+	if hand(&handle, j) != 0 {
+		return noRoom
+	}
+	go func() {
+		j.end(call())
+		table.jobsEnded.add()
+	}()
+	return handle
+}
+
+// keep is view for bytes that are used in run.
+func (d *database) keep(data C.uintptr_t, length C.size_t) ([]byte, error) {
+	source, err := view(data, length)
+	if d != nil && d.background {
+		source = bytes.Clone(source)
+	}
+	return source, err
+}
+
+//export stardust_result_poll
+func stardust_result_poll(handle *C.stardust_result) C.int {
+	if handle == nil || kindOf(uint64(*handle)) != kindJob {
+		return 1
+	}
+	j, err := get[*job](table, uint64(*handle))
+	if err == nil {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		if !j.ended {
+			return 0
+		}
+		_, err = end[*job](table, uint64(*handle))
+	}
+	if err != nil {
+		*handle = fail(err)
+		return 1
+	}
+	*handle = j.outcome
+	return 1
+}
+
+//export stardust_jobs_wait
+func stardust_jobs_wait(seen C.uint64_t, milliseconds C.int64_t) C.uint64_t {
+	count, changed := table.jobsEnded.read()
+	if count == uint64(seen) && milliseconds > 0 {
+		select {
+		case <-changed:
+		case <-time.After(duration(milliseconds)):
+		}
+		count, _ = table.jobsEnded.read()
+	}
+	return C.uint64_t(count)
+}
+
+func duration(milliseconds C.int64_t) time.Duration {
+	return min(time.Duration(milliseconds), math.MaxInt64/time.Millisecond) * time.Millisecond
+}
+
+// counter is a number whose next change can be waited for.
+type counter struct {
+	mu      sync.Mutex
+	count   uint64
+	changed chan struct{} // nil while nobody has asked
+}
+
+func (c *counter) add() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.count++
+	if c.changed != nil {
+		close(c.changed)
+		c.changed = nil
+	}
+}
+
+func (c *counter) read() (count uint64, changed <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.changed == nil {
+		c.changed = make(chan struct{})
+	}
+	return c.count, c.changed
+}

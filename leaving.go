@@ -1,0 +1,9 @@
+package stardust
+
+// IsGuest reports whether the database writes through another process at present. See [Options.Shared].
+func (db *DB) IsGuest() bool { return db != nil && db.engine().IsGuest() }
+
+// Leaving begins what Close does about a holder that is stopped, for a caller that waits for its own
+// calls first. Until stop is called, it hangs up on a holder that does not answer. It is for use within
+// this module.
+func (db *DB) Leaving() (stop func()) { return db.opened.Leaving() }
