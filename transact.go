@@ -1,6 +1,7 @@
 package stardust
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -22,6 +23,9 @@ func (v Tree) Transact(fn func(*Batch) error) (BatchResult, error) {
 // RetryTimeout is for how long [Tree.Atomically] tries again, if the tree's context has no deadline.
 const RetryTimeout = 30 * time.Second
 
+// deadlineSkew is how much earlier than its context a write may notice their deadline.
+const deadlineSkew = 100 * time.Millisecond
+
 // Atomically is [Tree.Transact] that calls fn again, with a new batch, when another writer has changed what
 // the batch depends on. So fn must have no other effects than its edits. The pauses between the calls
 // are random, and grow up to a tenth of a second.
@@ -39,8 +43,8 @@ func (v Tree) Atomically(fn func(*Batch) error) (BatchResult, error) {
 	for tries := 0; ; tries++ {
 		before, _ := v.pin() // the batch meets the same error
 		result, err := v.Transact(fn)
-		if last != nil && errors.Is(err, context.DeadlineExceeded) && patience.Err() != nil {
-			return result, last
+		if errors.Is(err, context.DeadlineExceeded) && clock.Sleep(patience, deadlineSkew) != nil {
+			return result, cmp.Or(last, err)
 		}
 		e, failed := errors.AsType[*Error](err)
 		if !failed || e.Status != StatusConflict || e.Code != CodeStaleRevision {
