@@ -161,7 +161,7 @@ def main(directory):
             print("== " + name)
             example(db)
     wrapper(directory)
-    assert not in_child(stardust.live_handles)  # an error, where it would hang
+    assert in_child(stardust.live_handles) == (sys.platform == "linux")  # elsewhere an error, where it would hang
     assert stardust.live_handles() == 0, stardust.live_handles()
 
 
