@@ -5,10 +5,12 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
 func TestEachEndpointHasItsOwnCache(t *testing.T) {
+	need.SlowUnderWine(t)
 	near, far := newCachedBucket(t, "near"), newCachedBucket(t, "far")
 	far.cache = &Cache{Dir: near.cache.Dir, URL: near.cache.URL, Endpoint: "endpoint=http://far"}
 	near.cache.Endpoint = "endpoint=http://near"

@@ -80,6 +80,7 @@ func (b *cachedBucket) mustFind(damaged int64) {
 }
 
 func TestADamagedCacheIsMadeAgain(t *testing.T) {
+	need.SlowUnderWine(t)
 	b := newCachedBucket(t, "a-name-to-damage")
 	remade := func() bool {
 		r := b.open(true)

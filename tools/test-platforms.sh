@@ -39,7 +39,7 @@ mkdir "$WINEPREFIX"
 
 status=0
 # Three packages at a time, since a test mostly waits for Wine's server.
-GOOS=windows STARDUST_WITHOUT=programs $go test -vet=off -ldflags='-s -w' -count=1 -p 3 -timeout 20m -short -exec "'$wine'" ./... || status=1
+GOOS=windows STARDUST_WITHOUT=programs $go test -vet=off -ldflags='-s -w' -count=1 -p 3 -timeout 30m -short -exec "'$wine'" ./... || status=1
 $go test -vet=off -count=1 -timeout 20m ./e2e/platforms || status=1
 wait $vet || status=1
 exit $status

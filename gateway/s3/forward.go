@@ -69,7 +69,7 @@ func (x forwards) objectRequest() (*objectstore.S3Request, error) {
 	}
 	// Some servers take a key of nothing but slashes for the bucket itself.
 	if strings.Trim(string(key), "/") == "" && x.isUnsignedChange() {
-		return nil, s3err.AccessDenied.Wrap(errUnsignedSetting)
+		return nil, s3err.UnsignedSetting.New()
 	}
 	if _, err := x.overrides(); err != nil {
 		return nil, err
@@ -179,8 +179,6 @@ func (x forwards) compareAttributes(answer []byte) {
 	}
 }
 
-var errUnsignedSetting = errors.New("an unsigned request cannot change a bucket's settings")
-
 func (x forwards) isUnsignedChange() bool {
 	return x.identity.AccessKey == "" && x.settingOp() == objectstore.OpSetSetting
 }
@@ -188,7 +186,7 @@ func (x forwards) isUnsignedChange() bool {
 // setting forwards a request for a setting of the bucket.
 func (x forwards) setting(sub string) error {
 	if x.isUnsignedChange() {
-		return s3err.AccessDenied.Wrap(errUnsignedSetting)
+		return s3err.UnsignedSetting.New()
 	}
 	request, err := x.newRequest(x.settingOp(), x.parameters(sub, "id", "continuation-token"))
 	if err != nil {

@@ -2,6 +2,7 @@ package sidecar
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -161,7 +162,11 @@ func TestAnUnsignedRequestChangesNoSetting(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			text, _ := io.ReadAll(answer.Body)
 			_ = answer.Body.Close()
+			if target == "?policy" && !strings.Contains(string(text), "must be signed") {
+				t.Errorf("%s %s does not name its cause: %s", method, target, text)
+			}
 			if answer.StatusCode/100 != 4 {
 				t.Errorf("%s %s got %d", method, target, answer.StatusCode)
 			}

@@ -195,6 +195,7 @@ const (
 	ConditionalConflict
 	CopySourceGrown
 	BehindRedirects
+	UnsignedSetting
 
 	end // of the table
 )
@@ -212,6 +213,7 @@ func (r Row) entry() entry {
 	return [end]entry{
 		AccessDenied:                 {"AccessDenied", http.StatusForbidden, "Access Denied."},
 		UnsignedFromElsewhere:        {"AccessDenied", http.StatusForbidden, "A request from another site's page, or for an unknown host name, must be signed."},
+		UnsignedSetting:              {"AccessDenied", http.StatusForbidden, "A request that changes a bucket's settings must be signed."},
 		AccessBehindDenied:           {"AccessDenied", http.StatusForbidden, "The store behind this endpoint denies access."},
 		CredentialsBehindRefused:     {"AccessDenied", http.StatusForbidden, "The store behind this endpoint refuses our credentials."},
 		BucketCreationDenied:         {"AccessDenied", http.StatusForbidden, "This endpoint creates no buckets."},
