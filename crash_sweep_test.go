@@ -442,9 +442,7 @@ func (s *sweep) sampleAndSweep(t *testing.T, scenes []*scene) {
 func TestNoOrderOfKillsDamagesADatabase(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
-	if runtime.GOOS == "windows" {
-		t.Skip("Windows has no guests")
-	}
+	need.NotOnWindows(t, "it needs guests")
 	s := &sweep{dir: need.FastDir(t)}
 	s.Group, s.ctx = errgroup.WithContext(t.Context())
 	s.SetLimit(3 * runtime.GOMAXPROCS(0)) // a compaction waits for a reader in a snapshot

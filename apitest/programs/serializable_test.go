@@ -205,9 +205,7 @@ func (h *recording) lifetime(t *testing.T, r *rand.Rand) error {
 // kills each of them twice. The transactions that succeeded must fit one order, which agrees with the clock.
 func TestTransactionsOfKilledProcessesAreSerializable(t *testing.T) {
 	need.Long(t)
-	if runtime.GOOS == "windows" {
-		t.Skip("Windows has no guests")
-	}
+	need.NotOnWindows(t, "it needs guests")
 	for _, seed := range need.Seeds(t, 4, 200) {
 		h := &recording{path: newPath(t)}
 		var workers sync.WaitGroup

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http/httptest"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/gateway/api"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
@@ -120,9 +120,7 @@ func describeTree(t *testing.T, tree stardust.Tree) string {
 }
 
 func openGuest(t *testing.T) *stardust.DB {
-	if runtime.GOOS == "windows" {
-		t.Skip("Windows has no guests")
-	}
+	need.NotOnWindows(t, "it needs guests")
 	path := newPath(t)
 	openAt(t, path, &stardust.Options{Shared: true})
 	db, _ := openAt(t, path, &stardust.Options{Shared: true})

@@ -187,12 +187,12 @@ class Forks(Case):
             busy = threads.submit(load)
             try:
                 for number in range(rounds):
-                    children = [in_child(work, f"/work/{number}-{i}", depth) for i, depth in enumerate([0, 0, 2])]
+                    children = [in_child(work, f"/jobs/{number}-{i}", depth) for i, depth in enumerate([0, 0, 2])]
                     self.assertEqual([wait() for wait in children], [0, 0, 0])
             finally:
                 over.set()
             busy.result()
-        self.assertEqual((int(db.read_text("/count")), len(db.listdir("/work")), db.check()["damaged"]), (5 * rounds, 5 * rounds, 0))
+        self.assertEqual((int(db.read_text("/count")), len(db.listdir("/jobs")), db.check()["damaged"]), (5 * rounds, 5 * rounds, 0))
 
 
 class Pickles(Case):

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 	"time"
 
@@ -17,9 +16,7 @@ import (
 
 func openShared(t *testing.T, dir string) stardust.Tree {
 	t.Helper()
-	if runtime.GOOS == "windows" {
-		t.Skip("Windows has no guests")
-	}
+	need.NotOnWindows(t, "it needs guests")
 	db, tree, err := stardust.OpenTree(filepath.Join(dir, "db"), &stardust.Options{Shared: true, LockTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)

@@ -48,7 +48,7 @@ func (h *Handler) addFiles() {
 		Description: "Earlier versions stay readable. If-Match names the digest that a file must have. A directory that is not empty takes recursive=true.",
 		Parameters: []*huma.Param{
 			pathParam(), headerParam("If-Match"),
-			queryParam("recursive", &huma.Schema{Type: "boolean"}, "Remove everything beneath a directory, too, in the same commit."),
+			queryParam("recursive", &huma.Schema{Type: "boolean"}, "Remove everything beneath a directory, too. That is one commit, unless it is too much for one."),
 		},
 		Responses: h.responses(nil, "204"),
 	}, h.deleteFile)

@@ -2228,7 +2228,7 @@ export interface operations {
     "file-remove": {
         parameters: {
             query?: {
-                /** @description Remove everything beneath a directory, too, in the same commit. */
+                /** @description Remove everything beneath a directory, too. That is one commit, unless it is too much for one. */
                 recursive?: boolean;
             };
             header?: {
