@@ -72,6 +72,9 @@ func (db *DB) Maintain(ctx context.Context, options *MaintainOptions) error {
 	m.announces = true
 	for rest := time.Duration(0); clock.Sleep(ctx, rest) == nil; {
 		rest = maintainPoll
+		if db.engine().Orphaned() { // it must leave the job to the next holder
+			continue
+		}
 		resign, elected := db.opened.Container.TakeJob(container.JobMaintain)
 		if elected {
 			m.run(ctx)
@@ -107,10 +110,10 @@ func (db *DB) newMaintenance(options *MaintainOptions) *maintenance {
 	return &maintenance{db: db, zone: o.Zone, log: cmp.Or(o.Logger, db.options.Logger).With("path", db.engine().Container.Path())}
 }
 
-// run makes passes until ctx ends.
+// run makes passes until ctx ends, or this process can write no more.
 func (m *maintenance) run(ctx context.Context) {
 	defer func() { m.db.engine().Container.DropReserve() }()
-	for rest := time.Duration(0); clock.Sleep(ctx, rest) == nil; {
+	for rest := time.Duration(0); clock.Sleep(ctx, rest) == nil && !m.db.engine().Orphaned(); {
 		m.db.engine().KeepReserve()
 		rest = max(maintainPoll, maintainShortRest*m.step(ctx))
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
@@ -44,10 +45,18 @@ func Open(path string, options *Options) (*DB, error) {
 	if err := o.Compression.check(); err != nil {
 		return nil, withOp(op, err)
 	}
-	if !o.ReadOnly && (o.Shared || o.SharedOnly || o.joins()) {
-		return openOrJoin(path, o)
+	if o.Maintain && o.ReadOnly {
+		return nil, withOp(op, invalid("a database that is open read-only cannot be maintained; leave out one of the two options"))
 	}
-	return openDatabase(path, o)
+	open := openDatabase
+	if !o.ReadOnly && (o.Shared || o.SharedOnly || o.joins()) {
+		open = openOrJoin
+	}
+	db, err := open(path, o)
+	if err == nil && o.Maintain {
+		db.calls.Go(func() { _ = db.Maintain(db.ctx, &MaintainOptions{Zone: time.Local}) }) // fails only if db is closed already
+	}
+	return db, err
 }
 
 // OpenTree is [Open] with the objects plugin enabled, and also returns the database's [Tree]. It is

@@ -69,6 +69,10 @@ type Options struct {
 	// Those may rely on having the file to themselves, so they wait for it. The commands open a file with
 	// SharedOnly and Guest. With SharedOnly and Shared, commands are admitted too.
 	SharedOnly bool
+	// Maintain runs [DB.Maintain] until Close, with days in the local time zone. So the policy of
+	// [DB.SetRetention] keeps the database bounded. Of several processes that set it, one does the work,
+	// whichever holds the file. Without it, or without a policy, nothing expires. It does not go with ReadOnly.
+	Maintain bool
 	// Logger receives messages for operators. Nil discards them.
 	Logger *slog.Logger
 	// Now is the clock for transactions' times and for retention. Nil means time.Now.
@@ -139,7 +143,7 @@ func (c Compression) check() error {
 }
 
 // ParseOptions reads options from a document such as plugins {objects {}}.
-// Besides plugins it takes memoryBudget (bytes), readOnly, mustExist, guest, shared, sharedOnly,
+// Besides plugins it takes memoryBudget (bytes), readOnly, mustExist, guest, shared, sharedOnly, maintain,
 // acceptMissingLog, lockTimeout (milliseconds), compression (none or zstd) and
 // encryption, an object of passphrase, identities, recipients and optional. It returns an error of
 // StatusInvalidArgument that names an unknown member or a wrong value, and of
@@ -169,6 +173,7 @@ func ParseOptions(document *Document) (*Options, error) {
 	options.Guest, _ = r.Boolean("guest")
 	options.Shared, _ = r.Boolean("shared")
 	options.SharedOnly, _ = r.Boolean("sharedOnly")
+	options.Maintain, _ = r.Boolean("maintain")
 	options.AcceptMissingLog, _ = r.Boolean("acceptMissingLog")
 	timeout, _ := r.Integer("lockTimeout")
 	if timeout < 0 || timeout > int64(24*time.Hour/time.Millisecond) {

@@ -41,7 +41,7 @@ type Remnant struct {
 }
 
 // Purge is [DB.Forget] that also removes files and directories from every revision, the
-// latest and tagged ones included. Patterns are as in .gitignore, from the root. What ever had
+// latest and tagged ones included. Patterns are as in .gitignore, from the root; [DB.Erase] takes a literal path. What ever had
 // a matching path goes with all of its versions, under whatever names, and with the parts that
 // it was uploaded in. Such paths also leave the marks of runs and the stored policies, except for a
 // former path that a node which stays has had too. Without a
@@ -65,7 +65,12 @@ func (db *DB) PurgeExcept(ctx context.Context, patterns []string, spared []int64
 		}
 	}
 	matches := func(path string, directory bool) bool { return rules.Match(localname.Unescape(path), directory) }
-	report, err := db.forget(ctx, op, orZero(options), engine.ForgetOptions{Purge: matches, Spared: spared})
+	return db.purge(ctx, op, orZero(options), engine.ForgetOptions{Purge: matches, Spared: spared})
+}
+
+// purge is forget for engine options that have Purge.
+func (db *DB) purge(ctx context.Context, op string, o ForgetOptions, with engine.ForgetOptions) (*PurgeReport, error) {
+	report, err := db.forget(ctx, op, o, with)
 	if err != nil {
 		return nil, err
 	}

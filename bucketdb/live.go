@@ -118,7 +118,7 @@ func Open(ctx context.Context, store objectstore.Store, path string, options *Li
 	if err := provide(ctx, store, path, &o); err != nil {
 		return nil, err
 	}
-	inner, err := stardust.Open(path, o.Database)
+	inner, err := stardust.Open(path, unmaintained(*o.Database))
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +146,16 @@ func goLive(ctx context.Context, inner *stardust.DB, store objectstore.Store, o 
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	db.stop = stop
 	db.work.Go(func() { db.live.run(background) })
+	if o.Database.Maintain {
+		db.work.Go(func() { _ = inner.Maintain(background, &stardust.MaintainOptions{Zone: time.Local}) }) // fails only if it is closed already
+	}
 	return db, nil
+}
+
+// unmaintained returns the options for a file that has yet to go live. Nothing may expire before it has caught up with its bucket.
+func unmaintained(options stardust.Options) *stardust.Options {
+	options.Maintain = false
+	return &options
 }
 
 func (o *LiveOptions) normalize() LiveOptions {

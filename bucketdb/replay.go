@@ -112,7 +112,7 @@ func runReplay(ctx context.Context, path string, source replaySource, options *R
 	r := &replaying{source: source, path: path, report: new(ReplayReport)}
 	if options != nil {
 		if r.pull = options.PullOptions; options.Database != nil {
-			r.database = *options.Database
+			r.database = *unmaintained(*options.Database)
 		}
 	}
 	if resolved, err := system.Resolve(path); err == nil { // or else opening says what is wrong

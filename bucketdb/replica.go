@@ -130,7 +130,7 @@ func (r *Replica) store(ctx context.Context, file *stardust.DB) (objectstore.Sto
 
 // hold opens the file for writing. A reader does not wait for that.
 func (r *Replica) hold() (err error) {
-	options := r.options.Database
+	options := *unmaintained(r.options.Database)
 	if options.ReadOnly {
 		options.ReadOnly, options.MustExist, options.LockTimeout = false, true, 0
 	}
@@ -141,7 +141,7 @@ func (r *Replica) hold() (err error) {
 
 // openBeside opens the file of a reader so that another process can write it.
 func (r *Replica) openBeside() (err error) {
-	r.DB, err = r.options.OpenFile(r.Path, &r.options.Database)
+	r.DB, err = r.options.OpenFile(r.Path, unmaintained(r.options.Database))
 	return err
 }
 

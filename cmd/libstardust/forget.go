@@ -6,6 +6,7 @@ package main
 import "C"
 
 import (
+	"context"
 	"math"
 	"time"
 
@@ -22,6 +23,8 @@ type forgetReport struct {
 	PayloadBytes int64 `json:"payloadBytes"`
 	Chunks       int64 `json:"chunks"`
 	ChunkBytes   int64 `json:"chunkBytes"`
+
+	Series []stardust.Series `json:"series,omitempty"`
 }
 
 //export stardust_db_forget
@@ -34,34 +37,59 @@ func stardust_db_forget(handle C.stardust_db, options C.stardust_document, cance
 	if err != nil {
 		return fail(err)
 	}
-	given := &stardust.ForgetOptions{Zone: time.Local}
-	set := func(name string, value stardust.Value) error { return setForgetOption(given, name, value) }
-	if err := readOptions(options, set); err != nil {
+	given := &forgetting{ForgetOptions: stardust.ForgetOptions{Zone: time.Local}}
+	if err := readOptions(options, given.set); err != nil {
 		return fail(err)
 	}
 	return d.run(func() C.stardust_result {
-		r, err := d.db.Forget(ctx, given)
+		r, err := given.run(ctx, d.db)
 		if err != nil {
 			return fail(err)
 		}
-		return give(documentOf(forgetReport{r.Kept, r.Forgotten, r.Versions, r.Payloads, r.PayloadBytes, r.Chunks, r.ChunkBytes}))
+		return give(documentOf(forgetReport{r.Kept, r.Forgotten, r.Versions, r.Payloads, r.PayloadBytes, r.Chunks, r.ChunkBytes, r.Series}))
 	})
 }
 
-func setForgetOption(o *stardust.ForgetOptions, name string, value stardust.Value) (err error) {
+// forgetting has the options of a forget.
+type forgetting struct {
+	stardust.ForgetOptions
+	endSeries []string
+}
+
+func (f *forgetting) set(name string, value stardust.Value) error {
+	ok := false
+	switch name {
+	case "dryRun":
+		f.DryRun, ok = value.Bool()
+	case "endSeries":
+		f.endSeries, ok = textsOf(value)
+	default:
+		return setRule(&f.ForgetOptions, name, value)
+	}
+	return checkOption(name, value, ok)
+}
+
+func (f *forgetting) run(ctx context.Context, db *stardust.DB) (*stardust.ForgetReport, error) {
+	if len(f.endSeries) > 0 {
+		return db.EndSeries(ctx, f.endSeries, &f.ForgetOptions)
+	}
+	return db.Forget(ctx, &f.ForgetOptions)
+}
+
+// setRule sets an option that a policy can have.
+func setRule(o *stardust.ForgetOptions, name string, value stardust.Value) (err error) {
 	counts := map[string]*int{
 		"keepLast": &o.KeepLast, "keepHourly": &o.KeepHourly, "keepDaily": &o.KeepDaily,
 		"keepWeekly": &o.KeepWeekly, "keepMonthly": &o.KeepMonthly, "keepYearly": &o.KeepYearly,
 	}
-	switches := map[string]*bool{"unnamed": &o.Unnamed, "dryRun": &o.DryRun}
 	ok := false
 	switch {
 	case counts[name] != nil:
 		var n int64
 		n, ok = value.Int64()
 		*counts[name] = int(min(max(n, -1), math.MaxInt32))
-	case switches[name] != nil:
-		*switches[name], ok = value.Bool()
+	case name == "unnamed":
+		o.Unnamed, ok = value.Bool()
 	case name == "keepWithin":
 		var text string
 		if text, ok = value.Text(); !ok {

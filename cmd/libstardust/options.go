@@ -43,3 +43,15 @@ func checkOption(name string, value stardust.Value, ok bool) error {
 	}
 	return refused(stardust.StatusInvalidArgument, "options: "+name+" can't be "+value.String())
 }
+
+// textsOf returns the texts of an array, and whether the value is an array of texts.
+func textsOf(value stardust.Value) (texts []string, ok bool) {
+	for item := range value.Items() {
+		text, ok := item.Text()
+		if !ok {
+			return nil, false
+		}
+		texts = append(texts, text)
+	}
+	return texts, value.Kind() == stardust.ValueArray
+}

@@ -232,6 +232,8 @@ stardust_status stardust_document_release(stardust_document document);
  *   shared        true lets any number of processes and handles write the file:
  *                 one holds it, and when that ends, one of its guests takes over
  *   sharedOnly    true, with shared, admits no guest that has not asked to share
+ *   maintain      true applies the stored policy until the database is closed;
+ *                 see stardust_db_set_retention. Since version 1005
  *   compression   none or zstd, for new content
  *   encryption    {passphrase "..." identities [...] recipients [...]}: a new file
  *                 gets all these keys, and any one opens it; with optional true, a
@@ -536,7 +538,8 @@ stardust_result stardust_batch_backoff(stardust_batch batch, int32_t conflicts, 
  * place of their result, and go on in the background. They copy the caller's bytes.
  * Documents must stay live until the job has ended. These calls are stardust_db_
  * plugin_call, write_file, make_directory, move, remove (also with _if), patch,
- * set_tag, remove_tag, forget, compact, and both imports without callbacks;
+ * set_tag, remove_tag, set_retention, remove_retention, forget, erase, compact, and
+ * both imports without callbacks;
  * stardust_stream_write and finish; a guest's stardust_batch_write_file; and
  * stardust_batch_commit, which then returns its revision as a document.
  */
@@ -623,12 +626,15 @@ stardust_result stardust_db_history(stardust_db db, const char *path);
  *               counts, -1 for all; days begin in the local time zone
  *   keepWithin  a length of time such as "30d"
  *   unnamed     true also frees payloads that no file ever named
+ *   endSeries   an array of the ids of series to end first; since version 1005
  *   dryRun      true only reports
  *
  * The report counts kept and forgotten revisions, and what went: versions, payloads,
- * payloadBytes, chunks, chunkBytes. cancel may be 0.
+ * payloadBytes, chunks, chunkBytes. If there are series, such as the imports into one
+ * directory, it lists them in series. Each has id, destination, runs, kept and, if only
+ * it keeps a deleted file, that file's path in deleted. cancel may be 0.
  *
- * STARDUST_INVALID_ARGUMENT: there is no rule.
+ * STARDUST_INVALID_ARGUMENT: there is no rule. NOT_FOUND: a series is unknown.
  */
 stardust_result stardust_db_forget(stardust_db db, stardust_document options, stardust_cancel cancel);
 
@@ -649,6 +655,50 @@ stardust_result stardust_db_add_recipient(stardust_db db, const char *recipient)
 /* Removes a key, unless it is the last. Whoever had it may have kept what decrypts
  * the file: see docs/encryption.md. */
 stardust_result stardust_db_remove_key(stardust_db db, int32_t number);
+
+/* ---- Services: since version 1005 ----------------------------------------- */
+
+/*
+ * Stores a policy in place of the general one. It has the keep options of
+ * stardust_db_forget, and unnamed. Storing the same one again makes no commit.
+ *
+ * A database that is opened with maintain applies it. Of several processes, one does
+ * that work. Without keepWithin it also keeps every state of the last day.
+ *
+ * STARDUST_INVALID_ARGUMENT: there is no rule.
+ */
+stardust_result stardust_db_set_retention(stardust_db db, stardust_document policy);
+
+/* Returns the general policy, or null if there is none. */
+stardust_result stardust_db_retention(stardust_db db);
+
+/* Removes the general policy, if there is one. */
+stardust_result stardust_db_remove_retention(stardust_db db);
+
+/*
+ * Removes a file or directory from every revision, with all its versions, and erases
+ * its bytes from the file and its log. The path is literal. It compacts the database,
+ * and waits about three seconds for readers of that content. cancel may be 0.
+ * options is 0 or a document with
+ *
+ *   ifExists  true accepts a path that no revision has, and still compacts
+ *   dryRun    true only reports
+ *
+ * The report has
+ *
+ *   paths     all names that went
+ *   bytes     the stored size of the content that went
+ *   stays     what the file still has; empty if nothing. Each has a message, and the
+ *             reason shared, unnamed, namesake or in_use (docs/services.md). Some
+ *             have another file's path and revision, and bytes
+ *   places    the replicas, which keep their copies until a push and a gc
+ *   policies  the paths whose policies went
+ *
+ * STARDUST_NOT_FOUND: no revision has the path. INVALID_ARGUMENT: it is the root, or a
+ * file that had it is still there under another. After any other failure the bytes
+ * may still be there: call it again with ifExists.
+ */
+stardust_result stardust_db_erase(stardust_db db, const char *path, stardust_document options, stardust_cancel cancel);
 
 /* ---- The past ------------------------------------------------------------- */
 

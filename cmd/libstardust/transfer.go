@@ -224,12 +224,11 @@ func newTransferOptions(handle C.stardust_document, export bool) (*transferOptio
 
 // patternsOf returns the texts of an array, and whether the value is an array of well-formed patterns.
 func patternsOf(value stardust.Value) (patterns []string, ok bool) {
-	for item := range value.Items() {
-		text, ok := item.Text()
-		if !ok || new(ignore.Rules).Add(text) != nil {
+	patterns, ok = textsOf(value)
+	for _, pattern := range patterns {
+		if new(ignore.Rules).Add(pattern) != nil {
 			return nil, false
 		}
-		patterns = append(patterns, text)
 	}
-	return patterns, value.Kind() == stardust.ValueArray
+	return patterns, ok
 }

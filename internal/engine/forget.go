@@ -36,6 +36,8 @@ type ForgetOptions struct {
 	Purge func(path string, directory bool) bool
 	// Spared are nodes that Purge leaves.
 	Spared []int64
+	// PurgeAll lets Purge take every node.
+	PurgeAll bool
 	// Versions go from every revision.
 	Versions map[catalog.VersionID]bool
 	// Grace keeps the revisions that were the latest within this time.
@@ -104,6 +106,9 @@ func (f *forgetting) run(ctx context.Context) error {
 	if err := e.UpdateNeeds(ctx); err != nil {
 		return err
 	}
+	if err := f.awaitGrace(ctx); err != nil {
+		return err
+	}
 	defer e.Container.Pin(container.PinForget, 0)()
 	if e.guest != nil {
 		return f.runAsGuest(ctx)
@@ -165,7 +170,7 @@ func (f *forgetting) look(v *catalog.View) (err error) {
 	f.origin = r.detaching.takesOrigin()
 	f.also = catalog.Also{Versions: f.options.Versions, Notes: make(map[catalog.NoteID][]byte)}
 	if f.options.Purge != nil {
-		r.Purge, err = tree.FindPurge(v, f.options.Purge, f.options.Spared)
+		r.Purge, err = tree.FindPurge(v, f.options.Purge, f.options.Spared, f.options.PurgeAll)
 		if err != nil {
 			return err
 		}

@@ -223,11 +223,13 @@ func askToCompact(ctx context.Context, to *peer, quick bool, progress func(Compa
 	}
 }
 
-// runAsGuest chooses here, by this process's rules and time zone, and has the holder remove the rest.
-func (f *forgetting) runAsGuest(ctx context.Context) error {
-	e, g := f.engine, f.engine.guest
-	// The holder's clients get their Grace. Waiting it out keeps no more than was asked for,
-	// unless they are writing.
+// awaitGrace waits out the Grace that the clients of a guest's holder get. The forget then keeps no more than was
+// asked for, unless they are writing. It comes before the forget's pin, for which new readers wait.
+func (f *forgetting) awaitGrace(ctx context.Context) error {
+	e := f.engine
+	if e.guest == nil || f.options.Grace >= Grace {
+		return nil
+	}
 	var age time.Duration
 	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
 		return v.Times(func(_ int64, latest time.Time) bool {
@@ -238,13 +240,16 @@ func (f *forgetting) runAsGuest(ctx context.Context) error {
 	if err == nil && age < Grace {
 		err = clock.Sleep(ctx, Grace-age)
 	}
-	if err != nil {
-		return err
-	}
+	return err
+}
+
+// runAsGuest chooses here, by this process's rules and time zone, and has the holder remove the rest.
+func (f *forgetting) runAsGuest(ctx context.Context) error {
+	e, g := f.engine, f.engine.guest
 	g.forgets.Add(1)
 	defer g.forgets.Add(-1)
 	f.options.Grace = max(f.options.Grace, Grace)
-	_, err = e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) error {
+	_, err := e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) error {
 		f.spared, f.options.pins = g.turn.Payloads, nil
 		for _, revision := range g.turn.Revisions {
 			f.options.pins = append(f.options.pins, readerPin(revision, revision))

@@ -58,6 +58,15 @@ type search struct {
 // lost reports whether an error says that the holder has ended, and another may follow.
 func (l *link) lost(err error) bool { return l.find != nil && errors.Is(err, holder.ErrEnded) }
 
+// Orphaned reports whether the engine is a guest that can write no more, because it ends with its holder.
+func (e *Engine) Orphaned() bool {
+	if e.guest == nil || e.guest.link.find != nil {
+		return false
+	}
+	to, _, _ := e.guest.link.state()
+	return to.Ended()
+}
+
 // watch begins a search as soon as a connection ends, so that the file has a holder for commands too.
 func (l *link) watch(to *peer) {
 	l.work.Go(func() {

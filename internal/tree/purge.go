@@ -31,9 +31,9 @@ type occupant struct {
 }
 
 // FindPurge finds the nodes whose path ever matched. Paths have no slash in front, and what is
-// beneath a match matches too. It refuses to take nothing or everything, and a node that
+// beneath a match matches too. It refuses to take nothing, everything unless mayTakeAll, and a node that
 // lives on under a path that does not match. The spared nodes stay, with all directories that they were in.
-func FindPurge(v *catalog.View, match func(path string, directory bool) bool, spared []int64) (*Purge, error) {
+func FindPurge(v *catalog.View, match func(path string, directory bool) bool, spared []int64, mayTakeAll bool) (*Purge, error) {
 	swaps := newSwaps()
 	all, err := occupants(v, match, swaps)
 	if err != nil {
@@ -75,7 +75,7 @@ func FindPurge(v *catalog.View, match func(path string, directory bool) bool, sp
 	switch {
 	case len(paths) == 0:
 		return nil, Refuse(Missing, "no revision has a path that matches")
-	case len(p.Entities) == len(all):
+	case len(p.Entities) == len(all) && !mayTakeAll:
 		return nil, Refuse(Invalid, "everything that the database ever had matches; to be rid of all of it, remove its file")
 	}
 	p.Paths = slices.Sorted(maps.Keys(paths))

@@ -33,7 +33,7 @@ from ._opening import Handle, Opening, reopening, seconds
 from ._snapshot import Snapshot, View, is_path
 from ._stream import Stream
 from ._transaction import Transaction, atomically, entered
-from ._types import Attributes, Bytes, Key, Node, Path, Place, Report, Request, Revision, Tag, Version
+from ._types import Attributes, Bytes, Erased, Key, Node, Path, Place, Report, Request, Revision, Tag, Version
 from ._waits import Waits
 from ._watch import Cancel, OnProblem, OnProgress, Watch
 
@@ -62,7 +62,8 @@ class Database(View):
     passphrase, age identities or recipients, a new file is encrypted. lock_timeout is how many
     seconds to wait for another writer; None means five. With shared, any number of processes write
     the file at once. A write that has waited for write_timeout seconds raises TimeoutError if it has
-    changed nothing, and otherwise an Error with the code unknown_outcome.
+    changed nothing, and otherwise an Error with the code unknown_outcome. With maintain, the policy of
+    set_retention is applied in the background, by one of the processes that ask for it.
 
     In another process, after a fork or a pickle, it opens its file again. A pickle has the keys.
 
@@ -75,11 +76,14 @@ class Database(View):
     def __init__(
         self, path: Path, options: Request = "plugins {objects {}}", *, read_only: bool = False,
         passphrase: str | None = None, identities: Sequence[str] | None = None, recipients: Sequence[str] | None = None,
-        lock_timeout: float | None = None, shared: bool = False, write_timeout: float | None = None,
+        lock_timeout: float | None = None, shared: bool = False, write_timeout: float | None = None, maintain: bool = False,
     ) -> None:
         milliseconds = None if lock_timeout is None else timedelta(seconds=lock_timeout) // timedelta(milliseconds=1)
         keys = _given(passphrase=passphrase, identities=identities, recipients=recipients)
-        more = _given(readOnly=read_only or None, encryption=keys or None, lockTimeout=milliseconds, shared=shared or None)
+        more = _given(
+            readOnly=read_only or None, encryption=keys or None, lockTimeout=milliseconds, shared=shared or None,
+            maintain=maintain or None,
+        )
         given = value_of(parse(options or {}))
         if not isinstance(given, dict):
             raise invalid("options: must be an object")
@@ -264,18 +268,52 @@ class Database(View):
     def forget(
         self, *, keep_last: int = 0, keep_hourly: int = 0, keep_daily: int = 0, keep_weekly: int = 0,
         keep_monthly: int = 0, keep_yearly: int = 0, keep_within: timedelta | str | None = None,
-        unnamed: bool = False, dry_run: bool = False,
+        unnamed: bool = False, dry_run: bool = False, end_series: str | Sequence[str] | None = None,
     ) -> Report:
-        """Drops for good the revisions that no rule keeps; see stardust_db_forget in stardust.h."""
-        if isinstance(keep_within, timedelta):
-            keep_within = f"{keep_within // timedelta(microseconds=1)}us"
+        """Drops for good the revisions that no rule keeps; see stardust_db_forget in stardust.h.
+
+        end_series has the ids of series to end first. The report lists the series.
+        """
         options = _given(
             keepLast=keep_last, keepHourly=keep_hourly, keepDaily=keep_daily, keepWeekly=keep_weekly,
-            keepMonthly=keep_monthly, keepYearly=keep_yearly, keepWithin=keep_within,
-            unnamed=unnamed, dryRun=dry_run,
+            keepMonthly=keep_monthly, keepYearly=keep_yearly, keepWithin=_duration(keep_within),
+            unnamed=unnamed, dryRun=dry_run, endSeries=[end_series] if isinstance(end_series, str) else end_series,
         )
         with document(options) as given:
             return cast(Report, Watch().run_cancelable(c.db_forget, self._writer(), given))
+
+    def set_retention(
+        self, *, keep_last: int = 0, keep_hourly: int = 0, keep_daily: int = 0, keep_weekly: int = 0,
+        keep_monthly: int = 0, keep_yearly: int = 0, keep_within: timedelta | str | None = None, unnamed: bool = False,
+    ) -> None:
+        """Stores the rules of forget as the policy that maintain applies. Storing the same one again makes no commit.
+
+        Without keep_within, maintain also keeps every state of the last day.
+        """
+        policy = _given(
+            keepLast=keep_last, keepHourly=keep_hourly, keepDaily=keep_daily, keepWeekly=keep_weekly,
+            keepMonthly=keep_monthly, keepYearly=keep_yearly, keepWithin=_duration(keep_within), unnamed=unnamed,
+        )
+        with document(policy) as given:
+            self._write(self._writable(), c.db_set_retention, given)
+
+    def retention(self) -> Report | None:
+        """Returns the stored policy, such as {"keepWithin": "30d"}, or None."""
+        return cast("Report | None", done(c.db_retention(self._live())))
+
+    def remove_retention(self) -> None:
+        """Removes the stored policy, if there is one."""
+        self._write(self._writable(), c.db_remove_retention)
+
+    def erase(self, path: Path, *, missing_ok: bool = False, dry_run: bool = False) -> Erased:
+        """Removes a file or directory from every revision, and its bytes from the database's file.
+
+        The path is literal. The result's "stays" says what is left, and why. With missing_ok, a path that no
+        revision has raises nothing, and what an expiry or an earlier erase has left is still erased.
+        """
+        with tree_path(path) as name, document({"ifExists": missing_ok, "dryRun": dry_run}) as given:
+            handle = self._live() if dry_run else self._writable()
+            return cast(Erased, Watch().run_cancelable(c.db_erase, handle, name, given))
 
     def compact(self) -> Report:
         """Gives free space back to the file system."""
@@ -362,3 +400,7 @@ class Database(View):
 
 def _given(**members: object) -> dict[str, object]:
     return {name: value for name, value in members.items() if value is not None}
+
+
+def _duration(length: timedelta | str | None) -> str | None:
+    return f"{length // timedelta(microseconds=1)}us" if isinstance(length, timedelta) else length

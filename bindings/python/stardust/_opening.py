@@ -67,6 +67,7 @@ class Opening:
         options.pop("compression", None)  # the file has it, and it would keep this one from being a guest
         if reads_only:
             options["readOnly"] = True
+            options.pop("maintain", None)
         handle = Handle()
         self._acquire(handle, os.fsencode(self.real_path), options)
         return handle

@@ -63,3 +63,26 @@ class Key(TypedDict):
     number: int
     kind: Literal["passphrase", "age"]
     label: str
+
+
+class _Stay(TypedDict):
+    reason: Literal["shared", "unnamed", "namesake", "in_use"]
+    message: str
+
+
+class Stay(_Stay, total=False):
+    """Something that an erase has left. The path and revision are those of another file."""
+
+    path: str
+    revision: int
+    bytes: int
+
+
+class Erased(TypedDict):
+    """What an erase took, and what it left."""
+
+    paths: list[str]
+    bytes: int
+    stays: list[Stay]
+    places: list[str]
+    policies: list[str]

@@ -15,6 +15,7 @@ void badinput(const char *dir, const char *argument);
 void features(const char *dir, const char *argument);
 void paths(const char *dir, const char *argument);
 void batches(const char *dir, const char *argument);
+void service(const char *dir, const char *argument);
 void signals(const char *dir, const char *argument);
 void disk(const char *dir, const char *argument);
 void threads(const char *dir, const char *argument);
@@ -76,6 +77,18 @@ static inline void fails(const char *file, int line, const char *call, stardust_
 		exit(1);
 	}
 	stardust_result_release(result);
+}
+
+/* The call must succeed with a document whose DUST text has a part. */
+#define SAYS(part, call) EXPECT(says(part, TAKE(call)))
+static inline int says(const char *part, stardust_document document) {
+	const char *text;
+	int found;
+	OK(stardust_document_text(document, STARDUST_DUST, &text, NULL));
+	found = strstr(text, part) != NULL;
+	if (!found) fprintf(stderr, "%s\n", text);
+	stardust_document_release(document);
+	return found;
 }
 
 static inline stardust_document dust(const char *text) {

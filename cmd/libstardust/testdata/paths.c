@@ -1,18 +1,6 @@
 /* Files by path, their history, and keys. */
 #include "common.h"
 
-/* The call must succeed with a document whose DUST text has a part. */
-#define SAYS(part, call) EXPECT(says(part, TAKE(call)))
-static int says(const char *part, stardust_document document) {
-	const char *text;
-	int found;
-	OK(stardust_document_text(document, STARDUST_DUST, &text, NULL));
-	found = strstr(text, part) != NULL;
-	if (!found) fprintf(stderr, "%s\n", text);
-	stardust_document_release(document);
-	return found;
-}
-
 static int has_code(const char *code, stardust_result result) {
 	stardust_error error;
 	int same = stardust_result_error(result, &error) != STARDUST_OK && strcmp(error.code, code) == 0;

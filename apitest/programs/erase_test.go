@@ -1,0 +1,160 @@
+package programs
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/objectstore/file"
+)
+
+// holders returns the files beneath a directory that have a piece of a secret. Random bytes are never compressed.
+func holders(t *testing.T, dir, secret string) (names []string) {
+	t.Helper()
+	ok(t, filepath.WalkDir(dir, func(path string, entry os.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() || strings.HasSuffix(path, "-shm") { // Windows locks that one
+			return err
+		}
+		data, err := os.ReadFile(path)
+		piece := min(len(secret), 16)
+		for _, at := range []int{0, (len(secret) - piece) / 2, len(secret) - piece} {
+			if bytes.Contains(data, []byte(secret[at:at+piece])) {
+				names = append(names, path)
+				break
+			}
+		}
+		return err
+	}))
+	return names
+}
+
+func wantErased(t *testing.T, dir string, secrets ...string) {
+	t.Helper()
+	for _, secret := range secrets {
+		names := holders(t, dir, secret)
+		if names != nil {
+			t.Errorf("%v still have %.16q", names, secret)
+		}
+	}
+}
+
+func erase(t *testing.T, db *stardust.DB, path string, options *stardust.EraseOptions) (reasons string) {
+	t.Helper()
+	report, err := db.Erase(t.Context(), path, options)
+	ok(t, err)
+	for _, stay := range report.Stays {
+		reasons += fmt.Sprint("(", stay.Reason, stay.Path, ")")
+	}
+	return reasons
+}
+
+func TestAnEraseLeavesNoByteInTheFileOrTheBucket(t *testing.T) {
+	for _, role := range []string{"alone", "holder", "guest", "successor"} {
+		t.Run(role, func(t *testing.T) {
+			if role != "alone" {
+				need.NotOnWindows(t, need.NoGuests)
+			}
+			t.Parallel()
+			path, bucket := newPath(t), t.TempDir()
+			options := &stardust.Options{Shared: role != "alone"}
+			first, tree := openAt(t, path, options)
+			db := first
+			if role != "alone" {
+				db, tree = openAt(t, path, options)
+			}
+			const name = "/uploads/scan[1]-of-a-passport.pdf"
+			secrets := []string{string(noise.Bytes(1, 100)), string(noise.Bytes(2, 5000)), string(noise.Bytes(3, 700_000))}
+			for i, secret := range secrets {
+				write(t, tree, name, secret)
+				write(t, tree, "/uploads/scan1-of-a-passport.pdf", string(noise.Bytes(uint64(10+i), 3000)))
+			}
+			store, err := file.Open(bucket, nil)
+			ok(t, err)
+			ok(t, errorOf(bucketdb.Push(t.Context(), first, store, nil)))
+			if holders(t, filepath.Dir(path), secrets[1]) == nil || holders(t, bucket, secrets[1]) == nil {
+				t.Fatal("the search finds nothing before the erase")
+			}
+			eraser := db
+			switch role {
+			case "holder":
+				eraser = first
+			case "successor":
+				ok(t, first.Close())
+			}
+
+			report, err := eraser.Erase(t.Context(), name, nil)
+			ok(t, err)
+			if !slices.Equal(report.Paths, []string{name}) || len(report.Stays) > 0 || len(report.Places) != 1 || report.Bytes < 705_100 {
+				t.Errorf("the report is %+v", report)
+			}
+			wantErased(t, filepath.Dir(path), append(secrets, "scan[1]")...)
+			wantContent(t, tree, "/uploads/scan1-of-a-passport.pdf", string(noise.Bytes(12, 3000)))
+			wantSound(t, db)
+
+			ok(t, errorOf(bucketdb.Push(t.Context(), db, store, nil)))
+			ok(t, errorOf(bucketdb.GC(t.Context(), store, &bucketdb.GCOptions{Grace: -1})))
+			wantErased(t, bucket, secrets...)
+		})
+	}
+}
+
+func TestAnEraseSaysWhatStays(t *testing.T) {
+	need.SlowUnderWine(t)
+	t.Parallel()
+	path := newPath(t)
+	db, tree := openAt(t, path, nil)
+	copied, opened := string(noise.Bytes(1, 5000)), string(noise.Bytes(2, 5000))
+	write(t, tree, "/ada/copied", copied)
+	write(t, tree, "/ada/opened", opened)
+	write(t, tree, "/copy", copied)
+	reader, err := tree.OpenFile("/ada/opened")
+	ok(t, err)
+
+	for _, c := range []struct {
+		options stardust.EraseOptions
+		want    string
+	}{{stardust.EraseOptions{DryRun: true}, "(shared/copy)"}, {stardust.EraseOptions{}, "(shared/copy)(in_use)"}} {
+		got := erase(t, db, "ada/", &c.options)
+		if got != c.want {
+			t.Errorf("%+v leaves %s, want %s", c.options, got, c.want)
+		}
+	}
+	ok(t, reader.Close())
+	if stays := erase(t, db, "/ada", &stardust.EraseOptions{IfExists: true}); stays != "" {
+		t.Errorf("the second erase leaves %s", stays)
+	}
+	wantErased(t, filepath.Dir(path), opened)
+
+	if stays := erase(t, db, "/copy", nil); stays != "" { // the last file that the database has
+		t.Errorf("the third erase leaves %s", stays)
+	}
+	wantErased(t, filepath.Dir(path), copied)
+	write(t, tree, "/next", "text")
+	wantSound(t, db)
+}
+
+func TestAnEraseTakesNoPattern(t *testing.T) {
+	db, tree := openAt(t, newPath(t), nil)
+	moved := write(t, tree, "/a/draft", "text")
+	ok(t, errorOf(tree.Move(moved.Entity, moved.Parent, "final", 0, false)))
+	before := infoOf(t, db).LastRevision
+	for path, want := range map[string]stardust.Status{
+		"/a/*": stardust.StatusNotFound, "final": stardust.StatusNotFound, "/a/fina[l]": stardust.StatusNotFound,
+		"": stardust.StatusInvalidArgument, "//": stardust.StatusInvalidArgument, "/a/..": stardust.StatusInvalidArgument,
+		"/a/draft": stardust.StatusInvalidArgument,
+	} {
+		_, err := db.Erase(t.Context(), path, nil)
+		if !errors.Is(err, want) || infoOf(t, db).LastRevision != before {
+			t.Errorf("%q: %v", path, err)
+		}
+	}
+}

@@ -1,0 +1,100 @@
+//go:build cgo
+
+package main
+
+// #include "cgo.h"
+import "C"
+
+import (
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/retain"
+)
+
+//export stardust_db_set_retention
+func stardust_db_set_retention(handle C.stardust_db, policy C.stardust_document) C.stardust_result {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	if _, err := borrow(policy, false); err != nil {
+		return fail(err)
+	}
+	given := new(stardust.ForgetOptions)
+	set := func(name string, value stardust.Value) error { return setRule(given, name, value) }
+	if err := readOptions(policy, set); err != nil {
+		return fail(err)
+	}
+	return d.run(func() C.stardust_result { return fail(d.db.SetRetention(d.ctx, given)) })
+}
+
+//export stardust_db_remove_retention
+func stardust_db_remove_retention(handle C.stardust_db) C.stardust_result {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	return d.run(func() C.stardust_result { return fail(d.db.RemoveRetention(d.ctx, "")) })
+}
+
+// storedPolicy is a policy as documents show it.
+type storedPolicy struct {
+	KeepLast    int    `json:"keepLast,omitempty"`
+	KeepHourly  int    `json:"keepHourly,omitempty"`
+	KeepDaily   int    `json:"keepDaily,omitempty"`
+	KeepWeekly  int    `json:"keepWeekly,omitempty"`
+	KeepMonthly int    `json:"keepMonthly,omitempty"`
+	KeepYearly  int    `json:"keepYearly,omitempty"`
+	KeepWithin  string `json:"keepWithin,omitempty"`
+	Unnamed     bool   `json:"unnamed,omitempty"`
+}
+
+//export stardust_db_retention
+func stardust_db_retention(handle C.stardust_db) C.stardust_result {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	o, err := d.db.Retention()
+	if err != nil {
+		return fail(err)
+	}
+	if o == nil {
+		return give(documentOf(nil))
+	}
+	shown := storedPolicy{o.KeepLast, o.KeepHourly, o.KeepDaily, o.KeepWeekly, o.KeepMonthly, o.KeepYearly, "", o.Unnamed}
+	if o.KeepWithin > 0 {
+		shown.KeepWithin = retain.FormatWindow(o.KeepWithin)
+	}
+	return give(documentOf(shown))
+}
+
+//export stardust_db_erase
+func stardust_db_erase(handle C.stardust_db, path *C.stardust_const_char, options C.stardust_document, cancel C.stardust_cancel) C.stardust_result {
+	p, err := inDatabase(handle, path, 0, 0)
+	if err != nil {
+		return fail(err)
+	}
+	ctx, err := p.of.contextOf(cancel)
+	if err != nil {
+		return fail(err)
+	}
+	given := new(stardust.EraseOptions)
+	set := func(name string, value stardust.Value) error { return setEraseOption(given, name, value) }
+	if err := readOptions(options, set); err != nil {
+		return fail(err)
+	}
+	return p.of.run(func() C.stardust_result { return giveValue(p.db.Erase(ctx, p.path, given)) })
+}
+
+func setEraseOption(o *stardust.EraseOptions, name string, value stardust.Value) error {
+	ok := false
+	switch name {
+	case "ifExists":
+		o.IfExists, ok = value.Bool()
+	case "dryRun":
+		o.DryRun, ok = value.Bool()
+	default:
+		return unknownOption(name)
+	}
+	return checkOption(name, value, ok)
+}

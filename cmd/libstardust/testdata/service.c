@@ -1,0 +1,89 @@
+/* What a program needs to run for years. */
+#include "common.h"
+
+#include <unistd.h>
+
+static stardust_db open_with(const char *path, const char *text) {
+	stardust_db db = 0;
+	stardust_document options = dust(text);
+	OK(stardust_db_open(path, options, &db));
+	stardust_document_release(options);
+	return db;
+}
+
+static void put(stardust_db db, const char *path, const char *text) { OK(stardust_db_write_file(db, path, text, strlen(text), 0)); }
+
+static stardust_result set_retention(stardust_db db, const char *text) {
+	stardust_document policy = dust(text);
+	stardust_result result = stardust_db_set_retention(db, policy);
+	stardust_document_release(policy);
+	return result;
+}
+
+static stardust_result erase(stardust_db db, const char *path, const char *text) {
+	stardust_document options = dust(text);
+	stardust_result result = stardust_db_erase(db, path, options, 0);
+	stardust_document_release(options);
+	return result;
+}
+
+/* Reports whether a small file of the operating system has a text. */
+static int has(const char *path, const char *text) {
+	static char data[4 << 20];
+	size_t length;
+	FILE *file = fopen(path, "rb");
+	EXPECT(file != NULL);
+	length = fread(data, 1, sizeof data, file);
+	fclose(file);
+	return memmem(data, length, text, strlen(text)) != NULL;
+}
+
+static void erasing(const char *path) {
+	stardust_db db = open_with(path, "plugins {objects {}} compression none");
+	put(db, "/scan[1]", "a secret text");
+	put(db, "/scan1", "a public text");
+	put(db, "/copy", "a public text");
+	FAILS(STARDUST_INVALID_ARGUMENT, erase(db, NULL, ""));
+	FAILS(STARDUST_INVALID_ARGUMENT, erase(db, "/.", ""));
+	FAILS(STARDUST_INVALID_ARGUMENT, erase(db, "/scan1", "dry true"));
+	FAILS(STARDUST_NOT_FOUND, erase(db, "/scan*", ""));
+	SAYS("reason shared path /copy", erase(db, "/scan1", "dryRun true"));
+	EXPECT(has(path, "a secret text"));
+	SAYS("stays []", stardust_db_erase(db, "/scan[1]", 0, 0));
+	EXPECT(!has(path, "a secret text") && has(path, "a public text"));
+	SAYS("paths []", erase(db, "/scan[1]", "ifExists true"));
+	OK(stardust_db_stat(db, "/scan1"));
+	OK(stardust_db_close(db));
+}
+
+static void maintaining(const char *path) {
+	stardust_db db = open_with(path, "plugins {objects {}} maintain true");
+	stardust_snapshot past = 0;
+	int64_t first = 0;
+	int tries = 0;
+	FAILS(STARDUST_INVALID_ARGUMENT, set_retention(db, ""));
+	FAILS(STARDUST_INVALID_ARGUMENT, set_retention(db, "keepLast 1 dryRun true"));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_set_retention(db, 0));
+	OK(set_retention(db, "keepWithin 1s"));
+	SAYS("keepWithin \"1s\"", stardust_db_retention(db));
+	put(db, "/f", "first");
+	OK(stardust_db_find_revision(db, "latest", &first));
+	while (status_of(stardust_db_as_of(db, first, &past)) == STARDUST_OK) {
+		stardust_snapshot_release(past);
+		EXPECT(++tries < 600);
+		put(db, "/f", tries % 2 ? "odd" : "even");
+		usleep(100 * 1000);
+	}
+	OK(stardust_db_remove_retention(db));
+	SAYS("null", stardust_db_retention(db));
+	OK(stardust_db_close(db));
+}
+
+void service(const char *dir, const char *argument) {
+	char path[4096];
+	(void)argument;
+	snprintf(path, sizeof path, "%s/service.stardust", dir);
+	erasing(path);
+	maintaining(path);
+	EXPECT(stardust_live_handles() == 0);
+}
