@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"os"
 	"sync"
 	"sync/atomic"
 
@@ -20,6 +21,8 @@ import (
 // when done; calls after that return StatusClosed.
 type DB struct {
 	options Options
+	// temporary is the directory that Close removes, or empty.
+	temporary string
 	// opened is the engine that Open made. If that is a guest and has taken over, held is the same file,
 	// open for writing; see findHolder. latest is held's engine from then on, and opened until then.
 	opened *engine.Engine
@@ -75,6 +78,9 @@ func (db *DB) Close() error {
 	err := withOp("close", db.opened.Close())
 	if db.held != nil {
 		err = cmp.Or(db.held.Close(), err)
+	}
+	if db.temporary != "" {
+		err = cmp.Or(err, withOp("close", os.RemoveAll(db.temporary)))
 	}
 	return err
 }

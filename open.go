@@ -48,6 +48,12 @@ func Open(path string, options *Options) (*DB, error) {
 	if o.Maintain && o.ReadOnly {
 		return nil, withOp(op, invalid("a database that is open read-only cannot be maintained; leave out one of the two options"))
 	}
+	if o.Temporary {
+		return openTemporary(path, o)
+	}
+	if path == ":memory:" {
+		o.Logger.Warn(`":memory:" is the name of an ordinary file, which stays; for a database that leaves nothing behind, use the option temporary`)
+	}
 	open := openDatabase
 	if !o.ReadOnly && (o.Shared || o.SharedOnly || o.joins()) {
 		open = openOrJoin

@@ -30,6 +30,10 @@ type Options struct {
 	ReadOnly bool
 	// MustExist refuses to create the file when it is missing.
 	MustExist bool
+	// Temporary makes a new database for a test, in a directory of its own beneath [os.TempDir]. The path
+	// of Open must be empty; [DB.Info] has the real one. Close removes the directory. One that a program
+	// has left behind is removed by a later Open with Temporary, once it is a minute old.
+	Temporary bool
 	// AcceptMissingLog opens a file even if the write-ahead log with its latest commits
 	// is missing, truncated or damaged, as after a crash when only the database file
 	// was copied. The file opens in its state before those commits. What is left of a
@@ -143,7 +147,7 @@ func (c Compression) check() error {
 }
 
 // ParseOptions reads options from a document such as plugins {objects {}}.
-// Besides plugins it takes memoryBudget (bytes), readOnly, mustExist, guest, shared, sharedOnly, maintain,
+// Besides plugins it takes memoryBudget (bytes), readOnly, mustExist, temporary, guest, shared, sharedOnly, maintain,
 // acceptMissingLog, lockTimeout (milliseconds), compression (none or zstd) and
 // encryption, an object of passphrase, identities, recipients and optional. It returns an error of
 // StatusInvalidArgument that names an unknown member or a wrong value, and of
@@ -170,6 +174,7 @@ func ParseOptions(document *Document) (*Options, error) {
 	}
 	options.ReadOnly, _ = r.Boolean("readOnly")
 	options.MustExist, _ = r.Boolean("mustExist")
+	options.Temporary, _ = r.Boolean("temporary")
 	options.Guest, _ = r.Boolean("guest")
 	options.Shared, _ = r.Boolean("shared")
 	options.SharedOnly, _ = r.Boolean("sharedOnly")

@@ -125,7 +125,11 @@ func (v Tree) Stat(path string) (info FileInfo, err error) {
 
 // List yields the children of the directory at a path, as [Tree.Children] does. It ends at an error
 // of [Tree.Stat], or with CodeNotDirectory for a file.
-func (v Tree) List(path string) iter.Seq2[Record, error] {
+func (v Tree) List(path string) iter.Seq2[Record, error] { return v.ListAfter(path, "") }
+
+// ListAfter is [Tree.List] from the first name greater than after, in byte order. No child need have that
+// name. Its cost depends only on how many records are read.
+func (v Tree) ListAfter(path, after string) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		var directory Record
 		then := v
@@ -144,7 +148,7 @@ func (v Tree) List(path string) iter.Seq2[Record, error] {
 			yield(Record{}, withOp(opChildren, err))
 			return
 		}
-		then.Children(directory.Entity)(yield)
+		then.ChildrenAfter(directory.Entity, after)(yield)
 	}
 }
 

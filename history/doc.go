@@ -5,5 +5,6 @@
 //   - [ChangesOf] says what a commit did, and [Diff] how two revisions differ.
 //   - [Versions] lists what a path held, and [EntityVersions] what became of one node.
 //   - [Commits] lists what changed a directory, and [Deletions] what was removed from it.
+//   - [Wait] waits for the commits after a revision, from any process.
 //   - [Restore], [RestoreDeleted], [Copy] and [Undo] bring files and directories back, without moving content.
 package history

@@ -117,6 +117,28 @@ static void batches(const std::string &dir) {
 	}
 }
 
+// What a program needs to run for years.
+static void service(const std::string &dir) {
+	auto has = [](const stardust::Document &document, const char *part) { return document.dust().find(part) != std::string_view::npos; };
+	Database db = Database::temporary();
+	for (const char *path : {"/a", "/b", "/c"}) db.write_file(path, path);
+	need(has(db.list("/", "a", 1), "name b") && !has(db.snapshot().list("/", "a", 1), "name c"), "a page has only its nodes");
+	need(has(db.changes("/b", 0, {}), "action created"), "a wait finds the changes");
+	need(has(db.erase("/b"), "stays []") && !has(db.list("/"), "name b"), "an erase leaves nothing");
+	db.set_retention("keepLast 3");
+	need(db.retention().dust() == "{keepLast 3}", "a policy is stored");
+	db.remove_retention();
+	need(db.retention().dust() == "null", "and removed");
+	need(!has(db.forget("keepLast 1"), "forgotten 0"), "a forget drops revisions");
+
+	std::string log;
+	Database holder(dir + "/service.stardust", "shared true");
+	Database guest(dir + "/service.stardust", "shared true compression none");
+	guest.set_log([](void *all, stardust_level, const char *message) { *static_cast<std::string *>(all) += message; }, &log);
+	guest.close();
+	need(log.find("compression has no effect") != std::string::npos, "the log has a warning of the open");
+}
+
 int main(int argc, char **argv) {
 	if (argc != 2) return 2;
 	const std::string dir = argv[1];
@@ -182,6 +204,7 @@ int main(int argc, char **argv) {
 	});
 	wrapper(dir);
 	batches(dir);
+	service(dir);
 	need(stardust_live_handles() == 0, "everything is released");
 	return 0;
 }

@@ -237,7 +237,10 @@ public:
 	}
 	Version read_file(const std::string &path) const { return read_with(stardust_snapshot_read_file, get(), path); }
 	Document stat(const std::string &path) const { return Document(check(stardust_snapshot_stat(get(), c_path(path)))); }
-	Document list(const std::string &path) const { return Document(check(stardust_snapshot_list(get(), c_path(path), nullptr, 0))); }
+	Document list(const std::string &path) const { return list(path, "", 0); }
+	Document list(const std::string &path, const std::string &after, size_t limit) const {
+		return Document(check(stardust_snapshot_list(get(), c_path(path), c_path(after), limit)));
+	}
 	Document export_to(int64_t entity, const std::string &to, const Document &options = {}, const Watch &watch = {}) const {
 		return Watching(watch).run([&](auto *w) { return stardust_snapshot_export(get(), entity, to.c_str(), options.get(), w); });
 	}
@@ -308,6 +311,8 @@ public:
 	explicit Database(const std::string &path, const Document &options = "plugins {objects {}}") {
 		check(stardust_db_open(path.c_str(), options.get(), &handle_));
 	}
+	// temporary opens a new database for a test, which is removed when it is closed.
+	static Database temporary() { return Database("", "plugins {objects {}} temporary true"); }
 	Database(Database &&other) noexcept : handle_(std::exchange(other.handle_, 0)) {}
 	Database &operator=(Database &&other) noexcept {
 		std::swap(handle_, other.handle_);
@@ -328,7 +333,11 @@ public:
 	Version read_file(const std::string &path) const { return read_with(stardust_db_read_file, handle_, path); }
 	Document stat(const std::string &path) const { return Document(check(stardust_db_stat(handle_, c_path(path)))); }
 	// list returns all nodes of a directory, at one revision.
-	Document list(const std::string &path) const { return Document(check(stardust_db_list(handle_, c_path(path), nullptr, 0))); }
+	Document list(const std::string &path) const { return list(path, "", 0); }
+	// This one returns those behind the name after, at most limit; 0 means all.
+	Document list(const std::string &path, const std::string &after, size_t limit) const {
+		return Document(check(stardust_db_list(handle_, c_path(path), c_path(after), limit)));
+	}
 	Document write_file(const std::string &path, std::string_view bytes, stardust_flags flags = 0, int64_t expected = 0) const {
 		return Document(check(stardust_db_write_file_if(handle_, c_path(path), bytes.data(), bytes.size(), flags, expected)));
 	}
@@ -359,6 +368,23 @@ public:
 	Stream upload() const { return stream("upload", {}); }
 	Stream open(const Document &request) const { return stream("open", request); }
 	Document info() const { return Document(check(stardust_db_info(handle_))); }
+	// set_retention stores the policy that the option maintain applies.
+	void set_retention(const Document &policy) const { check(stardust_db_set_retention(handle_, policy.get())); }
+	Document retention() const { return Document(check(stardust_db_retention(handle_))); }
+	void remove_retention() const { check(stardust_db_remove_retention(handle_)); }
+	Document forget(const Document &options, const Cancel *cancel = nullptr) const {
+		return Document(check(stardust_db_forget(handle_, options.get(), cancel != nullptr ? cancel->get() : 0)));
+	}
+	// erase removes a literal path from every revision, and its bytes from the file.
+	Document erase(const std::string &path, const Document &options = {}, const Cancel *cancel = nullptr) const {
+		return Document(check(stardust_db_erase(handle_, c_path(path), options.get(), cancel != nullptr ? cancel->get() : 0)));
+	}
+	// changes waits for commits after a revision. A negative timeout has no end.
+	Document changes(const std::string &path, int64_t after, std::chrono::milliseconds timeout, const Cancel *cancel = nullptr) const {
+		return Document(check(stardust_db_changes(handle_, c_path(path), after, timeout.count(), cancel != nullptr ? cancel->get() : 0)));
+	}
+	// set_log has a function called on any thread: see stardust_log_fn.
+	void set_log(stardust_log_fn log, void *context) const { check(stardust_db_set_log(handle_, log, context)); }
 	Hold hold_writes() const {
 		Hold hold;
 		check(stardust_db_hold_writes(handle_, 0, hold.out()));

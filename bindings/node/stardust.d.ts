@@ -84,6 +84,10 @@ export interface OpenOptions {
   guest?: boolean;
   /** Lets any number of processes and threads write the file at once. */
   shared?: boolean;
+  /** Applies the policy of setRetention in the background. Of several processes that ask for it, one does the work. */
+  maintain?: boolean;
+  /** Gets the library's messages, a moment after they arise. */
+  log?: (entry: LogEntry) => unknown;
   /** In bytes. */
   memoryBudget?: number;
   compression?: "none" | "zstd";
@@ -104,7 +108,10 @@ export interface RetryOptions extends Abortable {
   timeout?: number;
 }
 
-export interface ForgetOptions extends Abortable {
+export type LogEntry = { time: Date; level: "debug" | "info" | "warn" | "error"; message: string };
+
+/** The rules that say which revisions stay. */
+export interface Policy {
   keepLast?: number;
   keepHourly?: number;
   keepDaily?: number;
@@ -114,8 +121,51 @@ export interface ForgetOptions extends Abortable {
   /** A length of time, such as "30d". */
   keepWithin?: string;
   unnamed?: boolean;
+}
+
+export interface ForgetOptions extends Policy, Abortable {
+  /** The ids of series to end first. The report lists the series. */
+  endSeries?: string[];
   dryRun?: boolean;
 }
+
+export interface EraseOptions extends Abortable {
+  /** Accepts a path that no revision has, and still erases what an expiry or an earlier erase has left. */
+  ifExists?: boolean;
+  dryRun?: boolean;
+}
+
+/** What an erase took, and what it left. */
+export interface Erased {
+  paths: string[];
+  bytes: number;
+  /** What the database's file still has. The path and revision are those of another file. */
+  stays: { reason: "shared" | "unnamed" | "namesake" | "in_use"; message: string; path?: string; revision?: number; bytes?: number }[];
+  /** The replicas, which keep their copies until a push and a gc. */
+  places: string[];
+  policies: string[];
+}
+
+/** What a commit did to one node. */
+export interface Change extends Pick<Entry, "entity" | "kind" | "size"> {
+  action: "created" | "changed" | "moved" | "removed" | "patched";
+  path: string;
+  /** Where a node that moved was. */
+  from?: string;
+}
+
+export interface Commit {
+  revision: number;
+  time: Date;
+  changes: Change[];
+  /** Counts the nodes that an erase took, anywhere. */
+  erased: number;
+}
+
+/** The commits that a wait has found, and the revision to wait after next. */
+export type News = { revision: number; commits: Commit[] };
+/** A part of a listing: at most limit entries behind the name after, which need not exist. */
+export type Page = { after?: string; limit?: number };
 
 /** As in fs: w replaces, a appends, and x refuses a file that exists. */
 export type WriteFlag = "w" | "wx" | "a" | "ax";
@@ -191,7 +241,7 @@ export interface Reader {
   readdir(path: string, options: { withFileTypes: true; recursive?: boolean }): Promise<Entry[]>;
   readdir(path?: string, options?: { withFileTypes?: false; recursive?: boolean }): Promise<string[]>;
   /** Yields a directory's entries in the order of their names. All are of one revision. */
-  list(path?: string): AsyncGenerator<Entry, void>;
+  list(path?: string, options?: Page): AsyncGenerator<Entry, void>;
   /** Yields all that is beneath a directory, each directory before its entries. All is of one revision. */
   walk(path?: string): AsyncGenerator<Entry & { path: string }, void>;
 }
@@ -235,6 +285,8 @@ export interface Database extends View {}
 export class Database {
   /** Opens a database, and makes it if it is missing. */
   static open(path: LocalPath, options?: OpenOptions): Promise<Database>;
+  /** Opens a new database for a test, which is removed when it is closed. */
+  static temporary(options?: OpenOptions): Promise<Database>;
   /** Blocks. Options that are given must enable the plugin: { plugins: { objects: {} } }. */
   constructor(path: LocalPath, options?: Request);
   /** Closes it after the promises of calls by path have settled, and write streams that were ended. Other streams and long calls fail. */
@@ -281,6 +333,17 @@ export class Database {
   tags(): Promise<Tag[]>;
   /** Drops for good the revisions that no rule keeps. */
   forget(options: ForgetOptions): Promise<Report>;
+  /** Stores the policy that the option maintain applies. Without keepWithin, that also keeps every state of the last day. */
+  setRetention(policy: Policy & Abortable): Promise<void>;
+  retention(): Promise<Policy | null>;
+  removeRetention(options?: Abortable): Promise<void>;
+  /** Removes a file or directory from every revision, and its bytes from the database's file. The path is literal. */
+  erase(path: string, options?: EraseOptions): Promise<Erased>;
+  /**
+   * Waits until any process has changed something at or beneath a path, after a revision. When the timeout is over, in
+   * milliseconds, it has no commits. It rejects with the reason "forgotten" if changes were missed, since their revisions are gone.
+   */
+  changes(after: Revision, options?: Abortable & { path?: string; timeout?: number }): Promise<News>;
   /** Gives free space back to the file system. */
   compact(options?: Abortable): Promise<Report>;
 

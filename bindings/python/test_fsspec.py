@@ -325,6 +325,19 @@ def test_an_exception_stores_no_part_of_a_parquet_file(fs):
     assert fs.cat("f") == b"old"
 
 
+def test_a_finally_of_pandas_stores_no_part_of_a_file(fs, monkeypatch):
+    def fail(_, file, **__):
+        file.write(b"half")
+        raise KeyError
+
+    fs.pipe("f", b"old")
+    monkeypatch.setattr(pyarrow.parquet, "write_table", fail)
+    monkeypatch.setattr(pandas.io.parquet, "is_fsspec_url", lambda _: False)  # so pandas opens the file itself
+    with pytest.raises(KeyError):
+        pandas.DataFrame({"a": [1]}).to_parquet("stardust://f::./db")
+    assert fs.cat("f") == b"old"
+
+
 def test_a_handler_that_closes_a_writer_stores_its_file(fs):
     table = pyarrow.table({"a": [1]})
     writer = pyarrow.parquet.ParquetWriter("table", table.schema, filesystem=fs)

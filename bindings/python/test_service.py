@@ -3,9 +3,13 @@
 import os
 import pathlib
 import pickle
+import subprocess
+import sys
+import threading
 import time
 import unittest
 from datetime import timedelta
+from unittest import mock
 
 import stardust
 from test_workers import Case
@@ -92,6 +96,79 @@ class Upkeep(Case):
         self.assertRaises(FileNotFoundError, db.forget, end_series="/unknown")
         db.forget(keep_last=1, end_series=series["id"])
         self.assertEqual(db.history("/media/scan[1].pdf"), [])
+
+    def test_the_log_reaches_logging_while_the_program_does_nothing(self):
+        with self.assertLogs("stardust", "INFO") as log:
+            self.open(maintain=True).set_retention(keep_last=2)
+            deadline = time.monotonic() + 60
+            while not log.output and time.monotonic() < deadline:
+                time.sleep(0.05)
+        self.assertRegex(log.output[0], "^INFO:stardust:applying the retention policy path=.* policy=")
+
+    def test_a_warning_of_the_open_is_logged_at_once(self):
+        self.open(shared=True)
+        with self.assertLogs("stardust", "WARNING") as log:
+            self.open(options="plugins {objects {}} compression none", shared=True)
+        self.assertIn("compression has no effect", log.output[0])
+
+
+class Calls(Case):
+    def run_program(self, program):
+        """Runs it in the test's directory, which is also the one for temporary files."""
+        directory = os.path.dirname(self.path)
+        env = {**os.environ, "TMPDIR": directory, "PYTHONPATH": os.path.dirname(os.path.dirname(stardust.__file__))}
+        return subprocess.run([sys.executable, "-c", "import stardust; " + program], cwd=directory, env=env, check=True, capture_output=True)
+
+    def test_a_wait_sees_another_process(self):
+        db = self.open(shared=True)
+        first = db.write_text("/in/a", "text")["revision"]
+        elsewhere = db.write_text("/out", "text")["revision"]
+        self.assertEqual(db.changes(first, "/in", timeout=0.01), {"revision": elsewhere, "commits": []})
+        writer = threading.Thread(target=self.run_program, args=["stardust.Database('db', shared=True).rename('/in/a', '/in/b')"])
+        writer.start()
+        news = db.changes(first, "/in")
+        writer.join()
+        [change] = news["commits"][0]["changes"]
+        self.assertEqual((change["action"], change["from"], change["path"]), ("moved", "/in/a", "/in/b"))
+        db.erase("/in/b")
+        self.assertEqual([commit["erased"] for commit in db.changes(news["revision"], timeout=0)["commits"]], [1])
+
+    def test_a_wait_is_told_of_forgotten_revisions(self):
+        db = self.open()
+        revisions = [db.write_text("/f", text)["revision"] for text in "abc"]
+        db.forget(keep_last=1)
+        with self.assertRaises(stardust.Error) as raised:
+            db.changes(revisions[0])
+        self.assertEqual(raised.exception.code, "forgotten")
+
+    def test_a_page_fetches_only_its_entries(self):
+        db = self.open()
+        with db.transaction() as tx:
+            for name in "abcdefgh":
+                tx.mkdir(name)
+            self.assertEqual(tx.listdir(after="b", limit=2), ["c", "d"])
+        with mock.patch("stardust._snapshot._PAGE", 2):
+            for after, limit, want in ("", 1, "a"), ("a", 2, "bc"), ("bb", 3, "cde"), ("b", 4, "cdef"), ("c", None, "defgh"), ("h", 5, ""):
+                self.assertEqual("".join(db.listdir(after=after, limit=limit)), want)
+        with mock.patch.object(stardust._library.c, "db_list", wraps=stardust._library.c.db_list) as fetch:
+            db.listdir(after="f", limit=1)
+        self.assertEqual([call.args[2:] for call in fetch.call_args_list], [(b"f", 1)])
+        self.assertRaises(ValueError, db.listdir, limit=0)
+
+    def test_a_temporary_database_leaves_nothing(self):
+        with stardust.Database.temporary(shared=True) as db, stardust.Database.temporary() as other:
+            db.write_text("/f", "text")
+            with pickle.loads(pickle.dumps(db)) as same:
+                self.assertEqual((same.listdir(), other.listdir()), (["f"], []))
+            directory = os.path.dirname(db.info()["path"])
+            self.assertTrue(os.path.exists(directory))
+        self.assertFalse(os.path.exists(directory))
+        self.run_program("import ctypes; ctypes.pythonapi.Py_IncRef(ctypes.py_object(stardust.Database.temporary()))")  # never collected
+        self.assertEqual(os.listdir(os.path.dirname(self.path)), [])
+
+    def test_memory_is_a_file_and_warns(self):
+        self.assertIn(b"Database.temporary()", self.run_program("stardust.Database(':memory:').close()").stderr)
+        self.assertEqual(os.listdir(os.path.dirname(self.path)), [":memory:"])
 
 
 if __name__ == "__main__":

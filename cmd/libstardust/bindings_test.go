@@ -23,6 +23,7 @@ func (l *library) testBindings(t *testing.T) {
 		compareExamples(t, runIn(t, ".", found, need.Program(t, need.Node), filepath.Join(bindings, "node", "example.js"), workDir(t)))
 		runIn(t, filepath.Join(bindings, "node"), found, need.Program(t, need.Node), "stardust.test.js")
 		runIn(t, filepath.Join(bindings, "node"), found, need.Program(t, need.Node), "workers.test.js")
+		runIn(t, filepath.Join(bindings, "node"), found, need.Program(t, need.Node), "service.test.js")
 	})
 	example := filepath.Join(bindings, "cpp", "example.cpp")
 	t.Run("g++", func(t *testing.T) { l.testCPlusPlus(t, "g++", example, need.CXX, need.GCCSanitizers) })

@@ -49,3 +49,7 @@ STARDUST_EXPORT stardust_result stardust_batch_read_file(stardust_batch batch, c
 STARDUST_EXPORT stardust_result stardust_db_atomically(stardust_db db, stardust_build_fn build, void *context, int64_t milliseconds, int64_t *revision) {
 	return libstardust_db_atomically(db, build, (uintptr_t)context, milliseconds, revision);
 }
+
+STARDUST_EXPORT stardust_result stardust_db_set_log(stardust_db db, stardust_log_fn log, void *context) {
+	return libstardust_db_set_log(db, log, (uintptr_t)context);
+}

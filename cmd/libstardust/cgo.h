@@ -36,6 +36,10 @@ static inline stardust_result stardust_run_build(stardust_build_fn fn, uintptr_t
 	return fn((void *)context, batch);
 }
 
+static inline void stardust_run_log(stardust_log_fn fn, uintptr_t context, stardust_level level, const char *message) {
+	fn((void *)context, level, message);
+}
+
 /* Strings that are there for good. */
 static inline const char *stardust_text_status(stardust_status status) {
 	switch (status) {

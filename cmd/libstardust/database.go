@@ -8,6 +8,7 @@ import "C"
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/libstardust/internal/appends"
+	"github.com/stardustdb/stardust/cmd/libstardust/internal/logqueue"
 )
 
 // database is what a handle of a database stands for. See stardust_db_bind for those that are bound.
@@ -31,6 +33,7 @@ type opened struct {
 	db       *stardust.DB
 	dir      string // of its file
 	appender *appends.Appender
+	log      *logqueue.Queue
 	closed   atomic.Bool
 	// unbind keeps the cancel handle that it was opened with from closing it.
 	unbind func() bool
@@ -113,16 +116,35 @@ func stardust_db_open_until(path *C.stardust_const_char, options C.stardust_docu
 	if err != nil {
 		return fail(err)
 	}
-	file := C.GoString(path)
-	db, unlist, err := openUnshared(file, parsed)
+	log := new(logqueue.Queue)
+	parsed.Logger = log.Logger()
+	db, file, unlist, err := openFile(C.GoString(path), parsed)
 	if err != nil {
 		return fail(err)
 	}
 	absolute, _ := filepath.Abs(file) // Open has done the same
 	d := &database{ctx: context.Background()}
-	d.opened = &opened{db: db, dir: filepath.Dir(absolute), appender: appends.New(db.Tree()), unlist: sync.OnceFunc(unlist)}
+	d.opened = &opened{db: db, dir: filepath.Dir(absolute), appender: appends.New(db.Tree()), log: log, unlist: sync.OnceFunc(unlist)}
 	d.unbind = context.AfterFunc(lifetime, d.discard)
 	return hand(into, d)
+}
+
+// openFile opens a database, and returns its file, which for a temporary one is known only then.
+func openFile(path string, options *stardust.Options) (db *stardust.DB, file string, unlist func(), err error) {
+	if !options.Temporary {
+		db, unlist, err = openUnshared(path, func() (*stardust.DB, error) { return stardust.Open(path, options) })
+		return db, path, unlist, err
+	}
+	db, err = stardust.Open(path, options)
+	if err != nil {
+		return nil, "", nil, err
+	}
+	info, err := db.Info()
+	if err != nil {
+		return nil, "", nil, errors.Join(err, db.Close())
+	}
+	db, unlist, err = openUnshared(info.Path, func() (*stardust.DB, error) { return db, nil })
+	return db, info.Path, unlist, err
 }
 
 // defaultLockTimeout is that of the commands.

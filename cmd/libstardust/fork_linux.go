@@ -14,12 +14,12 @@ import (
 )
 
 // openUnshared opens a database of which a forked child keeps nothing, until forget is called. See fork_linux.c.
-func openUnshared(file string, options *stardust.Options) (db *stardust.DB, forget func(), err error) {
+func openUnshared(file string, open func() (*stardust.DB, error)) (db *stardust.DB, forget func(), err error) {
 	path := C.CString(realPath(file))
 	defer C.free(unsafe.Pointer(path))
 	listed := C.libstardust_fork_list(path) // before there is any lock
 	forget = func() { C.libstardust_fork_unlist(listed) }
-	db, err = stardust.Open(file, options)
+	db, err = open()
 	if err != nil {
 		forget()
 		return nil, nil, err

@@ -5,7 +5,7 @@ package main
 import "github.com/stardustdb/stardust"
 
 // openUnshared opens a database. Only on Linux does a forked child let go of it.
-func openUnshared(file string, options *stardust.Options) (db *stardust.DB, forget func(), err error) {
-	db, err = stardust.Open(file, options)
+func openUnshared(_ string, open func() (*stardust.DB, error)) (db *stardust.DB, forget func(), err error) {
+	db, err = open()
 	return db, func() {}, err
 }

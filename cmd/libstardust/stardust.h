@@ -227,6 +227,8 @@ stardust_status stardust_document_release(stardust_document document);
  *   memoryBudget  bytes for buffers and caches
  *   readOnly      true opens for reading; another process may write meanwhile
  *   mustExist     true refuses to make the file when it is missing
+ *   temporary     true, with the path "", makes a new database in the directory for
+ *                 temporary files, which the close removes. Since version 1005
  *   lockTimeout   how many milliseconds to wait for another writer; 5000 by default
  *   guest         false waits for a running serve, mount or watch as for any writer
  *   shared        true lets any number of processes and handles write the file:
@@ -538,10 +540,10 @@ stardust_result stardust_batch_backoff(stardust_batch batch, int32_t conflicts, 
  * place of their result, and go on in the background. They copy the caller's bytes.
  * Documents must stay live until the job has ended. These calls are stardust_db_
  * plugin_call, write_file, make_directory, move, remove (also with _if), patch,
- * set_tag, remove_tag, set_retention, remove_retention, forget, erase, compact, and
- * both imports without callbacks;
- * stardust_stream_write and finish; a guest's stardust_batch_write_file; and
- * stardust_batch_commit, which then returns its revision as a document.
+ * set_tag, remove_tag, set_retention, remove_retention, forget, erase, compact,
+ * changes, and both imports without callbacks; stardust_stream_write and finish; a
+ * guest's stardust_batch_write_file; and stardust_batch_commit, which then returns
+ * its revision as a document.
  */
 stardust_result stardust_db_bind(stardust_db db, stardust_cancel cancel, stardust_flags flags, stardust_db *bound);
 
@@ -699,6 +701,42 @@ stardust_result stardust_db_remove_retention(stardust_db db);
  * may still be there: call it again with ifExists.
  */
 stardust_result stardust_db_erase(stardust_db db, const char *path, stardust_document options, stardust_cancel cancel);
+
+/*
+ * Waits until any process has changed something at or beneath a path, after a
+ * revision. The path need not exist. It waits for at most some milliseconds: 0 not
+ * at all, and a negative number without a limit. cancel may be 0. The report has
+ *
+ *   revision  the one to wait after next, also if there are no commits
+ *   commits   the oldest first, at most 1000; none if the time is over
+ *
+ * A commit has revision, time, changes and erased. A change has action (created,
+ * changed, moved, removed or patched), path, entity, kind, size and, if it moved,
+ * from. erased counts the nodes that an erase took, anywhere and without naming them.
+ *
+ * STARDUST_NOT_FOUND forgotten: the revision or one of those commits is forgotten, so
+ * read the tree again. NOT_FOUND without a code: the revision is after the latest.
+ */
+stardust_result stardust_db_changes(stardust_db db, const char *path, int64_t after, int64_t milliseconds, stardust_cancel cancel);
+
+/* How much a message of the log matters. */
+typedef int32_t stardust_level;
+enum { STARDUST_LOG_DEBUG = -4, STARDUST_LOG_INFO = 0, STARDUST_LOG_WARN = 4, STARDUST_LOG_ERROR = 8 };
+
+/* Gets one line of a database's log, which lasts until it returns. It runs on any
+ * thread, one call at a time, and may run within a commit. So it must return soon, and
+ * must not call the library: no longjmp, no C++ exception. */
+typedef void (*stardust_log_fn)(void *context, stardust_level level, const char *message);
+
+/* Has log called with the messages since the open, and then with each new one, until
+ * the database is closed or this is called again. log may be NULL. Without a function,
+ * the last 256 messages wait. */
+stardust_result stardust_db_set_log(stardust_db db, stardust_log_fn log, void *context);
+
+/* For a program that cannot be called on other threads. Takes the messages that wait:
+ * an array, each with time, level (debug, info, warn or error) and message. Returns 0
+ * if there are none. */
+stardust_result stardust_db_take_log(stardust_db db);
 
 /* ---- The past ------------------------------------------------------------- */
 

@@ -24,7 +24,7 @@ type forget struct {
 	stardust.ForgetOptions
 	file        string           // without credentials
 	places      []stardust.Place // as they were before
-	paths       []string
+	paths       []purged
 	endSeries   []string
 	revision    revision
 	save, clear bool
@@ -63,9 +63,10 @@ the file forget all of those places, or only PLACE; stardust info names them.
 the rules in the database: forget without rules then applies them, and so do serve,
 mount and watch. A rule saved with --in holds there in place of any general one.
 
---path removes matching files from every revision, the latest included. --revision
-drops one revision. These and --end-series leave everything else, unless rules are
-given too.
+--path removes a path, or what matches a pattern, from every revision, the latest
+included. If it could be either, nothing is removed; --pattern is always a pattern.
+--revision drops one revision. These and --end-series leave everything else, unless
+rules are given too.
 
 Content that no file ever referenced is kept unless --unnamed is given. Don't use it
 if a program looks up content by digest alone.
@@ -119,7 +120,8 @@ with its next push. --dry-run lists what would be kept and forgotten.`,
 	flags.String("series", "", "refused, with a list of the series")
 	flags.Lookup("series").Hidden = true
 	flags.StringArrayVar(&f.endSeries, "end-series", nil, "end this `series`, so that its runs count only among all runs; may be repeated")
-	flags.StringArrayVar(&f.paths, "path", nil, "remove what matches this pattern, as in .gitignore, from all history; may be repeated")
+	flags.Var(purgeFlag{&f.paths, false}, "path", "remove this path, or what matches this pattern as in .gitignore, from all history; may be repeated")
+	flags.Var(purgeFlag{&f.paths, true}, "pattern", "as --path, but always a pattern, also if a file has that name")
 	flags.Var(&f.revision, "revision", "forget this revision, and the other commits of its run")
 	flags.BoolVar(&f.save, "save", false, "store the rules in the database as its policy")
 	flags.BoolVar(&f.compact, "compact", false, "then give the space back, as stardust compact does")
@@ -144,7 +146,7 @@ func (f *forget) parseArguments(args []string) error {
 // parse completes the options.
 func (f *forget) parse(flags *pflag.FlagSet) error {
 	flags.Visit(func(flag *pflag.Flag) {
-		f.given = f.given || strings.HasPrefix(flag.Name, "keep-") || slices.Contains([]string{"unnamed", "path", "revision", "end-series"}, flag.Name)
+		f.given = f.given || strings.HasPrefix(flag.Name, "keep-") || slices.Contains([]string{"unnamed", "path", "pattern", "revision", "end-series"}, flag.Name)
 	})
 	f.oneRevision = flags.Changed("revision")
 	for _, rule := range []struct {
@@ -216,6 +218,10 @@ func (f *forget) options(db *stardust.DB) (*stardust.ForgetOptions, error) {
 
 // apply forgets or purges.
 func (f *forget) apply(ctx context.Context, e *env, db *stardust.DB, o *stardust.ForgetOptions) (*stardust.PurgeReport, error) {
+	patterns, err := f.patterns(ctx, db)
+	if err != nil {
+		return nil, err
+	}
 	if f.save && !f.DryRun {
 		if err := f.checkNames(ctx, db); err != nil {
 			return nil, err
@@ -227,7 +233,7 @@ func (f *forget) apply(ctx context.Context, e *env, db *stardust.DB, o *stardust
 		e.Notice("saved the policy %s; serve, mount and watch apply it, and keep every state of the last %s", describePolicy(e, o), window)
 	}
 	if f.paths != nil {
-		report, err := db.Purge(ctx, f.paths, o)
+		report, err := db.Purge(ctx, patterns, o)
 		if errors.Is(err, stardust.StatusNotFound) {
 			return nil, fmt.Errorf("%s; if it has expired, its bytes may still be stored: compact erases them in the file, and gc --repack all in a bucket", ui.Explain(err))
 		}

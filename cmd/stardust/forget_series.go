@@ -143,7 +143,7 @@ func isOwn(s *stardust.Series, path string) bool {
 
 // patternOf returns the pattern that matches just one path of the tree.
 func patternOf(path string) string {
-	pattern := strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(localname.Unescape(path))
+	pattern := strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, "\r", "[\r]").Replace(localname.Unescape(path))
 	pattern, endsInSpace := strings.CutSuffix(pattern, " ")
 	if endsInSpace {
 		return pattern + `\ `

@@ -30,13 +30,6 @@ type Commit struct {
 // maxChanges bounds how many changes of a commit are listed.
 const maxChanges = 200
 
-// tellChanges returns what a transaction did beneath a path within a root, with
-// paths relative to the path. ok reports whether it did anything there.
-func (h *Handler) tellChanges(ctx context.Context, t *stardust.Transaction, top root, path string) (c Commit, ok bool, err error) {
-	changes, err := history.ChangesOf(ctx, h.db, t, &history.ChangesOptions{Scope: top.scope(path), Limit: maxChanges})
-	return newCommit(ctx, t, changes), len(changes.List) > 0, err
-}
-
 func newCommit(ctx context.Context, t *stardust.Transaction, changes history.Changes) Commit {
 	c := Commit{Revision: t.ID, Time: t.Time.UTC(), Changes: []Change{}, More: changes.Total - len(changes.List)}
 	if !isLink(ctx) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/history"
 )
 
 // How often the stream of changes looks for new ones, and how often it sends a
@@ -121,19 +122,17 @@ func (h *Handler) sendChanges(w http.ResponseWriter, r *http.Request, from int64
 	if err != nil {
 		return from, err, nil
 	}
-	for t, err := range h.db.Transactions(from) {
+	options := &history.ChangesOptions{Scope: top.scope(trim(pathOf(r))), Limit: maxChanges}
+	for c, err := range history.CommitsAfter(r.Context(), h.db, from-1, options) {
+		t := &c.Transaction
 		if err != nil || t.ID > latest.Revision() {
 			return from, err, nil
 		}
-		commit, there, err := h.tellChanges(r.Context(), &t, top, trim(pathOf(r)))
-		if err != nil {
-			return from, err, nil
-		}
 		from = t.ID + 1
-		if !there {
+		if len(c.Changes.List) == 0 {
 			continue
 		}
-		text, err := json.Marshal(commit)
+		text, err := json.Marshal(newCommit(r.Context(), t, c.Changes))
 		if err != nil {
 			return from, err, nil
 		}

@@ -148,6 +148,14 @@ func HasJob(path string, job Job) bool { return isTaken(path, jobBytes+int64(job
 // HasWriter reports whether somebody has the file at path open for writing.
 func HasWriter(path string) bool { return isTaken(path, writerByte) }
 
+// LacksWriter reports whether the file at path surely has no writer. It is false if that cannot be told.
+func LacksWriter(path string) bool {
+	return peek(path, func(l *locks) bool {
+		taken, err := l.taken(writerByte)
+		return !taken && err == nil
+	})
+}
+
 func isTaken(path string, at int64) bool {
 	return peek(path, func(l *locks) bool {
 		taken, err := l.taken(at)

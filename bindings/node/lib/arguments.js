@@ -118,4 +118,9 @@ const isPieces = (data) => !isData(data) && (Symbol.iterator in Object(data) || 
 /** @param {api.Expecting | null} [options] */
 const expectedOf = (options) => integer(options?.expectedRevision ?? 0, "expectedRevision");
 
-module.exports = { bytesOf, expectedOf, int32, integer, isPieces, localPath, optionsOf, patchText, revisionOf, text, writeFlags, wrongType, wrongValue };
+/** @param {api.Page} options */
+function pageOf({ after = "", limit = Number.MAX_SAFE_INTEGER }) {
+  return { after: text(after, "after"), limit: Number(integer(limit, "limit", 1)) };
+}
+
+module.exports = { bytesOf, expectedOf, int32, integer, isPieces, localPath, optionsOf, pageOf, patchText, revisionOf, text, writeFlags, wrongType, wrongValue };

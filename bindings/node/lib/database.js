@@ -4,13 +4,14 @@
 /** @import { KoffiFunction } from "koffi" */
 /** @import * as api from "../stardust" */
 
-const { resolve } = require("node:path");
 const { pipeline } = require("node:stream/promises");
 const { bytesOf, expectedOf, int32, integer, isPieces, localPath, optionsOf, patchText, revisionOf, text, writeFlags, wrongType, wrongValue } = require("./arguments");
 const { done, doneAsync, output, outputAsync, withRequest, withRequestAsync } = require("./calls");
 const { Owner, Stream } = require("./handles");
 const { Flag, c } = require("./library");
 const lifetime = require("./lifetime");
+const { follow } = require("./log");
+const { Opened, openAsync, openSync } = require("./opening");
 const { entryOf } = require("./reader");
 const { writeStream } = require("./streams");
 const { Transaction } = require("./transaction");
@@ -20,7 +21,6 @@ const { abortable, silentWatch, watched } = require("./watch");
 const { Lane, PIECE, Writer } = require("./writer");
 
 const WRITES = ["create", "update", "move", "remove"]; // operations of the objects plugin
-const PLUGINS = { plugins: { objects: {} } };
 
 /** @implements {api.Snapshot} */
 class Snapshot extends View {
@@ -34,65 +34,37 @@ class Snapshot extends View {
   }
 }
 
-/** What Database.open hands to the constructor in place of a path. */
-class Opened {
-  /** @param {number} handle */
-  constructor(handle) {
-    this.handle = handle;
-  }
-}
-
-/**
- * The last of the opens for writing that are under way, by path.
- * @type {Map<string, Promise<unknown>>}
- */
-const opening = new Map();
-
-/**
- * Runs the opens of one file one after the other. Several that wait for a writer in this process
- * could take all of Node's threads, and that writer would never come to close.
- * @param {string} path
- * @param {() => Promise<number>} open
- */
-async function inTurn(path, open) {
-  const mine = (opening.get(path) ?? Promise.resolve()).then(open, open);
-  opening.set(path, mine);
-  try {
-    return await mine;
-  } finally {
-    if (opening.get(path) === mine) opening.delete(path);
-  }
-}
-
 /** @implements {api.Database} */
 class Database extends View {
   /** @type {Promise<void> | undefined} */
   #closing;
   #lane = new Lane();
+  /** @type {(() => void) | undefined} */
+  #endLog;
 
   /**
    * @param {api.LocalPath | Opened} path
-   * @param {api.Request} options
+   * @param {api.Request} [options]
    */
-  constructor(path, options = PLUGINS) {
-    const handle = path instanceof Opened
-      ? path.handle
-      : withRequest(options, (given) => output(c.db_open_until, localPath(path), given, lifetime.ofThisThread()));
+  constructor(path, options) {
+    const { handle, log } = path instanceof Opened ? path : openSync(path, options);
     super(handle, (open) => done(c.db_close(open)), "db");
     lifetime.opened(handle);
+    this.#endLog = log && follow(handle, log);
   }
 
   /** @type {typeof api.Database.open} */
   static async open(path, options) {
-    const file = localPath(path);
-    const handle = await withRequestAsync({ ...PLUGINS, ...options }, (given) => {
-      const open = () => outputAsync(c.db_open_until, file, given, lifetime.ofThisThread());
-      return options?.readOnly ? open() : inTurn(resolve(file), open);
-    });
-    return new Database(new Opened(handle));
+    return new Database(await openAsync(path, options));
+  }
+
+  /** @type {typeof api.Database.temporary} */
+  static async temporary(options) {
+    return new Database(await openAsync("", { ...options, temporary: true }));
   }
 
   close() {
+    if (this.handle !== 0) this.#endLog?.();
     lifetime.closing(this.handle);
     try {
       super.close();
@@ -112,6 +84,7 @@ class Database extends View {
   async #closeWhenSettled(handle) {
     c.db_leave(handle);
     await Promise.all([this.settled(), ended(this)]);
+    this.#endLog?.();
     lifetime.closing(handle);
     try {
       await doneAsync(c.db_close, handle);
@@ -347,6 +320,37 @@ class Database extends View {
   /** @type {api.Database["forget"]} */
   forget(options) {
     return this.#long(options, (writer, given) => writer.call(c.db_forget, writer.handle, given, 0));
+  }
+
+  /** @type {api.Database["setRetention"]} */
+  async setRetention({ signal, ...policy }) {
+    Transaction.warnIfInside(this);
+    await this.track(withRequestAsync(policy, (given) => this.#write(this.live(), { signal }, c.db_set_retention, given)));
+  }
+
+  /** @type {api.Database["retention"]} */
+  async retention() {
+    return this.track(doneAsync(c.db_retention, this.live()));
+  }
+
+  /** @type {api.Database["removeRetention"]} */
+  async removeRetention(options) {
+    Transaction.warnIfInside(this);
+    await this.track(this.#write(this.live(), options, c.db_remove_retention));
+  }
+
+  /** @type {api.Database["erase"]} */
+  async erase(path, options) {
+    return this.#change(path, () => this.#long(options, (writer, given) => writer.call(c.db_erase, writer.handle, path, given, 0)));
+  }
+
+  /** @type {api.Database["changes"]} */
+  async changes(after, { path = "/", timeout, signal } = {}) {
+    const milliseconds = timeout === undefined ? -1 : integer(timeout, "timeout", 0);
+    const values = [text(path, "path"), this.#revision(after), milliseconds, 0];
+    const news = await this.#long({ signal }, (writer) => writer.call(c.db_changes, writer.handle, ...values));
+    for (const commit of news.commits) commit.time = new Date(commit.time);
+    return news;
   }
 
   /** @type {api.Database["compact"]} */

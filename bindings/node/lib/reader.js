@@ -4,7 +4,7 @@
 /** @import * as api from "../stardust" */
 
 const { posix } = require("node:path");
-const { optionsOf, text } = require("./arguments");
+const { optionsOf, pageOf, text } = require("./arguments");
 const { doneAsync, outputAsync } = require("./calls");
 const { StardustError, aboutPath } = require("./errors");
 const { Owner } = require("./handles");
@@ -112,9 +112,12 @@ class Reader extends Owner {
   }
 
   /** @type {api.Reader["list"]} */
-  async *list(path = "/") {
+  async *list(path = "/", options = {}) {
+    const { after, limit } = pageOf(options);
+    /** @type {api.Entry[]} */
     const nodes = await this.atPath(path, (handle) => doneAsync(this.#function("list"), handle, path));
-    yield* nodes.map(entryOf);
+    const start = Buffer.from(after);
+    yield* nodes.filter((node) => start.compare(Buffer.from(node.name)) < 0).slice(0, limit).map(entryOf);
   }
 
   /** @type {api.Reader["walk"]} */

@@ -3,7 +3,7 @@
 
 /** @import * as api from "../stardust" */
 
-const { integer, localPath, text } = require("./arguments");
+const { integer, localPath, pageOf, text } = require("./arguments");
 const { doneAsync, output, outputAsync, valueOf, withRequest, withRequestAsync } = require("./calls");
 const { aboutPath } = require("./errors");
 const { c } = require("./library");
@@ -92,18 +92,19 @@ class View extends Reader {
   }
 
   /** @type {api.View["list"]} */
-  async *list(path = "/") {
-    let page = await this.#page(path, "");
-    if (page.length < PAGE) {
+  async *list(path = "/", options = {}) {
+    const { after, limit } = pageOf(options);
+    let page = await this.#page(path, after, limit);
+    if (page.length < PAGE || limit === PAGE) {
       yield* page;
       return;
     }
     const { view, release } = await this.#atOneRevision(path);
     try {
-      if (view !== this) page = await view.#page(path, "");
+      if (view !== this) page = await view.#page(path, after, limit);
       yield* page;
-      while (page.length === PAGE) {
-        page = await view.#page(path, page[PAGE - 1].name);
+      for (let left = limit - PAGE; page.length === PAGE && left > 0; left -= PAGE) {
+        page = await view.#page(path, page[PAGE - 1].name, left);
         yield* page;
       }
     } finally {
@@ -124,10 +125,11 @@ class View extends Reader {
   /**
    * @param {string} path
    * @param {string} after
+   * @param {number} limit
    * @returns {Promise<api.Entry[]>}
    */
-  async #page(path, after) {
-    const nodes = await this.atPath(path, (handle) => doneAsync(this.#function("list"), handle, path, after, PAGE));
+  async #page(path, after, limit) {
+    const nodes = await this.atPath(path, (handle) => doneAsync(this.#function("list"), handle, path, after, Math.min(limit, PAGE)));
     return nodes.map(entryOf);
   }
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import math
 import os
 import threading
+import warnings
 import weakref
 from ctypes import byref, c_uint64
 from datetime import date, datetime, timedelta, timezone
@@ -29,11 +31,11 @@ from ._calls import (
 from ._errors import invalid
 from ._file import Upload
 from ._library import DIRECTORY, EXCLUSIVE, RECURSIVE, c
-from ._opening import Handle, Opening, reopening, seconds
+from ._opening import Handle, Opening, close_database, reopening, seconds
 from ._snapshot import Snapshot, View, is_path
 from ._stream import Stream
 from ._transaction import Transaction, atomically, entered
-from ._types import Attributes, Bytes, Erased, Key, Node, Path, Place, Report, Request, Revision, Tag, Version
+from ._types import Attributes, Bytes, Erased, Key, News, Node, Path, Place, Report, Request, Revision, Tag, Version
 from ._waits import Waits
 from ._watch import Cancel, OnProblem, OnProgress, Watch
 
@@ -88,6 +90,8 @@ class Database(View):
         if not isinstance(given, dict):
             raise invalid("options: must be an object")
         given.update(more)
+        if local_path(path) == b":memory:":
+            warnings.warn('":memory:" is the name of an ordinary file, which stays; use Database.temporary() in its place', stacklevel=2)
         self._prepare(Opening(local_path(path), given, seconds(write_timeout, "write_timeout")))
         try:
             self._opening.open(self)
@@ -95,6 +99,11 @@ class Database(View):
             self.close()
             raise
         self._note_writer()
+
+    @classmethod
+    def temporary(cls, **options: Any) -> Database:
+        """Opens a new database for a test, which is removed when it is closed. It takes the keywords of Database."""
+        return cls("", "plugins {objects {}} temporary true", **options)
 
     def _prepare(self, opening: Opening) -> None:
         self._opening = opening
@@ -141,7 +150,7 @@ class Database(View):
         try:
             if self._earlier:
                 self._earlier.close()
-            done(c.db_close(handle))
+            close_database(handle)
         finally:
             for upload in list(self._uploads):
                 upload.warn_if_open()
@@ -264,6 +273,17 @@ class Database(View):
         """Returns the versions that a path had, the oldest first. as_of(version["since"]) shows one."""
         with tree_path(path) as name:
             return cast("list[Version]", done(c.db_history(self._live(), name)))
+
+    def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
+        """Waits until any process has changed something at or beneath a path, after a revision.
+
+        Pass the result's "revision" to the next call. After timeout seconds its "commits" are empty.
+        An Error with the code forgotten says that changes were missed, since their revisions are gone.
+        """
+        limit = seconds(timeout, "timeout")
+        milliseconds = -1 if limit is None else math.ceil(min(limit * 1000, 1 << 62))
+        with tree_path(path) as name:
+            return cast(News, Watch().run_cancelable(c.db_changes, self._live(), name, self._revision(after), milliseconds))
 
     def forget(
         self, *, keep_last: int = 0, keep_hourly: int = 0, keep_daily: int = 0, keep_weekly: int = 0,

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import io
 import sys
-from types import FrameType
 from typing import IO, Any, Callable
 
 from ._errors import invalid
 from ._file import Written
+from ._fsspec_cleanup import is_cleanup
 
 
 class Output(Written, io.BufferedIOBase):
@@ -51,7 +51,7 @@ class Output(Written, io.BufferedIOBase):
         return int(self._sink.tell())
 
     def close(self) -> None:
-        if not self.closed and sys.exc_info()[1] not in (None, self._handled_at_open) and _is_cleanup():
+        if not self.closed and sys.exc_info()[1] not in (None, self._handled_at_open) and is_cleanup():
             self.discard()
         elif self._autocommit:
             super().close()
@@ -83,13 +83,3 @@ class _Compressed(io.RawIOBase):
 
     def write(self, data: Any) -> int:
         return memoryview(data).nbytes if self._file.closed else self._file.write(data)
-
-
-def _is_cleanup() -> bool:
-    """Reports whether fsspec, pandas or pyarrow closes a file unasked, as they do also after an exception."""
-    frame: FrameType | None = sys._getframe(2)
-    called = None  # the library's function that the program has entered
-    while frame and str(frame.f_globals.get("__name__")).startswith(("fsspec.", "pandas.", "pyarrow.")):
-        called = frame.f_code.co_name
-        frame = frame.f_back
-    return called not in (None, "close", "__del__")

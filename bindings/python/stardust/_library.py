@@ -106,6 +106,8 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_retention": [result, handle],
         "db_remove_retention": [result, handle],
         "db_erase": [result, handle, text, handle, handle],
+        "db_changes": [result, handle, text, c_int64, c_int64, handle],
+        "db_take_log": [result, handle],
         "db_compact": [result, handle, handle],
         "db_keys": [result, handle],
         "db_add_passphrase": [result, handle, text, text],

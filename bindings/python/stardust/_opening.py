@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import atexit
 import os
 import threading
 import time
+import weakref
 from typing import Any, Callable, ContextManager
 
 from ._calls import Owner, document, done
 from ._errors import Error, invalid
 from ._library import after_fork, c
+from ._log import log
 
 _LOCK_TIMEOUT, _LOCK_STEP = 5000, 250  # milliseconds; Ctrl-C is noticed between two steps
 
@@ -17,6 +20,14 @@ _LOCK_TIMEOUT, _LOCK_STEP = 5000, 250  # milliseconds; Ctrl-C is noticed between
 before_writing: list[Callable[[str], None]] = []
 
 _reopening = threading.RLock()
+_temporary: weakref.WeakSet[Owner] = weakref.WeakSet()
+
+
+@atexit.register
+def _close_temporary() -> None:
+    """Python does not promise to collect what is left at its exit."""
+    for database in list(_temporary):
+        database.close()
 
 
 def reopening() -> ContextManager[object]:
@@ -38,11 +49,18 @@ def seconds(value: float | None, name: str) -> float | None:
     return value
 
 
+def close_database(handle: int) -> None:
+    try:
+        log.leave(handle)
+    finally:
+        done(c.db_close(handle))
+
+
 class Handle(Owner):
     """The handle of a database that no Database has."""
 
     def _end(self, handle: int) -> None:
-        done(c.db_close(handle))
+        close_database(handle)
 
     def take(self) -> int:
         handle, self._handle = self._handle, 0
@@ -60,6 +78,9 @@ class Opening:
 
     def open(self, owner: Owner) -> None:
         self._acquire(owner, self._file, self.options)
+        if self.options.pop("temporary", False):  # other processes open its file, and leave the removal to this one
+            self.real_path = os.path.realpath(done(c.db_info(owner._handle))["path"])
+            _temporary.add(owner)
 
     def again(self, reads_only: bool) -> Handle:
         """Opens the same file, whatever the working directory is by now, and makes none."""
@@ -82,7 +103,8 @@ class Opening:
         while True:
             try:
                 with document({**options, "lockTimeout": _LOCK_STEP if in_steps else timeout}) as given:
-                    return owner._acquire(c.db_open, file, given)
+                    owner._acquire(c.db_open, file, given)
+                return log.follow(owner._handle)
             except Error as error:
                 waited = 1000 * (time.monotonic() - began)
                 if not (in_steps and error.code == "in_use" and _LOCK_STEP <= waited < timeout):

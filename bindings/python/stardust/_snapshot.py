@@ -112,21 +112,22 @@ class View(Reader):
         """Returns all attributes of a file or directory, given by its path or entity."""
         return cast(Attributes, done(self._function("attributes")(self._live(), self._entity(path))))
 
-    def scandir(self, path: Path = "/") -> Iterator[Node]:
-        page = self._page(path, "")
-        if len(page) < _PAGE:
+    def _list(self, path: Path, after: str, limit: int) -> Iterator[Node]:
+        page = self._page(path, after, limit)
+        if len(page) < _PAGE or limit == _PAGE:
             yield from page
             return
         with self._at_one_revision() as view:
-            page = page if view is self else view._page(path, "")
+            page = page if view is self else view._page(path, after, limit)
             yield from page
-            while len(page) == _PAGE:
-                page = view._page(path, page[-1]["name"])
+            while len(page) == _PAGE and limit > _PAGE:
+                limit -= _PAGE
+                page = view._page(path, page[-1]["name"], limit)
                 yield from page
 
-    def _page(self, path: Path, after: str) -> list[Node]:
+    def _page(self, path: Path, after: str, limit: int) -> list[Node]:
         with tree_path(path) as name:
-            return cast("list[Node]", done(self._function("list")(self._live(), name, after.encode(), _PAGE)))
+            return cast("list[Node]", done(self._function("list")(self._live(), name, text(after, "after"), min(limit, _PAGE))))
 
     def _at_one_revision(self) -> ContextManager[View]:
         return nullcontext(self)

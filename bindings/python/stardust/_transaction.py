@@ -154,10 +154,10 @@ class Transaction(Reader):
         self._database._uploads.add(upload)
         return upload
 
-    def scandir(self, path: Path = "/") -> Iterator[Node]:
+    def _list(self, path: Path, after: str, limit: int) -> Iterator[Node]:
         with tree_path(path) as name:
             nodes: list[Node] = done(c.batch_list(self._live(), name))
-        yield from nodes
+        yield from [node for node in nodes if node["name"] > after][:limit]
 
     def attributes(self, path: Path) -> Attributes:
         """Returns all attributes of a file or directory."""

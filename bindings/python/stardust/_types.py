@@ -86,3 +86,34 @@ class Erased(TypedDict):
     stays: list[Stay]
     places: list[str]
     policies: list[str]
+
+
+class _Change(TypedDict):
+    action: Literal["created", "changed", "moved", "removed", "patched"]
+    path: str
+    entity: int
+    kind: Literal["file", "directory"]
+    size: int
+
+
+_Moved = TypedDict("_Moved", {"from": str}, total=False)
+
+
+class Change(_Change, _Moved):
+    """What a commit did to one node. One that moved has its former path in "from"."""
+
+
+class Commit(TypedDict):
+    """A revision with its changes. erased counts the nodes that an erase took, anywhere."""
+
+    revision: int
+    time: str
+    changes: list[Change]
+    erased: int
+
+
+class News(TypedDict):
+    """The commits that a wait has found, and the revision to wait after next."""
+
+    revision: int
+    commits: list[Commit]

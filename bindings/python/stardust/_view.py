@@ -6,11 +6,12 @@ import ctypes
 import io
 import os
 import posixpath
+import sys
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, cast
 
-from ._calls import Owner, done, text, tree_path
-from ._errors import Error, read_only
+from ._calls import Owner, done, integer, text, tree_path
+from ._errors import Error, invalid, read_only
 from ._library import CVersion, c
 from ._types import Node, Path, Stat
 
@@ -96,12 +97,21 @@ class Reader(Owner):
     def isdir(self, path: Path) -> bool:
         return self._kind(path) == "directory"
 
-    def scandir(self, path: Path = "/") -> Iterator[Node]:
-        """Yields a directory's nodes in the order of their names. All are of one revision."""
+    def _list(self, path: Path, after: str, limit: int) -> Iterator[Node]:
         raise NotImplementedError
 
-    def listdir(self, path: Path = "/") -> list[str]:
-        return [node["name"] for node in self.scandir(path)]
+    def scandir(self, path: Path = "/", *, after: str = "", limit: int | None = None) -> Iterator[Node]:
+        """Yields a directory's nodes in the order of their names. All are of one revision.
+
+        It begins behind the name after, which need not exist, and ends after limit nodes.
+        """
+        most = sys.maxsize if limit is None else integer(limit, "limit")
+        if most < 1:
+            raise invalid(f"limit: {limit}; it must be at least 1")
+        yield from self._list(path, after, most)
+
+    def listdir(self, path: Path = "/", *, after: str = "", limit: int | None = None) -> list[str]:
+        return [node["name"] for node in self.scandir(path, after=after, limit=limit)]
 
     def walk(self, top: Path = "/") -> Iterator[tuple[str, list[str], list[str]]]:
         """Yields what os.walk does, from the top down. All is of one revision."""

@@ -1,6 +1,7 @@
 /* What a program needs to run for years. */
 #include "common.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 static stardust_db open_with(const char *path, const char *text) {
@@ -56,11 +57,16 @@ static void erasing(const char *path) {
 	OK(stardust_db_close(db));
 }
 
+static void count_policies(void *count, stardust_level level, const char *message) {
+	if (level == STARDUST_LOG_INFO && strstr(message, "applying the retention policy path=") == message) ++*(int *)count;
+}
+
 static void maintaining(const char *path) {
 	stardust_db db = open_with(path, "plugins {objects {}} maintain true");
 	stardust_snapshot past = 0;
 	int64_t first = 0;
-	int tries = 0;
+	int tries = 0, policies = 0;
+	OK(stardust_db_set_log(db, count_policies, &policies));
 	FAILS(STARDUST_INVALID_ARGUMENT, set_retention(db, ""));
 	FAILS(STARDUST_INVALID_ARGUMENT, set_retention(db, "keepLast 1 dryRun true"));
 	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_set_retention(db, 0));
@@ -74,9 +80,52 @@ static void maintaining(const char *path) {
 		put(db, "/f", tries % 2 ? "odd" : "even");
 		usleep(100 * 1000);
 	}
+	FAILS(STARDUST_NOT_FOUND, stardust_db_changes(db, "/", first, -1, 0));
 	OK(stardust_db_remove_retention(db));
 	SAYS("null", stardust_db_retention(db));
 	OK(stardust_db_close(db));
+	EXPECT(policies == 1);
+}
+
+static void waiting(stardust_db db) {
+	stardust_cancel cancel = stardust_cancel_new();
+	int64_t latest = 0;
+	put(db, "/in/a", "text");
+	OK(stardust_db_find_revision(db, "latest", &latest));
+	put(db, "/out", "text");
+	SAYS("commits []", stardust_db_changes(db, "/in", latest, 10, 0));
+	SAYS("changes [{action created path /out", stardust_db_changes(db, ".", latest, -1, 0));
+	stardust_cancel_now(cancel);
+	FAILS(STARDUST_CANCELED, stardust_db_changes(db, "/in", latest, -1, cancel));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_changes(db, "/..", latest, -1, 0));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_changes(db, "/", -1, -1, 0));
+	stardust_cancel_release(cancel);
+}
+
+static void temporary(const char *dir) {
+	char own[4096], before[4096];
+	stardust_db db;
+	snprintf(own, sizeof own, "%s/own", dir);
+	EXPECT(getcwd(before, sizeof before) != NULL && mkdir(own, 0700) == 0 && chdir(own) == 0);
+	db = open_with(":memory:", "");
+	SAYS("level warn", stardust_db_take_log(db));
+	EXPECT(stardust_db_take_log(db) == 0);
+	OK(stardust_db_close(db));
+	EXPECT(unlink(":memory:") == 0 && chdir(before) == 0);
+
+	db = open_with("", "plugins {objects {}} temporary true");
+	{
+		stardust_document info = TAKE(stardust_db_info(db));
+		const char *text;
+		OK(stardust_document_text(info, STARDUST_JSON, &text, NULL));
+		EXPECT(sscanf(text, "{\"path\":\"%4095[^\"]", own) == 1);
+		stardust_document_release(info);
+	}
+	*strrchr(own, '/') = '\0';
+	waiting(db);
+	EXPECT(access(own, F_OK) == 0);
+	OK(stardust_db_close(db));
+	EXPECT(access(own, F_OK) != 0);
 }
 
 void service(const char *dir, const char *argument) {
@@ -85,5 +134,6 @@ void service(const char *dir, const char *argument) {
 	snprintf(path, sizeof path, "%s/service.stardust", dir);
 	erasing(path);
 	maintaining(path);
+	temporary(dir);
 	EXPECT(stardust_live_handles() == 0);
 }

@@ -1,0 +1,33 @@
+// Passes a database's log on to a callback. The library logs on its own threads, and within commits, where
+// JavaScript cannot run. So a timer fetches the messages.
+"use strict";
+
+/** @import * as api from "../stardust" */
+
+const { clearInterval, setInterval } = require("node:timers");
+const { done } = require("./calls");
+const { c } = require("./library");
+
+const POLL = 250; // milliseconds
+
+/**
+ * Calls back with the messages so far, and then with new ones. The function that it returns ends that;
+ * call it before the handle is closed.
+ * @param {number} handle of a database
+ * @param {(entry: api.LogEntry) => unknown} log
+ */
+function follow(handle, log) {
+  function fetch() {
+    for (const entry of done(c.db_take_log(handle)) ?? []) {
+      queueMicrotask(() => log({ ...entry, time: new Date(entry.time) })); // what it throws must fail no open or close
+    }
+  }
+  const timer = setInterval(fetch, POLL).unref();
+  fetch();
+  return () => {
+    clearInterval(timer);
+    fetch();
+  };
+}
+
+module.exports = { follow };

@@ -1,0 +1,87 @@
+// Opens the handle of a database, on this thread or another.
+"use strict";
+
+/** @import * as api from "../stardust" */
+
+const { resolve } = require("node:path");
+const { localPath, wrongType } = require("./arguments");
+const { output, outputAsync, withRequest, withRequestAsync } = require("./calls");
+const { c } = require("./library");
+const lifetime = require("./lifetime");
+
+const PLUGINS = { plugins: { objects: {} } };
+
+/** An open handle, which Database.open hands to the constructor in place of a path. */
+class Opened {
+  /**
+   * @param {number} handle
+   * @param {api.OpenOptions["log"]} log
+   */
+  constructor(handle, log) {
+    this.handle = handle;
+    this.log = log;
+  }
+}
+
+/**
+ * The last of the opens for writing that are under way, by path.
+ * @type {Map<string, Promise<unknown>>}
+ */
+const opening = new Map();
+
+/**
+ * Runs the opens of one file one after the other. Several that wait for a writer in this process
+ * could take all of Node's threads, and that writer would never come to close.
+ * @param {string} path
+ * @param {() => Promise<number>} open
+ */
+async function inTurn(path, open) {
+  const mine = (opening.get(path) ?? Promise.resolve()).then(open, open);
+  opening.set(path, mine);
+  try {
+    return await mine;
+  } finally {
+    if (opening.get(path) === mine) opening.delete(path);
+  }
+}
+
+/** @param {api.LocalPath} path */
+function fileOf(path) {
+  if (path === ":memory:") {
+    process.emitWarning('":memory:" is the name of an ordinary file, which stays; use Database.temporary() in its place', "StardustWarning");
+  }
+  return localPath(path);
+}
+
+/** @param {api.Request} options */
+function logOf(options) {
+  const { log } = Object(options);
+  if (log !== undefined && typeof log !== "function") throw wrongType("log must be a function");
+  return log; // JSON leaves a function out, so the library does not see it
+}
+
+/**
+ * @param {api.LocalPath} path
+ * @param {api.Request} options
+ */
+function openSync(path, options = PLUGINS) {
+  const log = logOf(options);
+  const handle = withRequest(options, (given) => output(c.db_open_until, fileOf(path), given, lifetime.ofThisThread()));
+  return new Opened(handle, log);
+}
+
+/**
+ * @param {api.LocalPath} path
+ * @param {api.OpenOptions & {temporary?: boolean}} [options]
+ */
+async function openAsync(path, options) {
+  const file = fileOf(path);
+  const log = logOf(options);
+  const handle = await withRequestAsync({ ...PLUGINS, ...options }, (given) => {
+    const open = () => outputAsync(c.db_open_until, file, given, lifetime.ofThisThread());
+    return options?.readOnly || options?.temporary ? open() : inTurn(resolve(file), open);
+  });
+  return new Opened(handle, log);
+}
+
+module.exports = { Opened, openAsync, openSync };

@@ -1,0 +1,140 @@
+// What a program needs to run for years. Run by the tests of cmd/libstardust.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { execFile } = require("node:child_process");
+const { randomBytes } = require("node:crypto");
+const fs = require("node:fs/promises");
+const { tmpdir } = require("node:os");
+const { dirname, join } = require("node:path");
+const { test } = require("node:test");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { promisify } = require("node:util");
+const { Database, liveHandles } = require("./stardust");
+
+/** Gives a test a directory, and a function that opens the shared database there. */
+function inDirectory(name, run) {
+  test(name, { timeout: 300_000 }, async () => {
+    const directory = await fs.mkdtemp(join(tmpdir(), "stardust-"));
+    const opened = [];
+    async function open(options) {
+      opened.push(await Database.open(join(directory, "db"), { shared: true, ...options }));
+      return opened.at(-1);
+    }
+    try {
+      await run(open, directory);
+    } finally {
+      await Promise.all(opened.map((db) => db.closeAsync()));
+      await fs.rm(directory, { recursive: true });
+    }
+    assert.equal(liveHandles(), 0);
+  });
+}
+
+/** Runs a program in a directory, which is also the one for temporary files. */
+function runProgram(directory, program) {
+  const source = `const { Database } = require(process.argv[1]); (async () => { ${program} })()`;
+  return promisify(execFile)(process.execPath, ["-e", source, __dirname], { cwd: directory, env: { ...process.env, TMPDIR: directory } });
+}
+
+inDirectory("a guest applies the policy, and logs that", async (open) => {
+  const holder = await open();
+  const log = [];
+  await open({ maintain: true, log: (entry) => log.push(entry) });
+  await holder.setRetention({ keepWithin: "1s" });
+  assert.deepEqual(await holder.retention(), { keepWithin: "1s" });
+  await holder.writeFile("/f", "first");
+  const { revision } = await holder.stat("/f");
+  while ((await holder.history("/f"))[0].revision === revision || log.length < 2) {
+    await holder.writeFile("/f", String(Date.now()));
+    await sleep(100);
+  }
+  const announced = log.find(({ message }) => /^applying the retention policy path=.* policy="within 1s"$/.test(message));
+  assert.ok(announced.level === "info" && announced.time instanceof Date);
+  await holder.removeRetention();
+  assert.equal(await holder.retention(), null);
+  await assert.rejects(holder.setRetention({ keepLats: 1 }), /keepLats/);
+  await assert.rejects(open({ log: console }), TypeError);
+});
+
+inDirectory("a guest erases a literal path", async (open, directory) => {
+  await open();
+  const db = await open();
+  const secret = randomBytes(5000);
+  async function isStored() {
+    const files = await Promise.all(["db", "db-wal"].map((name) => fs.readFile(join(directory, name))));
+    return files.some((data) => data.includes(secret.subarray(0, 32)));
+  }
+  await db.writeFile("/scan[1].pdf", secret);
+  await db.writeFile("/scan1.pdf", "another user's");
+  await db.writeFile("/copy", "another user's");
+  const [stay] = (await db.erase("/scan1.pdf", { dryRun: true })).stays;
+  assert.deepEqual([stay.reason, stay.path, await isStored()], ["shared", "/copy", true]);
+  assert.deepEqual((await db.erase("/scan[1].pdf")).stays, []);
+  assert.deepEqual([await db.readdir(), await isStored()], [["copy", "scan1.pdf"], false]);
+  await assert.rejects(db.erase("/scan[1].pdf"), { code: "ENOENT" });
+  assert.deepEqual((await db.erase("/scan[1].pdf", { ifExists: true })).paths, []);
+});
+
+inDirectory("a series is named and ended", async (open, directory) => {
+  const db = await open();
+  await fs.mkdir(join(directory, "media"));
+  await fs.writeFile(join(directory, "media", "f"), "text");
+  await db.importAsync(join(directory, "media"), "/media");
+  assert.equal((await db.forget({ keepLast: 1 })).series.length, 1);
+  await db.forget({ endSeries: ["/media"] });
+  assert.equal((await db.forget({ keepLast: 1 })).series, undefined);
+});
+
+inDirectory("waits see another process, and keep no thread of the pool", async (open, directory) => {
+  const db = await open();
+  await db.writeFile("/in/a", "text");
+  const { revision, commits } = await db.changes("latest", { timeout: 10 });
+  assert.deepEqual(commits, []);
+  const waits = Array.from({ length: 20 }, () => db.changes(revision, { path: "/in" }));
+  await db.writeFile("/out", "text");
+  await runProgram(directory, 'await (await Database.open("db", { shared: true })).rename("/in/a", "/in/b")');
+  for (const news of await Promise.all(waits)) {
+    const [{ time, changes }] = news.commits;
+    assert.deepEqual([time instanceof Date, changes[0].action, changes[0].from, changes[0].path], [true, "moved", "/in/a", "/in/b"]);
+  }
+  await assert.rejects(db.changes("latest", { signal: AbortSignal.timeout(10) }), { name: "TimeoutError" });
+  await sleep(1100); // a shared file keeps its last second
+  await db.forget({ keepLast: 1 });
+  await assert.rejects(db.changes(revision), { reason: "forgotten" });
+  await Promise.all([assert.rejects(db.changes("latest"), { status: "closed" }), db.closeAsync()]);
+});
+
+inDirectory("a listing begins behind a name, and ends at its limit", async (open) => {
+  const db = await open();
+  const all = Array.from({ length: 2100 }, (_, i) => String(10_000 + i));
+  async function check(view) {
+    for (const [after, limit, want] of [["10004", 2, all.slice(5, 7)], ["", 1000, all.slice(0, 1000)], ["10000x", 2001, all.slice(1, 2002)], ["12098", undefined, ["12099"]]]) {
+      const names = [];
+      for await (const entry of view.list("/", { after, limit })) names.push(entry.name);
+      assert.deepEqual(names, want);
+    }
+    await assert.rejects(view.list("/", { limit: 0 }).next(), RangeError);
+  }
+  await db.transaction(async (tx) => {
+    for (const name of all) await tx.mkdir(name);
+    await check(tx);
+  });
+  await check(db);
+});
+
+inDirectory("a temporary database leaves nothing", async (_, directory) => {
+  const db = await Database.temporary();
+  await db.writeFile("/f", "text");
+  const { path } = db.info();
+  await db.closeAsync();
+  await assert.rejects(fs.stat(dirname(path)), { code: "ENOENT" });
+  await runProgram(directory, 'await (await Database.temporary()).writeFile("/never-closed", "text")');
+  assert.deepEqual(await fs.readdir(directory), []);
+});
+
+inDirectory(":memory: is a file, and warns", async (_, directory) => {
+  const { stderr } = await runProgram(directory, 'await Database.open(":memory:")');
+  assert.match(stderr, /Database\.temporary/);
+  assert.deepEqual(await fs.readdir(directory), [":memory:"]);
+});

@@ -1,0 +1,72 @@
+"""Passes the library's log on to the logger "stardust".
+
+The library's threads must not call Python: they log within commits, and while the interpreter exits.
+So one thread of Python's fetches the messages of all open databases.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from contextlib import suppress
+
+from ._calls import done
+from ._errors import Error
+from ._library import after_fork, c
+
+_POLL = 0.25  # seconds between two fetches
+_LEVELS = {"debug": logging.DEBUG, "info": logging.INFO, "warn": logging.WARNING, "error": logging.ERROR}
+
+_logger = logging.getLogger("stardust")
+_logger.addHandler(logging.NullHandler())
+
+
+class _Follower:
+    """Knows the handles of the open databases, and has the thread while there are any."""
+
+    def __init__(self) -> None:
+        self.reset()
+
+    def reset(self) -> None:
+        self._handles: set[int] = set()
+        self._lock = threading.RLock()  # the collector may close a database while this thread has it
+        self._is_running = False
+
+    def follow(self, handle: int) -> None:
+        """Logs what the open has said, and from now on the rest."""
+        _fetch(handle)
+        with self._lock:
+            self._handles.add(handle)
+            if self._is_running:
+                return
+            self._is_running = True
+        try:
+            threading.Thread(target=self._run, name="stardust-log", daemon=True).start()
+        except RuntimeError:  # the interpreter is exiting
+            self._is_running = False
+
+    def leave(self, handle: int) -> None:
+        """Logs the last messages of a database that is about to be closed."""
+        self._handles.discard(handle)
+        _fetch(handle)
+
+    def _run(self) -> None:
+        while True:
+            time.sleep(_POLL)
+            with self._lock:
+                if not self._handles:
+                    self._is_running = False
+                    return
+            for handle in self._handles.copy():
+                _fetch(handle)
+
+
+def _fetch(handle: int) -> None:
+    with suppress(Error):  # another thread has closed it
+        for entry in done(c.db_take_log(handle)) or ():
+            _logger.log(_LEVELS[entry["level"]], "%s", entry["message"])
+
+
+log = _Follower()
+after_fork(log.reset)

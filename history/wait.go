@@ -1,0 +1,114 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/clock"
+)
+
+const (
+	// waitPoll is the pause between two looks for new commits. Those of other processes announce nothing.
+	waitPoll = 50 * time.Millisecond
+	// One look ends after so many commits, or with the commit that reaches so many changes.
+	lookCommits = 1000
+	lookChanges = 10_000
+)
+
+// CommitsAfter yields the commits after a revision, the oldest first, up to the one that was the latest when it
+// began. Those that did not change the scope have no changes. Of forgotten commits it yields what is left.
+//
+// It ends at the first error, which is one of [stardust.DB.Transactions] or [ChangesOf]. It is
+// safe for concurrent use.
+func CommitsAfter(ctx context.Context, db *stardust.DB, after int64, options *ChangesOptions) iter.Seq2[Commit, error] {
+	return func(yield func(Commit, error) bool) {
+		for t, err := range db.Transactions(after + 1) {
+			c := Commit{Transaction: t}
+			if err == nil {
+				c.Changes, err = ChangesOf(ctx, db, &t, options)
+			}
+			if !yield(c, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// News is what [Wait] has found.
+type News struct {
+	// Commits changed the scope, or purged files anywhere: see [stardust.Transaction.Purged]. The oldest comes first.
+	Commits []Commit
+	// Revision is the last one that was looked at. Wait after it next, also if there are no Commits.
+	Revision int64
+}
+
+// Wait returns the commits after a revision, as soon as there are any. It sees those of all processes, also on
+// a read-only database. One call returns at most 1,000 commits, and ends with the one that reaches 10,000 changes.
+//
+// When the timeout is over it returns none, and no error. Zero does not wait, and a negative one has no end.
+//
+// It returns CodeForgotten if that revision or one of those commits is forgotten: the caller has missed changes, and
+// must read the tree again. It returns StatusNotFound for a revision after the latest, StatusCanceled when ctx ends,
+// and StatusClosed. It is safe for concurrent use.
+func Wait(ctx context.Context, db *stardust.DB, after int64, timeout time.Duration, options *ChangesOptions) (News, error) {
+	if _, err := db.AsOf(after); err != nil {
+		return News{}, err
+	}
+	waiting := ctx
+	if timeout >= 0 {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	for {
+		isLast := waiting.Err() != nil
+		if err := ctx.Err(); err != nil {
+			return News{}, &stardust.Error{Status: stardust.StatusCanceled, Op: "wait", Err: err}
+		}
+		news, err := look(ctx, db, after, options)
+		if err != nil || len(news.Commits) > 0 || isLast {
+			return news, err
+		}
+		if news.Revision == after {
+			_ = clock.Sleep(waiting, waitPoll) // the next round looks at both contexts
+		}
+		after = news.Revision
+	}
+}
+
+// look is one round of Wait.
+func look(ctx context.Context, db *stardust.DB, after int64, options *ChangesOptions) (News, error) {
+	news := News{Revision: after}
+	commits, changes := 0, 0
+	for c, err := range CommitsAfter(ctx, db, after, options) {
+		if err != nil {
+			return News{}, err
+		}
+		if err := checkKept(db, c.Transaction.ID); err != nil {
+			return News{}, fmt.Errorf("the changes after revision %d: %w", news.Revision, err)
+		}
+		news.Revision = c.Transaction.ID
+		if c.Changes.Total > 0 || c.Transaction.Purged() > 0 {
+			news.Commits = append(news.Commits, c)
+		}
+		commits++
+		changes += len(c.Changes.List)
+		if commits == lookCommits || changes >= lookChanges {
+			break
+		}
+	}
+	return news, nil
+}
+
+// checkKept returns CodeForgotten unless the states before and after a commit are both kept. A forget may
+// leave nothing of a commit in the log, but the id just below the next kept one then counts as forgotten.
+func checkKept(db *stardust.DB, revision int64) error {
+	if _, err := db.AsOf(revision - 1); err != nil {
+		return err
+	}
+	_, err := db.AsOf(revision)
+	return err
+}
