@@ -79,9 +79,12 @@ func TestAnEraseLeavesNoByteInTheFileOrTheBucket(t *testing.T) {
 			}
 			store, err := file.Open(bucket, nil)
 			ok(t, err)
+			defer store.Close()
 			ok(t, errorOf(bucketdb.Push(t.Context(), first, store, nil)))
-			if holders(t, filepath.Dir(path), secrets[1]) == nil || holders(t, bucket, secrets[1]) == nil {
-				t.Fatal("the search finds nothing before the erase")
+			for _, secret := range secrets {
+				if holders(t, filepath.Dir(path), secret) == nil || holders(t, bucket, secret) == nil {
+					t.Fatalf("the search does not find %d bytes before the erase", len(secret))
+				}
 			}
 			eraser := db
 			switch role {
