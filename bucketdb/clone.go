@@ -70,13 +70,16 @@ func (p *puller) keysOf(store objectstore.Store) *container.Sealing {
 	return e.Sealing()
 }
 
+// cloneSuffix is added to the name of a clone until it is complete.
+const cloneSuffix = ".clone"
+
 // makeFile makes a new file or continues an interrupted one, calls fill, and
 // gives the file its name. source has the keys of what is cloned, or is nil.
 func (p *puller) makeFile(path string, source *container.Sealing, fill func(partial string) error) error {
 	if err := checkNew(path); err != nil {
 		return err
 	}
-	partial := path + ".clone"
+	partial := path + cloneSuffix
 	_, missing := os.Lstat(partial)
 	db, err := stardust.Open(partial, &stardust.Options{Encryption: p.options.Encryption})
 	if err != nil {

@@ -26,6 +26,8 @@ var (
 	ErrBehind = errors.New("the bucket is ahead of the file; pull first")
 	// ErrDiverged: each has something that the other lacks; see [DivergedError].
 	ErrDiverged = errors.New("the file and the bucket have diverged")
+	// ErrNotPushed: [Follow] or [Replicate] has ended, and the bucket may lack commits of the file.
+	ErrNotPushed = errors.New("the last commits were not pushed")
 	// ErrDamaged: an object is missing, or is not what was written.
 	ErrDamaged = damage.Err
 	// ErrForgotten is returned by nothing.

@@ -21,6 +21,9 @@ type FollowOptions struct {
 	Every time.Duration
 	// Backoff says how long to wait after a push fails with a transient error.
 	Backoff objectstore.Backoff
+	// StopTimeout is how long Follow goes on after its context has ended, to push what is left. With
+	// zero it returns at once, and the bucket may lack the last commits.
+	StopTimeout time.Duration
 	// Status is called when a push begins and when it ends, also when it failed.
 	Status func(Status)
 	// Sleep waits; nil means a real timer.
@@ -47,44 +50,82 @@ type Status struct {
 // be open read-only while another process writes it. Follow retries after transient
 // failures, mainly network errors. It returns permanent ones: the two have diverged,
 // somebody else pushed, an object is damaged, the store refuses, or the file was replaced.
+//
+// With a StopTimeout it returns nil in place of ctx's error, once the bucket has all that the file
+// had when ctx ended. Otherwise the error wraps ErrNotPushed.
 func Follow(ctx context.Context, db *stardust.DB, store objectstore.Store, options *FollowOptions) error {
-	var o FollowOptions
-	if options != nil {
-		o = *options
-	}
-	o.PushOptions = o.normalize()
-	if o.Every <= 0 {
-		o.Every = time.Second
-	}
-	if o.Sleep == nil {
-		o.Sleep = clock.Sleep
-	}
-	f := follower{db: db, store: store, options: o}
+	f := follower{db: db, options: options.normalize()}
+	f.push = func(ctx context.Context, options *PushOptions) (*Report, error) { return Push(ctx, db, store, options) }
 	return f.run(ctx)
 }
 
-// auditEvery is how often a Follow looks for lost objects, which takes listing them all.
-const auditEvery = 24 * time.Hour
+func (o *FollowOptions) normalize() FollowOptions {
+	var n FollowOptions
+	if o != nil {
+		n = *o
+	}
+	n.PushOptions = n.PushOptions.normalize()
+	if n.Every <= 0 {
+		n.Every = time.Second
+	}
+	if n.Sleep == nil {
+		n.Sleep = clock.Sleep
+	}
+	return n
+}
+
+const (
+	// auditEvery is how often a Follow looks for lost objects, which takes listing them all.
+	auditEvery = 24 * time.Hour
+	// lastPushPause is the time between the attempts at the last push.
+	lastPushPause = 250 * time.Millisecond
+)
 
 // follower is one Follow under way.
 type follower struct {
 	db      *stardust.DB
-	store   objectstore.Store
+	push    func(context.Context, *PushOptions) (*Report, error)
 	options FollowOptions
+	// persistent makes it try again after every failure that somebody can mend while it runs.
+	persistent bool
 
 	pushed  replica.Position // what the last successful push reached at least
 	began   bool             // there was one
 	since   time.Time        // when something to push was first seen; zero when there is nothing
 	audited time.Time        // when a push last looked for lost objects
-	failed  int              // pushes in a row
+	failure error            // of the last push that came to its end
 	current Status
 }
 
 func (f *follower) run(ctx context.Context) error {
-	for {
-		wait, err := f.look(ctx)
-		if err != nil {
+	if f.options.StopTimeout <= 0 {
+		return f.follow(ctx, ctx)
+	}
+	// A push that is under way goes on, or a large one would have to send its packs again.
+	work, cancel := clock.Linger(ctx, f.options.StopTimeout)
+	defer cancel()
+	err := f.follow(ctx, work)
+	if ctx.Err() == nil {
+		return err
+	}
+	return f.finish(work)
+}
+
+// follow pushes until ctx ends. The pushes themselves end with work.
+func (f *follower) follow(ctx, work context.Context) error {
+	for failures := 0; ; {
+		wait := f.options.Every
+		err := f.look(work)
+		switch {
+		case work.Err() != nil:
+			return work.Err()
+		case err == nil:
+			failures = 0
+		case !f.current.Again:
 			return err
+		default:
+			wait = f.options.Backoff.Delay(failures, rand.Float64())
+			failures++
 		}
 		if err := f.options.Sleep(ctx, wait); err != nil {
 			return err
@@ -92,48 +133,76 @@ func (f *follower) run(ctx context.Context) error {
 	}
 }
 
-// look pushes when there is something new, and returns how long to wait.
-func (f *follower) look(ctx context.Context) (time.Duration, error) {
+// finish makes the last push, and repeats it until ctx ends.
+func (f *follower) finish(ctx context.Context) error {
+	f.persistent = false
+	for ctx.Err() == nil {
+		err := f.look(ctx)
+		if err == nil {
+			return nil
+		}
+		if !f.current.Again && ctx.Err() == nil {
+			return fmt.Errorf("%w: %w", ErrNotPushed, err)
+		}
+		_ = f.options.Sleep(ctx, lastPushPause) // the loop looks at ctx
+	}
+	err := fmt.Errorf("%w within %v", ErrNotPushed, f.options.StopTimeout)
+	if f.failure != nil {
+		err = fmt.Errorf("%w: %w", err, f.failure)
+	}
+	return err
+}
+
+// look pushes when there is something new. After an error, f.current.Again says whether to try again.
+func (f *follower) look(ctx context.Context) error {
 	local, err := f.db.Replica().Position(ctx)
 	if err != nil {
-		return 0, err
+		f.current.Again = false
+		return err
 	}
 	if f.began && local == f.pushed {
 		if err := f.db.Replica().Placed(); err != nil {
-			return 0, fmt.Errorf("%w, or follow the file that is there now", err)
+			f.current.Again = false
+			return fmt.Errorf("%w, or follow the file that is there now", err)
 		}
-		return f.options.Every, nil
+		return nil
 	}
+	now := f.options.Now()
 	if f.since.IsZero() {
-		f.since = f.options.Now()
+		f.since = now
 	}
 	f.current.Local, f.current.Report, f.current.Err, f.current.Again = local.Transaction, nil, nil, false
 	f.tell()
 	options := f.options.PushOptions
-	options.unaudited = f.began && f.since.Sub(f.audited).Abs() < auditEvery
-	report, err := Push(ctx, f.db, f.store, &options)
-	if err == nil && !options.unaudited {
-		f.audited = f.since
+	options.unaudited = f.began && now.Sub(f.audited).Abs() < auditEvery
+	report, err := f.push(ctx, &options)
+	if err != nil && ctx.Err() != nil {
+		return ctx.Err()
 	}
-	if ctx.Err() != nil {
-		return 0, ctx.Err()
-	}
-	f.current.Report, f.current.Err = report, err
+	f.current.Report, f.current.Err, f.failure = report, err, err
 	if report.Revision > 0 {
 		f.current.Pushed = report.Revision
 	}
 	if err == nil {
-		f.began, f.pushed, f.since, f.failed = true, local, time.Time{}, 0
-		f.tell()
-		return f.options.Every, nil
+		f.began, f.pushed, f.since = true, local, time.Time{}
+		if !options.unaudited {
+			f.audited = now
+		}
+		f.noteNewer(ctx, now)
+	} else {
+		f.current.Again = !lasting(err) || f.persistent && !parted(err)
 	}
-	f.current.Again = !lasting(err)
 	f.tell()
-	if !f.current.Again {
-		return 0, err
+	return err
+}
+
+// noteNewer counts the bucket as behind since a push began, if the file has changed during that push.
+// Otherwise a bucket that never catches up would seem to, after each push.
+func (f *follower) noteNewer(ctx context.Context, began time.Time) {
+	local, err := f.db.Replica().Position(ctx)
+	if err == nil && local != f.pushed { // the next look reports an error
+		f.since, f.current.Local = began, local.Transaction
 	}
-	f.failed++
-	return f.options.Backoff.Delay(f.failed-1, rand.Float64()), nil
 }
 
 func (f *follower) tell() {
@@ -155,4 +224,9 @@ func lasting(err error) bool {
 		}
 	}
 	return false
+}
+
+// parted reports whether the bucket has a history that the file cannot continue.
+func parted(err error) bool {
+	return errors.Is(err, ErrDiverged) || errors.Is(err, ErrBehind) || errors.Is(err, ErrOtherDatabase)
 }

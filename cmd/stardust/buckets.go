@@ -28,7 +28,7 @@ func outageOf(e *env, cmd *cobra.Command) (*open.Outage, error) {
 	if timeout < 0 {
 		return nil, ui.Usagef("--%s: it cannot be negative", outageFlag)
 	}
-	jobs := strings.Fields("import export put get cat tar untar watch tag forget compact check backup push pull clone fsck gc")
+	jobs := strings.Fields("import export put get cat tar untar watch tag forget compact check backup push pull clone replicate fsck gc")
 	isJob := cmd.Parent() == cmd.Root() && slices.Contains(jobs, cmd.Name())
 	if cmd.Flags().Changed("follow") || !isJob && !cmd.Flags().Changed(outageFlag) {
 		return nil, nil
@@ -39,7 +39,7 @@ func outageOf(e *env, cmd *cobra.Command) (*open.Outage, error) {
 // takesBuckets reports whether a command opens the database at a URL that is given in place of FILE.
 // The others are about a file itself, or work on the bucket's objects.
 func takesBuckets(cmd *cobra.Command) bool {
-	others := strings.Fields("backup salvage heal compression check compact push pull clone fsck gc")
+	others := strings.Fields("backup salvage heal compression check compact push pull clone replicate fsck gc")
 	return cmd.Parent() == cmd.Root() && !slices.Contains(others, cmd.Name())
 }
 

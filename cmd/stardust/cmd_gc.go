@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,11 +113,8 @@ retention rule keeps stays until a later gc.`,
 }
 
 func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb.Cache, keep time.Duration, packs bucketdb.Repack, dryRun, asJSON bool) error {
-	if keep == 0 {
-		keep = -1
-	}
 	b := e.NewBar("gc", 0)
-	options := &bucketdb.GCOptions{Grace: keep, Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set, Cache: cache}
+	options := &bucketdb.GCOptions{Grace: graceOf(keep), Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set, Cache: cache}
 	var final []bucketdb.Forget
 	options.Final = func(f bucketdb.Forget) {
 		switch {
@@ -148,6 +146,9 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb
 	e.Println(gcText(r, dryRun))
 	return nil
 }
+
+// graceOf returns --keep as bucketdb.GCOptions has it, where zero means the default.
+func graceOf(keep time.Duration) time.Duration { return cmp.Or(keep, -1) }
 
 // frees reports whether a gc changes anything.
 func frees(r *bucketdb.GCReport) bool { return r.Packs+r.Batches+r.Snapshots+r.Bundles+r.Written > 0 }

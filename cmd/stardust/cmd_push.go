@@ -1,12 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,6 +19,8 @@ import (
 
 func newPushCommand(e *env) *cobra.Command {
 	var at revision
+	var follow bool
+	var pace following
 	p := pushing{env: e}
 	cmd := &cobra.Command{
 		Use:   "push FILE [TO]",
@@ -32,7 +34,10 @@ have diverged, nothing is sent and the error says where they diverged.
 
 An encrypted database stays encrypted in the bucket, with the same keys, unless
 --plain is given. With --encrypt, a new bucket is encrypted with its own keys,
-whether or not FILE is encrypted.`,
+whether or not FILE is encrypted.
+
+With --follow it pushes each new commit. When it is told to stop, it pushes once
+more. If that does not succeed within --stop-timeout, the exit code is 1.`,
 		Example: `  stardust push photos.stardust s3://backups/photos
   stardust push photos.stardust /mnt/usb/photos.stardust
   stardust push photos.stardust s3://backups/photos --at 1200
@@ -41,24 +46,18 @@ whether or not FILE is encrypted.`,
 		Args:    arguments(1, 2),
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p.toOrigin = len(args) < 2
-			err := e.ReadBeside(cmd.Context(), args[0], func(db *stardust.DB) error {
-				to, err := otherPlace(cmd.Context(), db, args)
-				if err != nil {
-					return err
-				}
-				if p.at, err = at.of(db); err != nil {
-					return err
-				}
-				return p.run(cmd.Context(), args[0], db, to)
-			})
+			var err error
+			if follow {
+				err = p.follow(cmd.Context(), args, &pace)
+			} else {
+				err = p.once(cmd.Context(), args, &at)
+			}
 			return ui.Stopped(cmd.Context(), err, "what was pushed so far is kept; run the same command again to continue")
 		},
 		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
-	cmd.Flags().BoolVar(&p.follow, "follow", false, "keep pushing new commits until interrupted")
-	cmd.Flags().DurationVar(&p.every, "every", time.Second, "with --follow, how often to check for new commits")
-	cmd.Flags().StringVar(&p.metrics, "metrics", "", "with --follow, serve Prometheus metrics at /metrics on this address")
+	cmd.Flags().BoolVar(&follow, "follow", false, "keep pushing new commits until interrupted")
+	pace.addFlags(cmd, "with --follow, ")
 	cmd.Flags().Var(&at, "at", "stop at this revision, tag or time, omitting content that only later commits reference")
 	cmd.MarkFlagsMutuallyExclusive("at", "follow")
 	e.Keys.AddNewFlags(cmd.Flags())
@@ -107,13 +106,10 @@ func onlyPush(db *stardust.DB, file string) (open.Place, error) {
 
 // pushing is a push command.
 type pushing struct {
-	env     *env
-	at      int64 // zero means the latest
-	follow  bool
-	every   time.Duration
-	metrics string
-	json    bool
-	plain   bool
+	env   *env
+	at    int64 // zero means the latest
+	json  bool
+	plain bool
 	// toOrigin says that nobody named the place, so it must have the database already.
 	toOrigin bool
 	// place is the name under which the file records it.
@@ -136,27 +132,49 @@ func (p *pushing) carry(to open.Place, push func(progress func(bucketdb.Progress
 	})
 }
 
-func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to open.Place) error {
-	p.place, _ = to.Absolute() // RecordPush tells of a failure
-	p.record = sync.OnceFunc(func() { p.env.RecordPush(db, to) })
-	if to.File != "" {
-		if p.env.Keys.Encrypt {
-			return ui.Usagef("--encrypt is for a bucket; stardust clone %s %s --encrypt makes an encrypted file", ui.Quote(file), ui.Quote(to.Text))
+// open calls fn with the file and the place that the arguments name.
+func (p *pushing) open(ctx context.Context, args []string, fn func(*stardust.DB, open.Place) error) error {
+	p.toOrigin = len(args) < 2
+	return p.env.ReadBeside(ctx, args[0], func(db *stardust.DB) error {
+		to, err := otherPlace(ctx, db, args)
+		if err != nil {
+			return err
 		}
-		return p.toFile(ctx, file, db, to)
-	}
+		if to.File != "" && p.env.Keys.Encrypt {
+			return ui.Usagef("--encrypt is for a bucket; stardust clone %s %s --encrypt makes an encrypted file", ui.Quote(args[0]), ui.Quote(to.Text))
+		}
+		p.place, _ = to.Absolute() // RecordPush tells of a failure
+		p.record = sync.OnceFunc(func() { p.env.RecordPush(db, to) })
+		return fn(db, to)
+	})
+}
+
+// once pushes what the file has, up to a revision.
+func (p *pushing) once(ctx context.Context, args []string, at *revision) error {
+	return p.open(ctx, args, func(db *stardust.DB, to open.Place) (err error) {
+		p.at, err = at.of(db)
+		if err != nil {
+			return err
+		}
+		if to.File != "" {
+			return p.toFile(ctx, args[0], db, to)
+		}
+		return p.inBucket(ctx, db, to, func(store objectstore.Store) error {
+			return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+				return bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{At: p.at, Place: p.place, Plain: p.plain, Progress: progress, Now: p.env.Now, Problem: p.env.Problem})
+			})
+		})
+	})
+}
+
+// inBucket calls fn with the store that a push writes to.
+func (p *pushing) inBucket(ctx context.Context, db *stardust.DB, to open.Place, fn func(objectstore.Store) error) error {
 	return to.InStore(ctx, &p.env.Opener, !p.env.NoCreate, func(store objectstore.Store) error {
-		if p.env.NoCreate && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
-			return p.env.MayCreate(open.Redacted(to.Text))
-		}
-		if p.toOrigin && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
+		if p.toOrigin && !p.env.NoCreate && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 			return errors.New("the file came from here or was pushed here, but the database is gone; name the URL to start a new one")
 		}
-		keys := &p.env.Keys
-		if keys.Given() && !keys.Encrypt && !p.plain && !db.Encrypted() && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
-			if err := p.env.RefusePlain(open.Redacted(to.Text), "add --encrypt, or --plain"); err != nil {
-				return err
-			}
+		if err := checkNewBucket(ctx, p.env, to, store, p.plain || db.Encrypted(), "add --encrypt, or --plain"); err != nil {
+			return err
 		}
 		store, err := p.env.UnlockNew(ctx, store, db)
 		if err == nil {
@@ -165,21 +183,23 @@ func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to open
 		if err != nil {
 			return err
 		}
-		if p.follow {
-			p.record()
-			return p.following(ctx, db, store, to)
-		}
-		return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
-			return bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{At: p.at, Place: p.place, Plain: p.plain, Progress: progress, Now: p.env.Now, Problem: p.env.Problem})
-		})
+		return fn(store)
 	})
+}
+
+// checkNewBucket refuses to begin a database in a store against what the flags say. decided says that
+// a key which was given is not needed for that. The advice is for one that would go unused.
+func checkNewBucket(ctx context.Context, e *env, to open.Place, store objectstore.Store, decided bool, advice string) error {
+	unusedKey := e.Keys.Given() && !e.Keys.Encrypt && !decided
+	if !e.NoCreate && !unusedKey || !errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
+		return nil
+	}
+	name := open.Redacted(to.Text)
+	return cmp.Or(e.MayCreate(name), e.RefusePlain(name, advice))
 }
 
 // toFile makes a missing file a clone.
 func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to open.Place) error {
-	if p.follow {
-		return ui.Usagef("--follow pushes to a bucket; %s is a file", ui.Quote(to.Text))
-	}
 	if _, err := os.Stat(to.File); isMissing(err) {
 		if err := p.env.MayCreate(to.Text); err != nil {
 			return err

@@ -12,7 +12,7 @@ import (
 // addNoCreate adds --no-create to the commands that make a missing database on their way.
 func addNoCreate(e *env, root *cobra.Command) {
 	for _, cmd := range root.Commands() {
-		if slices.Contains([]string{"import", "put", "mkdir", "untar", "watch", "serve", "mount", "push"}, cmd.Name()) {
+		if slices.Contains([]string{"import", "put", "mkdir", "untar", "watch", "serve", "mount", "push", "replicate"}, cmd.Name()) {
 			cmd.Flags().BoolVar(&e.NoCreate, "no-create", false, "fail if the database is missing, as on a disk that is not mounted")
 		}
 	}

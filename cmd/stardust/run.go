@@ -2,12 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"regexp"
 	"syscall"
 
+	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/redact"
 )
@@ -37,7 +39,7 @@ func run(ctx context.Context, e *env, args []string) int {
 		return ui.ExitOK
 	}
 	code := ui.ExitCode(ctx, err)
-	if ui.PipeBroke(ctx) {
+	if ui.PipeBroke(ctx) && !errors.Is(err, bucketdb.ErrNotPushed) || ui.IsSilent(err) {
 		return code
 	}
 	fmt.Fprintf(e.Err, "%s: %s\n", command.CommandPath(), ui.Printable(redact.Text(withoutSecretKeys(ui.Complaint(code, err)))))

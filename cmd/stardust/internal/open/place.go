@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/fileurl"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/file"
 )
 
 // Place is where push, clone and pull find the other database: in a file, or in a
@@ -96,6 +97,16 @@ func (p Place) CheckOther(file string) error {
 // InStore calls fn with the store.
 func (p Place) InStore(ctx context.Context, o *Opener, write bool, fn func(objectstore.Store) error) error {
 	return o.WithPrefix(ctx, p.Text, write, fn)
+}
+
+// Connect opens the store for a caller that keeps it until it calls end, and tries again by itself. Only a
+// patient one waits for an outage as a job does. A local directory must exist: it may be a disk that is not mounted.
+func (p Place) Connect(ctx context.Context, o *Opener, patient bool) (_ objectstore.Store, end func() error, _ error) {
+	own := Opener{Bandwidth: o.Bandwidth}
+	if patient {
+		own.Outage = o.Outage
+	}
+	return own.openPrefix(ctx, p.Text, file.Options{MustExist: true}, upstreamRetries)
 }
 
 // InBucket is inStore for the database there, which is opened if it is encrypted; see

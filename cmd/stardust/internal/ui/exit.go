@@ -25,6 +25,35 @@ type partialError struct{ error }
 // Partial gives an error the exit code ExitPartial.
 func Partial(err error) error { return &partialError{err} }
 
+// exitError has an exit code of its own, such as that of a program which the command ran.
+type exitError struct {
+	code int
+	err  error // nil if there is nothing to say
+}
+
+func (e *exitError) Error() string {
+	if e.err == nil {
+		return fmt.Sprint("exit code ", e.code)
+	}
+	return Explain(e.err)
+}
+
+func (e *exitError) Unwrap() error { return e.err }
+
+// Exit gives an error an exit code. With a nil err, the command ends with that code and no message.
+func Exit(code int, err error) error {
+	if code == ExitOK && err == nil {
+		return nil
+	}
+	return &exitError{code, err}
+}
+
+// IsSilent reports whether an error is only an exit code.
+func IsSilent(err error) bool {
+	exit, ok := errors.AsType[*exitError](err)
+	return ok && exit.err == nil
+}
+
 // stoppedError is an interruption, with what the person should know about it.
 type stoppedError struct {
 	note string
@@ -44,7 +73,10 @@ func Stopped(ctx context.Context, err error, note string) error {
 
 // ExitCode returns the exit code that an error means.
 func ExitCode(ctx context.Context, err error) int {
+	exit, own := errors.AsType[*exitError](err)
 	switch {
+	case own:
+		return exit.code
 	case IsUsage(err):
 		return ExitUsage
 	case ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, stardust.StatusCanceled)):

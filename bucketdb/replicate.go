@@ -1,0 +1,212 @@
+package bucketdb
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// ConnectFunc opens the store of [Replicate], which calls end when it is done with it. It is called
+// again after a failure, so that it can read new credentials, and never concurrently.
+//
+// db is the file, whose key may open the store; it is nil while there is none. patient says that the
+// service cannot start without an answer, so the store should wait for an outage to end. Otherwise
+// the store should give up soon.
+type ConnectFunc func(ctx context.Context, db *stardust.DB, patient bool) (_ objectstore.Store, end func() error, _ error)
+
+// ReplicateOptions are the options of [Replicate]. A nil pointer means the zero value.
+type ReplicateOptions struct {
+	// Follow says how the file is pushed. Its Place is recorded in the file, also as the origin of a
+	// restored one. A StopTimeout of zero means 20 seconds.
+	Follow FollowOptions
+	// Open has the keys and limits with which the file is opened; nil means none.
+	Open *stardust.Options
+	// Progress is that of the clone or pull at the start.
+	Progress func(Progress)
+	// Ready is called once the file is ready, before the service runs.
+	Ready func(Start)
+	// GCEvery is the pause between two runs of [GC]; zero means that none runs. The first follows the
+	// first push, so that a service which restarts often has them too.
+	GCEvery time.Duration
+	// GC has the options of those runs.
+	GC *GCOptions
+	// Collected is called with the result of each.
+	Collected func(*GCReport, error)
+}
+
+// Replicate keeps the file of a service in a bucket. It makes the file ready, calls service, and
+// follows the file's commits meanwhile. When service has returned, it pushes a last time. The service
+// opens the file itself, in this process or in others.
+//
+//   - A missing file is cloned. If the store answers that it has nothing, the database begins there, and the
+//     file is empty. After any other answer, or none, no file is made and the service does not run.
+//   - A file that is behind is pulled. One that has diverged stays as it is, with a [DivergedError].
+//   - A file with commits is used as it is if the store does not answer within ten seconds. A store
+//     that refuses the credentials, or lacks the bucket, is an error.
+//
+// While the service runs, a failed push is tried again, even after a refusal. But once the bucket has
+// another writer's commits, or the file was replaced, nothing can be pushed any more. The service's
+// context then ends, and Replicate returns that cause. The context also ends with ctx.
+//
+// It returns the errors of [Clone] and [Pull] before the service runs. Afterwards it returns the
+// service's error, joined with one that wraps ErrNotPushed if the last push failed. Status and
+// Collected are called from goroutines of their own.
+func Replicate(ctx context.Context, path string, connect ConnectFunc, service func(context.Context) error, options *ReplicateOptions) (err error) {
+	r := &replication{path: path, connector: connect, options: *cmp.Or(options, new(ReplicateOptions))}
+	r.options.Follow = r.options.Follow.normalize()
+	if r.options.Follow.StopTimeout <= 0 {
+		r.options.Follow.StopTimeout = 20 * time.Second
+	}
+	start, err := r.prepare(ctx)
+	if err != nil {
+		return err
+	}
+	db, err := r.open(true)
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, db.Close()) }()
+	if start.Offline == nil {
+		if err := r.checkRights(ctx, db); err != nil {
+			return err
+		}
+	}
+	if r.options.Follow.Place != "" {
+		r.problem(RecordPush(db, r.options.Follow.Place))
+	}
+	if r.options.Ready != nil {
+		r.options.Ready(start)
+	}
+	return r.serve(ctx, db, service)
+}
+
+// replication is one Replicate under way.
+type replication struct {
+	path    string
+	options ReplicateOptions
+
+	connecting sync.Mutex
+	connector  ConnectFunc
+
+	// store is the one that pushes use, or nil. disconnect ends it.
+	store      objectstore.Store
+	disconnect func() error
+}
+
+// serve calls the service, with the pushes and GCs beside it.
+func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(context.Context) error) error {
+	serving, stopService := context.WithCancelCause(ctx)
+	defer stopService(nil)
+	// The service still commits while it shuts down, so the pushes do not end with ctx.
+	following, stopFollowing := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopFollowing()
+
+	var work sync.WaitGroup
+	var collecting sync.Once
+	f := follower{db: db, options: r.options.Follow, persistent: true}
+	f.push = func(ctx context.Context, options *PushOptions) (*Report, error) {
+		report, err := r.push(ctx, db, options)
+		if err == nil && r.options.GCEvery > 0 {
+			collecting.Do(func() { work.Go(func() { r.collect(following, db) }) })
+		}
+		return report, err
+	}
+	var unpushed error
+	work.Go(func() {
+		unpushed = f.run(following)
+		r.dropStore()
+		stopService(unpushed)
+	})
+	err := service(serving)
+	stopFollowing()
+	work.Wait()
+	if container.HasWriter(r.path) {
+		r.problem(fmt.Errorf("a process still has %s open for writing; what it commits from now on is not pushed from here", r.path))
+	}
+	return errors.Join(err, unpushed)
+}
+
+// push is Push to a store that is opened anew after each failure.
+func (r *replication) push(ctx context.Context, db *stardust.DB, options *PushOptions) (*Report, error) {
+	if r.store == nil {
+		store, end, err := r.connect(ctx, db, false)
+		if err != nil {
+			return new(Report), err
+		}
+		r.store, r.disconnect = store, end
+	}
+	report, err := Push(ctx, db, r.store, options)
+	if err != nil {
+		r.dropStore()
+	}
+	return report, err
+}
+
+func (r *replication) dropStore() {
+	if r.store != nil {
+		_ = r.disconnect() // every write has had its answer
+		r.store = nil
+	}
+}
+
+// collect runs GC now and then, until ctx ends.
+func (r *replication) collect(ctx context.Context, db *stardust.DB) {
+	for pause := time.Duration(0); clock.Sleep(ctx, pause) == nil; pause = r.options.GCEvery {
+		report := new(GCReport)
+		err := r.inStore(ctx, db, false, func(store objectstore.Store) (err error) {
+			report, err = GC(ctx, store, r.options.GC)
+			return err
+		})
+		if ctx.Err() == nil && r.options.Collected != nil {
+			r.options.Collected(report, err)
+		}
+	}
+}
+
+// connect opens the store, with the keys of an encrypted file.
+func (r *replication) connect(ctx context.Context, db *stardust.DB, patient bool) (_ objectstore.Store, end func() error, _ error) {
+	r.connecting.Lock()
+	defer r.connecting.Unlock()
+	store, end, err := r.connector(ctx, db, patient)
+	if err != nil || db == nil {
+		return store, end, err
+	}
+	store, err = withKeysOf(ctx, store, db, r.options.Follow.Plain)
+	if err != nil {
+		return nil, nil, errors.Join(err, end())
+	}
+	return store, end, nil
+}
+
+// inStore calls fn with a store of its own.
+func (r *replication) inStore(ctx context.Context, db *stardust.DB, patient bool, fn func(objectstore.Store) error) error {
+	store, end, err := r.connect(ctx, db, patient)
+	if err != nil {
+		return err
+	}
+	err = fn(store)
+	return cmp.Or(err, end())
+}
+
+// open opens the file, which must exist. Only its holder can pull, so it never joins another.
+func (r *replication) open(readOnly bool) (*stardust.DB, error) {
+	options := *cmp.Or(r.options.Open, new(stardust.Options))
+	options.ReadOnly, options.MustExist = readOnly, true
+	options.Shared, options.SharedOnly, options.Guest = false, false, false
+	return stardust.Open(r.path, &options)
+}
+
+// problem reports an error that ends nothing, unless it is nil.
+func (r *replication) problem(err error) {
+	if err != nil && r.options.Follow.Problem != nil {
+		r.options.Follow.Problem(err)
+	}
+}

@@ -1,0 +1,330 @@
+package bucketdb
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// deployment is the file of a service, with its store.
+type deployment struct {
+	t       *testing.T
+	path    string
+	store   objectstore.Store
+	options ReplicateOptions
+	start   *Start // of the last run; nil if that did not start the service
+}
+
+func newDeployment(t *testing.T, store objectstore.Store) *deployment {
+	d := &deployment{t: t, path: filepath.Join(need.FastDir(t), "data", "db"), store: store}
+	d.options.Follow = FollowOptions{Every: time.Millisecond, StopTimeout: time.Hour, Backoff: objectstore.Backoff{Max: time.Millisecond}}
+	d.options.Ready = func(s Start) { d.start = &s }
+	return d
+}
+
+// run replicates a service that has the file open. It may be nil.
+func (d *deployment) run(service func(context.Context, *stardust.DB)) error {
+	d.start = nil
+	connect := func(context.Context, *stardust.DB, bool) (objectstore.Store, func() error, error) {
+		return d.store, func() error { return nil }, nil
+	}
+	return Replicate(d.t.Context(), d.path, connect, func(ctx context.Context) error {
+		db := openDB(d.t, d.path)
+		if service != nil {
+			service(ctx, db)
+		}
+		return db.Close()
+	}, &d.options)
+}
+
+// write runs a service that stores a file.
+func (d *deployment) write(name string) {
+	d.t.Helper()
+	err := d.run(func(_ context.Context, db *stardust.DB) { put(d.t, db, name, []byte(name)) })
+	if err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+// mustServe runs a service that needs files of write.
+func (d *deployment) mustServe(names ...string) {
+	d.t.Helper()
+	err := d.run(func(_ context.Context, db *stardust.DB) {
+		for _, name := range names {
+			if got := content(d.t, db, name); string(got) != name {
+				d.t.Errorf("%s has %q", name, got)
+			}
+		}
+	})
+	if err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+func (d *deployment) mustRefuse(want error) {
+	d.t.Helper()
+	err := d.run(nil)
+	if !errors.Is(err, want) || d.start != nil {
+		d.t.Fatalf("%v, want %v; it started as %+v", err, want, d.start)
+	}
+}
+
+func (d *deployment) mustHaveNoFile() {
+	d.t.Helper()
+	_, err := os.Lstat(d.path)
+	if !errors.Is(err, fs.ErrNotExist) {
+		d.t.Fatalf("there is a file: %v", err)
+	}
+}
+
+// failingOn returns a store that fails the calls whose operation and path begin with a text.
+func failingOn(inner objectstore.Store, call string, err error) objectstore.Store {
+	return beforeEachCall(inner, func(op string, path objectstore.Path) error {
+		if strings.HasPrefix(op+" "+path.String(), call) {
+			return err
+		}
+		return nil
+	})
+}
+
+func TestReplicateBeginsRestoresAndCatchesUp(t *testing.T) {
+	store := newStore()
+	old, next := newDeployment(t, store), newDeployment(t, store)
+	old.options.Follow.Every = time.Hour // so only the last push can send the commit
+	old.write("a")
+	if !old.start.First {
+		t.Errorf("the first start: %+v", old.start)
+	}
+	next.mustServe("a")
+	if next.start.First || next.start.Cloned == nil {
+		t.Errorf("the restore: %+v", next.start)
+	}
+	next.write("b")
+	old.mustServe("a", "b")
+	if old.start.Pulled == nil {
+		t.Errorf("the file that was behind: %+v", old.start)
+	}
+
+	// A replica moves to an empty bucket, and starts there again.
+	old.store = newStore()
+	old.write("c")
+	old.write("d")
+	newDeployment(t, old.store).mustServe("a", "b", "c", "d")
+}
+
+func TestReplicateNeverStartsEmptyByMistake(t *testing.T) {
+	outage := objectstore.Transient(errCut, 0)
+	full := newStore()
+	pushedWith(t, full, -1)
+	for name, test := range map[string]struct {
+		store objectstore.Store
+		call  string
+		err   error
+	}{
+		"wrong keys":               {full, "", objectstore.ErrUnauthenticated},
+		"no bucket":                {full, "", objectstore.ErrNoBucket},
+		"an outage":                {full, "", outage},
+		"an outage in the restore": {full, "get packs/", outage},
+		"no right to list":         {newStore(), "list", objectstore.ErrPermissionDenied},
+		"no right to write":        {newStore(), "put", objectstore.ErrPermissionDenied},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDeployment(t, failingOn(test.store, test.call, test.err))
+			d.mustRefuse(test.err)
+			d.mustHaveNoFile()
+		})
+	}
+	t.Run("an outage, and a file without commits", func(t *testing.T) {
+		d := newDeployment(t, newStore())
+		d.mustServe()
+		d.store = failingOn(full, "", outage)
+		d.mustRefuse(errCut)
+	})
+	for _, left := range []string{"log/", "packs/"} {
+		t.Run("only "+left+" is left", func(t *testing.T) {
+			store := newStore()
+			pushedWith(t, store, -1)
+			for meta, err := range store.List(t.Context(), nil) {
+				if err == nil && !strings.HasPrefix(meta.Path.String(), left) && !strings.HasPrefix(meta.Path.String(), bucket.KeyPrefix) {
+					err = store.Delete(t.Context(), meta.Path)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			d := newDeployment(t, store)
+			d.mustRefuse(ErrDamaged)
+			d.mustHaveNoFile()
+		})
+	}
+}
+
+func TestReplicateLeavesADivergedFileAlone(t *testing.T) {
+	store := newStore()
+	ours, theirs := newDeployment(t, store), newDeployment(t, store)
+	ours.write("shared")
+	theirs.write("theirs")
+	db := openDB(t, ours.path)
+	put(t, db, "ours", nil)
+	if err := db.Close(); err != nil {
+		t.Fatal(err)
+	}
+	before, errBefore := os.ReadFile(ours.path)
+	ours.mustRefuse(ErrDiverged)
+	after, errAfter := os.ReadFile(ours.path)
+	if errBefore != nil || errAfter != nil || !bytes.Equal(before, after) {
+		t.Errorf("the file has changed: %v, %v", errBefore, errAfter)
+	}
+}
+
+func TestAFileThatIsKnownToBeBehindDoesNotStart(t *testing.T) {
+	store := newStore()
+	d := newDeployment(t, store)
+	d.write("a")
+	other := mustClone(t, store)
+	put(t, other, "b", []byte("b"))
+	mustPush(t, other, store)
+	d.store = failingOn(store, "get packs/", objectstore.Transient(errCut, 0))
+	d.mustRefuse(errCut)
+
+	// An outage of writes alone does not hide that it is behind.
+	d.store = failingOn(store, "put", objectstore.Transient(errCut, 0))
+	d.options.Follow.StopTimeout = time.Millisecond
+	err := d.run(nil)
+	if !errors.Is(err, ErrNotPushed) || d.start == nil || d.start.Pulled == nil {
+		t.Errorf("%v, %+v", err, d.start)
+	}
+}
+
+func TestAFileDoesNotStartWithWrongSettings(t *testing.T) {
+	store := newStore()
+	d := newDeployment(t, store)
+	d.write("a")
+	for call, err := range map[string]error{"": objectstore.ErrUnauthenticated, "get": objectstore.ErrNoBucket, "put": objectstore.ErrPermissionDenied} {
+		d.store = failingOn(store, call, err)
+		d.mustRefuse(err)
+	}
+}
+
+func TestAServiceOutlastsAnOutageAndARefusal(t *testing.T) {
+	store := newStore()
+	d := newDeployment(t, store)
+	d.write("a")
+	// The bucket is away for three pushes, refuses three, and then works.
+	var failures atomic.Int64
+	d.store = beforeEachCall(store, func(string, objectstore.Path) error {
+		switch failures.Load() / 3 {
+		case 0:
+			return objectstore.Transient(errCut, 0)
+		case 1:
+			return objectstore.ErrUnauthenticated
+		}
+		return nil
+	})
+	recovered, tell := context.WithCancel(t.Context())
+	defer tell()
+	d.options.Follow.Status = func(s Status) {
+		switch {
+		case s.Err != nil && s.Again && !s.Since.IsZero():
+			failures.Add(1)
+		case s.Report != nil:
+			tell()
+		}
+	}
+	err := d.run(func(ctx context.Context, db *stardust.DB) {
+		put(t, db, "b", []byte("b"))
+		<-recovered.Done()
+		if ctx.Err() != nil || failures.Load() != 6 {
+			t.Errorf("after %d failures: %v", failures.Load(), context.Cause(ctx))
+		}
+	})
+	if err != nil || d.start.Offline == nil {
+		t.Fatalf("%v, %+v", err, d.start)
+	}
+	newDeployment(t, store).mustServe("a", "b")
+}
+
+func TestAServiceIsStoppedIfItsFileTurnsOutToBeBehind(t *testing.T) {
+	store := newStore()
+	d := newDeployment(t, store)
+	d.write("a")
+	newDeployment(t, store).write("b")
+	var back atomic.Bool
+	d.store = beforeEachCall(store, func(string, objectstore.Path) error {
+		if back.Load() {
+			return nil
+		}
+		return objectstore.Transient(errCut, 0)
+	})
+	err := d.run(func(ctx context.Context, _ *stardust.DB) {
+		back.Store(true)
+		<-ctx.Done()
+	})
+	if !errors.Is(err, ErrBehind) {
+		t.Fatal(err)
+	}
+	d.mustServe("a", "b")
+}
+
+func TestAServiceWritesBesideTheLogOfALostFile(t *testing.T) {
+	d := newDeployment(t, newStore())
+	var log []byte
+	err := d.run(func(_ context.Context, db *stardust.DB) {
+		put(t, db, "a", []byte("a"))
+		log, _ = os.ReadFile(d.path + "-wal")
+	})
+	if err != nil || len(log) == 0 {
+		t.Fatalf("%v, and a log of %d bytes", err, len(log))
+	}
+	if err := errors.Join(os.Remove(d.path), os.WriteFile(d.path+"-wal", log, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	d.write("b")
+	newDeployment(t, d.store).mustServe("a", "b")
+}
+
+func TestReplicateCollectsGarbageAgainAndAgain(t *testing.T) {
+	d := newDeployment(t, newStore())
+	var freed atomic.Int64
+	collected := make(chan struct{}, 1)
+	d.options.GCEvery, d.options.GC = time.Millisecond, &GCOptions{Grace: -1}
+	d.options.Collected = func(report *GCReport, err error) {
+		if err != nil {
+			t.Error(err)
+		}
+		freed.Add(report.Batches)
+		select {
+		case collected <- struct{}{}:
+		default:
+		}
+	}
+	err := d.run(func(ctx context.Context, db *stardust.DB) {
+		<-collected
+		put(t, db, "a", []byte("old"))
+		put(t, db, "a", []byte("a"))
+		if _, err := db.Forget(ctx, &stardust.ForgetOptions{KeepLast: 1}); err != nil {
+			t.Fatal(err)
+		}
+		// A push under way may have kept the old revision.
+		for freed.Load() == 0 && !t.Failed() {
+			<-collected
+			_, _ = db.Forget(ctx, &stardust.ForgetOptions{KeepLast: 1})
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	newDeployment(t, d.store).mustServe("a")
+}

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+)
+
+func newReplicateCommand(e *env) *cobra.Command {
+	r := replicating{env: e}
+	cmd := &cobra.Command{
+		Use:   "replicate FILE URL -- COMMAND...",
+		Short: "Run a service, and keep its database in a bucket",
+		Long: `Make FILE ready, run COMMAND, and push FILE's commits to URL until COMMAND has ended.
+This is meant as the entry point of a container.
+
+A missing FILE is restored from URL. An empty bucket is a first start, and gives an
+empty FILE. Wrong keys or an outage never do. A FILE that is behind catches up first.
+One that has diverged is left as it is, and COMMAND does not start. A FILE with
+commits also starts in an outage.
+
+Signals are passed on to COMMAND. When it and its workers have ended, the last commits
+are pushed. The exit code is COMMAND's, or 1 if that push did not succeed within
+--stop-timeout. If another writer pushes to URL, COMMAND is stopped.
+
+With --gc-every it also frees the space of what FILE has forgotten, as stardust gc does.`,
+		Example: `  stardust replicate /data/app.stardust s3://backups/app -- gunicorn app:application
+  stardust replicate app.stardust s3://backups/app --gc-every 1h --metrics :9101 -- node server.js`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.ArgsLenAtDash() != 2 || len(args) < 3 {
+				return ui.Usagef("it takes %s", cmd.Use)
+			}
+			return nil
+		},
+		GroupID: groupBuckets,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			r.file = args[0]
+			r.to, err = open.FindPlace(args[1])
+			if err != nil {
+				return err
+			}
+			if err := r.check(cmd); err != nil {
+				return err
+			}
+			return r.run(cmd.Context(), args[2:])
+		},
+		ValidArgsFunction: complete(e, completeFile, completeLocal),
+	}
+	r.pace.addFlags(cmd, "")
+	cmd.Flags().DurationVar(&r.gcEvery, "gc-every", 0, "run gc at the start, and then with pauses of this length")
+	cmd.Flags().DurationVar(&r.gcKeep, "gc-keep", 24*time.Hour, "with --gc-every, spare what was forgotten less than this long ago")
+	cmd.Flags().BoolVar(&e.Keys.Encrypt, "encrypt", false, "at a first start, encrypt the database with the passphrase or identity that is given")
+	return cmd
+}
+
+// check refuses arguments and flags that make no sense.
+func (r *replicating) check(cmd *cobra.Command) error {
+	switch {
+	case open.IsBucket(r.file):
+		return ui.Usagef("%s is a bucket; the database file comes first", ui.Quote(open.Redacted(r.file)))
+	case r.to.File != "":
+		return ui.Usagef("%s is no bucket; name a URL, or a directory that exists", ui.Quote(r.to.Text))
+	case r.gcEvery < 0 || r.gcKeep < 0:
+		return ui.Usagef("--gc-every and --gc-keep cannot be negative")
+	case r.gcEvery == 0 && cmd.Flags().Changed("gc-keep"):
+		return ui.Usagef("--gc-keep requires --gc-every")
+	case r.env.Keys.Encrypt && r.env.OpensWithoutKey(r.file): // its restore would be encrypted, which the service does not expect
+		return ui.Usagef("%s is not encrypted; stardust clone --encrypt makes a file that is", ui.Quote(r.file))
+	}
+	return cmp.Or(open.CheckNewPath(r.file), r.pace.check())
+}

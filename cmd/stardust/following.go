@@ -1,0 +1,158 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/bucketdb/bucketmetrics"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/clock"
+)
+
+// defaultStopTimeout ends before the 30 seconds after which Kubernetes kills a container.
+const defaultStopTimeout = 20 * time.Second
+
+// following holds the flags that push --follow and replicate share.
+type following struct {
+	every, stopTimeout time.Duration
+	metrics            string
+}
+
+// addFlags adds the flags, whose help begins with scope.
+func (f *following) addFlags(cmd *cobra.Command, scope string) {
+	cmd.Flags().DurationVar(&f.every, "every", time.Second, scope+"how often to check for new commits")
+	cmd.Flags().DurationVar(&f.stopTimeout, "stop-timeout", defaultStopTimeout, scope+"how long the last push may take")
+	cmd.Flags().StringVar(&f.metrics, "metrics", "", scope+"serve Prometheus metrics at /metrics on this address")
+}
+
+func (f *following) check() error {
+	if f.stopTimeout <= 0 {
+		return ui.Usagef("--stop-timeout %v: it must be more than 0", f.stopTimeout)
+	}
+	return nil
+}
+
+// watch returns options whose Status shows a bucket that falls behind, in the metrics and through say,
+// until end is called.
+func (f *following) watch(ctx context.Context, e *env, to open.Place, say func(string, ...any)) (_ bucketdb.FollowOptions, end func(), _ error) {
+	collector := bucketmetrics.NewCollector(e.Now)
+	stopServing, err := f.serveMetrics(ctx, e, collector)
+	if err != nil {
+		return bucketdb.FollowOptions{}, nil, err
+	}
+	log := &lagLog{url: to.Text, name: e.Name(open.Redacted(to.Text)), now: e.Now, say: say}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var work sync.WaitGroup
+	work.Go(func() {
+		for clock.Sleep(ctx, time.Second) == nil {
+			log.tick()
+		}
+	})
+	options := bucketdb.FollowOptions{
+		PushOptions: bucketdb.PushOptions{Now: e.Now, Problem: e.Problem},
+		Every:       f.every,
+		StopTimeout: f.stopTimeout,
+		Status: func(s bucketdb.Status) {
+			collector.Listen(s)
+			log.listen(s)
+		},
+	}
+	return options, func() {
+		cancel()
+		work.Wait()
+		stopServing()
+	}, nil
+}
+
+// serveMetrics serves the metrics until stop is called, if that is asked for.
+func (f *following) serveMetrics(ctx context.Context, e *env, collector prometheus.Collector) (stop func(), err error) {
+	if f.metrics == "" {
+		return func() {}, nil
+	}
+	registry := prometheus.NewRegistry()
+	if err := registry.Register(collector); err != nil {
+		return nil, err
+	}
+	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", f.metrics)
+	if err != nil {
+		return nil, ui.About("--metrics "+f.metrics, err)
+	}
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_ = server.Serve(listener) // it ends with Close
+	}()
+	e.Notice("metrics at http://%s/metrics", listener.Addr())
+	return func() {
+		_ = server.Close() // nothing is lost
+		<-done
+	}, nil
+}
+
+// A bucket that is behind without a failure is logged after slowLag, and again after each slowLagEvery.
+const slowLag, slowLagEvery = 10 * time.Second, time.Minute
+
+// lagLog says when a bucket falls behind, and when it has caught up. It may be used concurrently.
+type lagLog struct {
+	url, name string
+	now       func() time.Time
+	say       func(format string, args ...any)
+
+	mu    sync.Mutex
+	since time.Time // as in bucketdb.Status
+	told  time.Time // when it last said that the bucket is behind; zero once that has caught up
+}
+
+func (l *lagLog) listen(s bucketdb.Status) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.since = s.Since
+	switch {
+	case s.Report == nil:
+	case s.Err != nil && !s.Again: // it is the command's own error
+	case s.Err != nil:
+		l.behind(ui.Explain(open.AboutStore(l.url, s.Err)) + "; trying again")
+	case !l.told.IsZero() && !l.isSlow():
+		l.told = time.Time{}
+		l.say("%s has caught up, to revision %d", l.name, s.Pushed)
+	}
+}
+
+// tick reports a push that neither fails nor ends, as on a slow line or at a server that hangs.
+func (l *lagLog) tick() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.isSlow() && l.now().Sub(l.told) >= slowLagEvery {
+		l.behind("still pushing")
+	}
+}
+
+func (l *lagLog) isSlow() bool { return !l.since.IsZero() && l.now().Sub(l.since) >= slowLag }
+
+func (l *lagLog) behind(why string) {
+	l.told = l.now()
+	l.say("%s has been behind since %s: %s", l.name, l.since.UTC().Format(time.RFC3339), why)
+}
+
+// adviseOnUnpushed says what to do after a last push that failed. It returns other errors as they are.
+func adviseOnUnpushed(err error, file string, to open.Place) error {
+	if !errors.Is(err, bucketdb.ErrNotPushed) {
+		return err
+	}
+	advice := "stardust push " + ui.ShellWord(file) + " " + ui.ShellWord(open.Redacted(to.Text))
+	return ui.Exit(ui.ExitFailed, fmt.Errorf("stopped while the bucket is behind; keep the file until %s has succeeded: %w", advice, err))
+}

@@ -1,0 +1,203 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os/exec"
+	"sync"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/child"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// The exit codes with which a shell reports a program that it cannot start.
+const exitNotExecutable, exitNotFound = 126, 127
+
+// replicating is a replicate command. It writes only to standard error: standard output is the program's.
+type replicating struct {
+	env             *env
+	file            string
+	to              open.Place
+	pace            following
+	gcEvery, gcKeep time.Duration
+}
+
+func (r *replicating) run(ctx context.Context, args []string) error {
+	program, err := child.New(args)
+	if err != nil {
+		return cannotRun(err)
+	}
+	defer program.Close()
+	program.Timeout, program.Warn = r.pace.stopTimeout, r.env.Warn
+	options, end, err := r.options(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+
+	// A signal interrupts only the start. Later ones are the program's, to which SIGHUP may mean "reload".
+	starting, interrupt := context.WithCancel(context.WithoutCancel(ctx))
+	defer interrupt()
+	disarm := context.AfterFunc(ctx, interrupt)
+	code, ran := 0, false
+	var unstarted error
+	err = bucketdb.Replicate(starting, r.file, r.connect, func(failed context.Context) error {
+		if !disarm() {
+			return context.Canceled
+		}
+		code, unstarted = program.Run(failed)
+		ran = true
+		return nil
+	}, options)
+	switch {
+	case unstarted != nil:
+		return cannotRun(unstarted)
+	case err == nil:
+		return ui.Exit(code, nil)
+	case !ran:
+		err = fmt.Errorf("%s was not started: %w", args[0], r.explain(err))
+		return ui.Stopped(ctx, err, args[0]+" was not started; the same command continues from here")
+	case errors.Is(err, bucketdb.ErrNotPushed):
+		r.env.Warn("%s has ended with the exit code %d", args[0], code)
+		return adviseOnUnpushed(r.explain(err), r.file, r.to)
+	}
+	return ui.Exit(ui.ExitFailed, fmt.Errorf("%s was stopped, since its commits cannot be pushed: %w", args[0], r.explain(err)))
+}
+
+// options returns those of the flags, with callbacks that keep the log. The caller calls end.
+func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions, end func(), err error) {
+	e := r.env
+	options := &bucketdb.ReplicateOptions{Open: e.Options(true), GCEvery: r.gcEvery, Collected: r.collected}
+	if err := e.GiveKeys(ctx, options.Open); err != nil {
+		return nil, nil, err
+	}
+	place, err := r.to.Absolute()
+	if err != nil {
+		return nil, nil, err
+	}
+	follow, stopWatching, err := r.pace.watch(ctx, e, r.to, e.Warn)
+	if err != nil {
+		return nil, nil, err
+	}
+	options.Follow = follow
+	options.Follow.Place = place
+	options.GC = &bucketdb.GCOptions{Grace: graceOf(r.gcKeep), Problem: e.Problem, Now: e.Now}
+
+	// The bar appears with the first bytes, after any prompt for a passphrase.
+	var bar *ui.Bar
+	var bytes int64
+	options.Progress = func(p bucketdb.Progress) {
+		if bar == nil {
+			bar = e.NewBar("restore", 0)
+		}
+		bytes = p.Bytes
+		showProgress(bar)(p)
+	}
+	endBar := sync.OnceFunc(func() {
+		if bar != nil {
+			bar.Done(bytes)
+		}
+	})
+	options.Ready = func(start bucketdb.Start) {
+		endBar()
+		r.ready(start)
+	}
+	return options, func() {
+		endBar()
+		stopWatching()
+	}, nil
+}
+
+// connect implements bucketdb.ConnectFunc, with the checks of push and clone.
+func (r *replicating) connect(ctx context.Context, db *stardust.DB, patient bool) (objectstore.Store, func() error, error) {
+	store, end, err := r.to.Connect(ctx, &r.env.Opener, patient)
+	if ui.IsUsage(err) {
+		err = &settingError{err}
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	store, err = r.unlock(ctx, store, db)
+	if err != nil {
+		_ = end() // nothing was written
+		return nil, nil, err
+	}
+	return store, end, nil
+}
+
+func (r *replicating) unlock(ctx context.Context, store objectstore.Store, db *stardust.DB) (objectstore.Store, error) {
+	e := r.env
+	if err := checkNewBucket(ctx, e, r.to, store, db != nil && db.Encrypted(), "add --encrypt, or leave the key out"); err != nil {
+		return nil, &settingError{err}
+	}
+	var err error
+	if db == nil || !db.Encrypted() { // or else GuardPush takes the file's key
+		store, err = e.UnlockNew(ctx, store, db)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if db == nil {
+		if err := checkPlainClone(ctx, e, store, r.file, &bucketdb.PullOptions{}); err != nil {
+			return nil, err
+		}
+	}
+	return e.GuardPush(ctx, r.to, store, db, false)
+}
+
+// settingError is a mistake in the command line, which must not pass for an outage.
+type settingError struct{ error }
+
+func (s *settingError) Unwrap() error        { return s.error }
+func (s *settingError) Is(target error) bool { return target == objectstore.ErrInvalidOption }
+
+// explain says whether an error is about the file or about the bucket.
+func (r *replicating) explain(err error) error {
+	if errors.Is(err, bucketdb.ErrEncrypted) {
+		return fmt.Errorf("%s is encrypted, and the database in %s is not", ui.Quote(r.file), r.name())
+	}
+	_, own := errors.AsType[*stardust.Error](err)
+	if own {
+		return ui.About(ui.Quote(r.file), open.Failure(r.file, err))
+	}
+	return open.AboutStore(r.to.Text, err)
+}
+
+func (r *replicating) name() string { return r.env.Name(open.Redacted(r.to.Text)) }
+
+func (r *replicating) ready(start bucketdb.Start) {
+	switch {
+	case start.First:
+		r.env.Warn("first start: %s had no database, so %s begins empty", r.name(), ui.Quote(r.file))
+	case start.Cloned != nil:
+		r.env.Notice("restored %s from %s, up to revision %d", ui.Quote(r.file), r.name(), start.Cloned.Revision)
+	case start.Pulled != nil:
+		r.env.Notice("%s was behind, and has caught up with %s, to revision %d", ui.Quote(r.file), r.name(), start.Pulled.Revision)
+	case start.Offline != nil:
+		r.env.Warn("starting with %s as it is: %v", ui.Quote(r.file), open.AboutStore(r.to.Text, start.Offline))
+	}
+}
+
+func (r *replicating) collected(report *bucketdb.GCReport, err error) {
+	switch {
+	case err != nil:
+		r.env.Warn("gc failed, and runs again in %v: %v", r.gcEvery, open.AboutStore(r.to.Text, err))
+	case frees(report):
+		r.env.Notice("gc freed %s in %s", ui.Size(freed(report)), r.name())
+	}
+}
+
+// cannotRun returns the error of a program that does not start, with a shell's exit code.
+func cannotRun(err error) error {
+	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+		return ui.Exit(exitNotFound, err)
+	}
+	return ui.Exit(exitNotExecutable, err)
+}
