@@ -36,6 +36,7 @@ func TestLibrary(t *testing.T) {
 	beside("DebAndRPM", l.testSystemPackages)
 	beside("Wheel", l.testWheel)
 	beside("DataTools", l.testDataTools)
+	beside("Django", l.testDjango)
 	beside("Tarballs", l.testTarballs)
 }
 

@@ -35,6 +35,7 @@ func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
 		"docs/tutorials/embed.md":   nil,
 		"docs/tutorials/backup.md":  {need.Curl},
 		"docs/tutorials/slatedb.md": {need.Curl, need.Python, need.SlateDBPython},
+		"docs/tutorials/service.md": {need.Curl, need.CC, need.MinIO, need.PythonData, need.Django},
 	} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			need.Ask(t, things...)
@@ -47,7 +48,7 @@ func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
 	}
 }
 
-// forThisMachine gives a page free ports, and takes its two downloads from the source tree.
+// forThisMachine gives a page free ports, and takes its downloads from the source tree.
 func forThisMachine(t *testing.T, page, source string) string {
 	t.Helper()
 	free := make(map[string]string)
@@ -60,8 +61,16 @@ func forThisMachine(t *testing.T, page, source string) string {
 	return strings.NewReplacer(
 		"$ go work init . /path/to/stardust\n", fmt.Sprintf("$ go work init . '%s'\n", source),
 		"$ python3 -m venv venv && . venv/bin/activate && pip install slatedb==0.17.0\n", fmt.Sprintf("$ export PYTHONPATH='%s/bin/_slatedb'\n", source),
+		"$ python3 -m venv venv && . venv/bin/activate && pip install -q django gunicorn /path/to/stardust/bindings/python\n", fmt.Sprintf(installForService, source),
 	).Replace(page)
 }
+
+// installForService builds and installs the wheel as the page does, and takes the rest from bin/. Another
+// user may own the source, so Go must not ask git about it. MinIO is told to reserve little memory.
+const installForService = `$ ln -s '%[1]s'/bin/minio '%[1]s'/bin/_python-data/bin/python3 '%[1]s'/bin/_python-data/bin/gunicorn ~/go/bin \
+	&& export PYTHONPATH=~/site:'%[1]s/bin/_django' PYTHONDONTWRITEBYTECODE=1 MINIO_CI_CD=on \
+	&& GOFLAGS="$GOFLAGS -buildvcs=false" python3 -m pip install -q --no-index --no-cache-dir --root-user-action=ignore --target ~/site '%[1]s/bindings/python'
+`
 
 // newHome returns the home of a user who has run "go install".
 func newHome(t *testing.T, program string) string {

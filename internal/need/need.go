@@ -53,6 +53,7 @@ const (
 	Jest            Thing = "jest"               // runs tests of programs for Node.js, by npm
 	Pip             Thing = "pip"                // a Python that has pip
 	PythonData      Thing = "python-data"        // conda-forge's Python with pandas, pyarrow, fsspec, DuckDB, zarr, xarray, gunicorn and pytest, in bin/
+	Django          Thing = "django"             // Django and Pillow for that Python, by pip, in bin/
 	Npm             Thing = "npm"                // packs and installs tarballs
 	Nfpm            Thing = "nfpm"               // makes the .deb and the .rpm, built into bin/
 	Dpkg            Thing = "dpkg-deb"           // unpacks the .deb
@@ -143,6 +144,7 @@ func entries() []entry {
 		{Jest, "the package for Node.js under Jest", deps + ", with npm", module("tools/jest/node_modules/jest")},
 		{Pip, "the wheel", "apt-get install python3-pip", pip},
 		{PythonData, "the wheel with pandas, pyarrow, fsspec and DuckDB", deps + ", with micromamba", built("_python-data/bin/python")},
+		{Django, "the storage for Django, and the tutorial of a service", deps + ", with micromamba", built("_django")},
 		{Npm, "the tarballs for Node.js", "install Node.js with npm", program("npm")},
 		{Nfpm, "the .deb and the .rpm", deps, built("nfpm")},
 		{Dpkg, "the files of the .deb", "apt-get install dpkg", program("dpkg-deb")},
@@ -158,7 +160,7 @@ func entries() []entry {
 		{FUSE, "the mount", "apt-get install fuse3; load the module fuse, or give the container /dev/fuse", fuse},
 		{SQLite3, "SQLite on the mount", "apt-get install sqlite3", program("sqlite3")},
 		{Git, "git on the mount", "apt-get install git", program("git")},
-		{Curl, "two of the tutorials", "apt-get install curl", program("curl")},
+		{Curl, "three of the tutorials", "apt-get install curl", program("curl")},
 		{Rsync, "rsync on the mount", "apt-get install rsync", program("rsync")},
 		{ACLTools, "that access lists and extended attributes are restored", "apt-get install acl attr", aclTools},
 		{ExFAT, "exports and pushes to a disk that ignores case", "as root, apt-get install exfat-fuse exfatprogs", exFAT},
