@@ -4,8 +4,12 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"io"
+	"log"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -142,6 +146,36 @@ func TestPushFollowFailsAloudIfItStaysBehind(t *testing.T) {
 	s.do("mkdir", "db", "last")
 	s.signal(p, syscall.SIGTERM)
 	s.mustEnd(p, 1, "stopped while the bucket is behind; keep the file until stardust push db")
+}
+
+func TestPushFollowIsStoppedWhileItOpensTheBucket(t *testing.T) {
+	s, server := newS3Site(t)
+	s.do("mkdir", "db", "first")
+	for _, answers := range []bool{false, true} {
+		asked, ask := context.WithCancel(t.Context())
+		allowed, allow := context.WithCancel(t.Context())
+		slow := httptest.NewServer(&httputil.ReverseProxy{
+			ErrorLog: log.New(io.Discard, "", 0),
+			Rewrite: func(r *httputil.ProxyRequest) {
+				ask()
+				<-allowed.Done()
+				r.Out.URL.Scheme, r.Out.URL.Host, _ = strings.Cut(server.Endpoint, "://")
+			},
+		})
+		t.Cleanup(slow.Close)
+		timeout := map[bool]string{false: "100ms", true: "1h"}[answers]
+		p := start(t, s.dir, "push", "db", strings.Replace(s.url, server.Endpoint, slow.URL, 1), "--follow", "--stop-timeout", timeout)
+		<-asked.Done()
+		s.signal(p, syscall.SIGTERM)
+		if !answers {
+			s.mustEnd(p, 1, "stopped while the bucket is behind")
+			allow()
+			continue
+		}
+		allow()
+		s.mustEnd(p, 0, "")
+		s.mustRestore("first/\n")
+	}
 }
 
 func TestReplicateReturnsTheExitCodeOfItsCommand(t *testing.T) {

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"syscall"
 
 	"github.com/stardustdb/stardust"
@@ -44,6 +46,9 @@ func (p *pushing) follow(ctx context.Context, args []string, pace *following) er
 			}
 			return bucketdb.Follow(ctx, db, store, &options)
 		})
+		if opening != ctx && errors.Is(err, context.Canceled) { // the bucket did not open in time
+			err = fmt.Errorf("%w within %v", bucketdb.ErrNotPushed, pace.stopTimeout)
+		}
 		return adviseOnUnpushed(err, args[0], to)
 	})
 }
