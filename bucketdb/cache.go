@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/newfile"
+	"github.com/stardustdb/stardust/internal/status"
 	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -211,7 +212,7 @@ func erasePurges(ctx context.Context, db *stardust.DB) (erase func()) {
 
 // isDiskFull reports whether a local disk is full, other than that of a store.
 func isDiskFull(err error) bool {
-	full := hasCode(err, stardust.CodeNoSpace) || system.IsFull(err)
+	full := status.HasCause(err, stardust.CodeNoSpace) || system.IsFull(err)
 	return full && !errors.Is(err, objectstore.ErrNoSpace)
 }
 

@@ -131,3 +131,9 @@ func (e *Error) Is(target error) bool {
 	}
 	return false
 }
+
+// HasCause reports whether an error, or any Error that it wraps, has a code.
+func HasCause(err error, code string) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && (e.Code == code || HasCause(e.Err, code))
+}

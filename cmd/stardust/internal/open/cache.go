@@ -9,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/status"
 	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -29,7 +30,7 @@ func fullCache(err error) error {
 
 // isFull reports whether a local disk is full, other than that of a store.
 func isFull(err error) bool {
-	full := hasCode(err, stardust.CodeNoSpace) || system.IsFull(err)
+	full := status.HasCause(err, stardust.CodeNoSpace) || system.IsFull(err)
 	return full && !errors.Is(err, objectstore.ErrNoSpace)
 }
 
