@@ -225,16 +225,3 @@ func (v *View) NewestChunks(fn func(*Chunk) bool) error {
 func (v *View) CopyTo(dsn string) error {
 	return translate(v.conn.sq.Backup("main", dsn))
 }
-
-// LastChunkRow returns the largest row id of a chunk, which is at least their number.
-func (v *View) LastChunkRow() (int64, error) { return v.conn.number(`SELECT max(id) FROM chunk`) }
-
-// LastChunk returns the chunk whose record has the highest offset in the file.
-func (v *View) LastChunk() (c Chunk, found bool, err error) {
-	err = v.conn.query(selectChunks+`WHERE id = (SELECT id FROM chunk ORDER BY offset DESC LIMIT 1)`,
-		func(s *sqlite3.Stmt) (bool, error) {
-			found = true
-			return false, scanChunk(s, &c)
-		})
-	return c, found, err
-}

@@ -120,5 +120,7 @@ func (e *Engine) Close() error {
 	if e.guest != nil {
 		e.guest.link.close()
 	}
+	e.stopListing()
+	e.Heap.Close() // it may be reading the tables
 	return errors.Join(e.Catalog.Close(), e.close())
 }

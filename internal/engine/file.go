@@ -27,9 +27,13 @@ const (
 type File struct {
 	Container *container.Container
 	Heap      *heap.Heap
+
+	stopListing context.CancelFunc // of the live records
 }
 
-func newFile(c *container.Container) *File { return &File{c, heap.New(c)} }
+func newFile(c *container.Container) *File {
+	return &File{Container: c, Heap: heap.New(c), stopListing: func() {}}
+}
 
 // close ends the heap's background work, then closes the file.
 func (f *File) close() error {
@@ -55,44 +59,58 @@ func (f *File) Size() (int64, error) {
 // adopt tells the heap which records are live, so that it may use the rest, and
 // refuses a file that is shorter than its records reach.
 //
-// After a clean close the superblock says how long the file must be, and the rows are read only
-// when that is worth it, since it takes time in proportion to the chunks.
+// The rows are read only when that is worth it, since it takes time in proportion to the chunks.
+// Until then new records go after the file's end, which is safe once no row names anything there.
+// After a clean close the superblock says so. After a kill only the rows do.
 func (f *File) adopt(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
-	if f.Container.Settled() {
-		if readOnly {
-			return nil
+	settled := f.Container.Settled()
+	var end int64
+	var err error
+	if !settled {
+		end, err = f.lastRecord(v)
+		if err == nil {
+			err = f.Container.CheckEnd(end)
 		}
-		rows, err := v.LastChunkRow()
-		if err != nil {
-			return err
-		}
-		patience := int64(0)
-		if rows > fewChunks {
-			patience = smallJob
-		}
-		read := func(fn func(*catalog.View) error) error { return c.Read(context.Background(), catalog.Live, fn) }
-		f.Heap.SetLiveLater(liveRecords(read), patience)
-		return nil
 	}
-	end, err := f.lastRecord(v)
+	if err != nil || readOnly {
+		return err
+	}
+	many, err := v.HasMoreChunks(fewChunks)
 	if err != nil {
 		return err
 	}
-	if err := f.Container.CheckEnd(end); err != nil || readOnly {
-		return err
+	if !settled && (!many || !f.mayKeepTail(end)) {
+		now := func(fn func(*catalog.View) error) error { return fn(v) }
+		return f.Heap.SetLive(liveRecords(context.Background(), now))
 	}
-	return f.Heap.SetLive(liveRecords(func(fn func(*catalog.View) error) error { return fn(v) }))
+	patience := int64(0)
+	if many {
+		patience = smallJob
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	f.stopListing = cancel
+	later := func(fn func(*catalog.View) error) error { return c.Read(ctx, catalog.Live, fn) }
+	f.Heap.SetLiveLater(liveRecords(ctx, later), patience)
+	return nil
 }
 
-// liveRecords yields the locations that the rows of chunks name.
-func liveRecords(read tree.Reader) iter.Seq2[heap.Location, error] {
+// mayKeepTail reports whether a file that was not closed may keep what follows its last record, which
+// ends at end. Cutting that off takes all rows, since a page that is out of date may hide one. It is
+// worth it after a large upload, and in a file that has lost commits.
+func (f *File) mayKeepTail(end int64) bool {
+	c := f.Container
+	for _, e := range c.Reserved() {
+		end = max(end, e.End())
+	}
+	return c.Tail()-end <= smallJob && c.Accepted() == nil && !c.WithoutLastCommit()
+}
+
+// liveRecords yields the locations that the rows of chunks name, until ctx ends.
+func liveRecords(ctx context.Context, read tree.Reader) iter.Seq2[heap.Location, error] {
 	return func(yield func(heap.Location, error) bool) {
 		more := true
 		err := read(func(v *catalog.View) error {
-			if err := v.CheckNoChunkIsMissing(); err != nil {
-				return err
-			}
-			return v.Chunks(0, func(c *catalog.Chunk) bool {
+			return v.EveryChunk(ctx, func(c *catalog.Chunk) bool {
 				more = !c.Local() || yield(payload.Place(c), nil)
 				return more
 			})

@@ -199,6 +199,7 @@ func (t *ImportTarget) Store(ctx context.Context, from io.Reader) (importer.Cont
 	if t.dry {
 		return hashContent(from)
 	}
+	t.engine.Heap.Pace()
 	u, err := t.engine.Payloads.NewUpload(ctx)
 	if err != nil {
 		return nil, err

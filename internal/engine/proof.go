@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
@@ -17,6 +18,8 @@ import (
 const (
 	proofChunks = 20_000
 	proofBytes  = 256 << 20
+	// To examine so many takes about as long as to find out which were acknowledged.
+	proofBlindly = 256
 )
 
 // proof checks a file that was not closed cleanly for missing chunks of its last
@@ -36,9 +39,14 @@ func (e *Engine) proof(ctx context.Context, v *catalog.View) error {
 	}
 	chunks, bytes := 0, int64(0)
 	var missing error
+	// This chunk and all older ones were durable before any copy began: they can have only plain damage.
+	acknowledged := sync.OnceValue(func() int64 { return e.lastAcknowledgedChunk(ctx) })
 	err := v.NewestChunks(func(c *catalog.Chunk) bool {
 		if !c.Local() {
 			return true
+		}
+		if chunks >= proofBlindly && c.ID <= acknowledged() {
+			return false
 		}
 		chunks++
 		bytes += min(c.Size, heap.BlockSize)
@@ -46,8 +54,7 @@ func (e *Engine) proof(ctx context.Context, v *catalog.View) error {
 		if err == nil || !payload.IsDamage(err) {
 			return chunks < proofChunks && bytes < proofBytes
 		}
-		// This chunk and all older ones were durable before any copy began: it is plain damage.
-		if c.ID > e.lastAcknowledgedChunk(ctx) {
+		if c.ID > acknowledged() {
 			missing = fmt.Errorf("%w: chunk %v of its last commits is not there: %w", container.ErrTornCopy, c.Digest, err)
 		}
 		return false

@@ -81,16 +81,18 @@ type Heap struct {
 	bytes   int64  // appended since the last sync began
 	ahead   bool   // a sync ahead is under way
 
-	work sync.WaitGroup // the sync ahead
+	work sync.WaitGroup // the sync ahead, and Learn in the background
 
 	syncs syncGroup
 
 	// See SetLiveLater.
-	live     iter.Seq2[Location, error]
-	learning sync.Mutex   // held while live is listed
-	ignorant atomic.Bool  // live was not listed yet
-	unknown  int64        // while ignorant, nothing before this offset counts as free
-	patience atomic.Int64 // how many more bytes may be appended while ignorant
+	live       iter.Seq2[Location, error]
+	learning   sync.Mutex   // held while live is listed
+	background sync.Once    // starts to list it
+	ignorant   atomic.Bool  // live was not listed yet
+	unknown    int64        // while ignorant, nothing before this offset counts as free
+	patience   atomic.Int64 // how many more bytes may be appended before live is listed
+	overtake   atomic.Bool  // small chunks need not wait for live
 }
 
 // record holds the information needed to rewrite a record.
@@ -116,6 +118,10 @@ func (h *Heap) Append(digest digest.Digest, data []byte) (Location, error) {
 	if len(data) > MaxSize {
 		return Location{}, fmt.Errorf("append a chunk of %d bytes: the maximum is %d", len(data), MaxSize)
 	}
+	err := h.admit(int64(len(data))) // before it takes a packer, which small chunks need too
+	if err != nil {
+		return Location{}, err
+	}
 	if h.packers != nil && len(data) >= leastPacked {
 		if loc, packed, err := h.appendPacked(digest, data); packed {
 			return loc, err
@@ -137,18 +143,21 @@ func (h *Heap) appendPacked(digest digest.Digest, data []byte) (loc Location, pa
 	return loc, true, err
 }
 
-// write writes a record, and first learns the free space if that is due.
+// write writes a record that was admitted. If that fails at the file's end, it looks for free space.
 func (h *Heap) write(head *header, body []byte) (Location, error) {
-	if h.ignorant.Load() && h.patience.Add(-head.stored()) >= 0 {
-		loc, err := h.place(head, body)
-		if err == nil {
-			return loc, nil
-		}
-		// The disk may be full while the file has room. The failed range would be taken again first.
-		_ = h.Shrink()
+	if !h.ignorant.Load() {
+		return h.place(head, body)
 	}
-	if err := h.Learn(); err != nil {
-		return Location{}, fmt.Errorf("append a chunk of %d bytes: %w", head.size, err)
+	h.patience.Add(-head.stored())
+	loc, err := h.place(head, body)
+	if err == nil {
+		return loc, nil
+	}
+	// The disk may be full while the file has room. The failed range would be taken again first.
+	_ = h.Shrink()
+	err = h.learnFor(head.size)
+	if err != nil {
+		return Location{}, err
 	}
 	return h.place(head, body)
 }

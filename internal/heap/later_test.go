@@ -3,8 +3,10 @@ package heap_test
 import (
 	"crypto/sha256"
 	"errors"
+	"iter"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stardustdb/stardust/internal/heap"
 	"github.com/stardustdb/stardust/internal/noise"
@@ -64,9 +66,12 @@ func TestASmallJobAppendsWithoutTheLiveRecords(t *testing.T) {
 	}, 35_000)
 	kept, freed, last := appendTo(t, h, noise.Bytes(3, 10_000)), appendTo(t, h, noise.Bytes(4, 10_000)), appendTo(t, h, noise.Bytes(5, 10_000))
 	h.Free(freed)
+	h.Pace()
 	if asked != 0 || kept.Offset <= gap.Offset {
 		t.Fatalf("asked %d times; the first record lies at %d, the file's last at %d", asked, kept.Offset, gap.Offset)
 	}
+	beyond := appendTo(t, h, noise.Bytes(9, 11_000)) // it fits neither the patience nor a free range
+	h.Pace()
 	reused := map[int64]bool{}
 	for seed := range uint64(2) {
 		reused[appendTo(t, h, noise.Bytes(6+seed, 10_000)).Offset] = true
@@ -78,6 +83,81 @@ func TestASmallJobAppendsWithoutTheLiveRecords(t *testing.T) {
 	readBack(t, h, a, noise.Bytes(1, 10_000))
 	readBack(t, h, kept, noise.Bytes(3, 10_000))
 	readBack(t, h, last, noise.Bytes(5, 10_000))
+	readBack(t, h, beyond, noise.Bytes(9, 11_000))
+}
+
+// slowly is a list of live records that takes until proceed is closed, and then ends with an error, which may be nil.
+func slowly(proceed <-chan struct{}, failure error, live ...heap.Location) iter.Seq2[heap.Location, error] {
+	return func(yield func(heap.Location, error) bool) {
+		<-proceed
+		if failure != nil {
+			yield(heap.Location{}, failure)
+			return
+		}
+		listed(live)(yield)
+	}
+}
+
+// The bubble reports a deadlock if a small chunk waits for the only packer, and the test times out if it waits for the list.
+func TestSmallChunksAreAppendedWhileALargeOneWaitsForTheLiveRecords(t *testing.T) {
+	c := file(t, nil)
+	first := heap.New(c)
+	large := make([]byte, 1<<20)
+	gap, last := appendTo(t, first, large), appendTo(t, first, noise.Bytes(1, 10))
+
+	synctest.Test(t, func(t *testing.T) {
+		h := heap.New(c)
+		defer h.Close()
+		err := h.Compress(1, 2<<20)
+		if err != nil {
+			t.Fatal(err)
+		}
+		proceed := make(chan struct{})
+		h.SetLiveLater(slowly(proceed, nil, last), 10)
+		placed := make(chan heap.Location)
+		go func() {
+			at, err := h.Append(sha256.Sum256(large), large)
+			if err != nil {
+				t.Error(err)
+			}
+			placed <- at
+		}()
+		synctest.Wait()
+		small := appendTo(t, h, noise.Bytes(2, 1000))
+		close(proceed)
+		at := <-placed
+		if at.Offset != gap.Offset || small.Offset <= last.Offset {
+			t.Errorf("the large record lies at %d, the free range at %d; the small one at %d, the last at %d",
+				at.Offset, gap.Offset, small.Offset, last.Offset)
+		}
+		appendTo(t, h, noise.Bytes(3, 2<<20))
+		readBack(t, h, small, noise.Bytes(2, 1000))
+		readBack(t, h, last, noise.Bytes(1, 10))
+	})
+}
+
+func TestSmallChunksHaveTheLiveRecordsListedInTheBackground(t *testing.T) {
+	for _, failure := range []error{nil, errors.New("the list cannot be read")} {
+		c := file(t, nil)
+		first := heap.New(c)
+		gap, last := appendTo(t, first, noise.Bytes(1, 10_000)), appendTo(t, first, noise.Bytes(2, 10))
+
+		synctest.Test(t, func(t *testing.T) {
+			h := heap.New(c)
+			defer h.Close()
+			proceed := make(chan struct{})
+			h.SetLiveLater(slowly(proceed, failure, last), 10)
+			meanwhile := appendTo(t, h, noise.Bytes(3, 1000))
+			close(proceed)
+			synctest.Wait()
+			data := noise.Bytes(4, 1000)
+			at, err := h.Append(sha256.Sum256(data), data)
+			if !errors.Is(err, failure) || err == nil && at.Offset != gap.Offset {
+				t.Errorf("after a list that ended with %v: the record lies at %d, the free range at %d: %v", failure, at.Offset, gap.Offset, err)
+			}
+			readBack(t, h, meanwhile, noise.Bytes(3, 1000))
+		})
+	}
 }
 
 // fullAt is a file on a disk that has no room past an offset.

@@ -36,15 +36,55 @@ func (h *Heap) SetLive(live iter.Seq2[Location, error]) error {
 	return nil
 }
 
-// SetLiveLater is SetLive for a file at rest, with nothing after its last record. Listing the
-// records takes time in proportion to their number, so the first patience bytes are appended
-// at the file's end without it. The Append that exceeds them goes through live, and so does one
-// that fails at the end. While live fails, nothing more can be appended.
+// smallChunk is the size of the largest chunk that does not wait for the live records, in bytes.
+const smallChunk = 256 << 10
+
+// SetLiveLater is SetLive for a file that reaches as far as its records do. It cuts nothing off.
+//
+// Listing the records takes time in proportion to their number, so the first patience bytes are
+// appended at the file's end without it. The Append that exceeds them has live listed. A large chunk
+// waits for that, and so does one that fails at the end. Small chunks go on to the file's end
+// meanwhile, unless patience is zero. While live fails, nothing more can be appended.
+//
+// live may run in the background, and Close waits for it.
 func (h *Heap) SetLiveLater(live iter.Seq2[Location, error], patience int64) {
 	h.live = live
 	h.unknown = h.file.Tail()
 	h.patience.Store(patience)
+	h.overtake.Store(patience > 0)
 	h.ignorant.Store(true)
+}
+
+// admit returns when a chunk of a size may be written. SetLiveLater has the rules.
+func (h *Heap) admit(size int64) error {
+	if !h.ignorant.Load() || size <= h.patience.Load() {
+		return nil
+	}
+	if size > smallChunk || !h.overtake.Load() {
+		h.patience.Store(0)
+		return h.learnFor(size)
+	}
+	h.background.Do(func() {
+		h.work.Go(func() { _ = h.Learn() }) // the next Append tries again, and gets the error
+	})
+	return nil
+}
+
+// learnFor is Learn for the Append of a chunk of a size.
+func (h *Heap) learnFor(size int64) error {
+	err := h.Learn()
+	if err != nil {
+		return fmt.Errorf("append a chunk of %d bytes: %w", size, err)
+	}
+	return nil
+}
+
+// Pace waits for the live records if the patience of SetLiveLater is used up. A caller with very
+// many small chunks calls it between them, or they would all go to the file's end.
+func (h *Heap) Pace() {
+	if h.patience.Load() < 0 {
+		_ = h.Learn() // the next Append gets the error
+	}
 }
 
 // Learn asks for the live records, if SetLiveLater has postponed that.
@@ -59,6 +99,7 @@ func (h *Heap) Learn() error {
 	}
 	gaps, end, err := h.gapsBefore(h.unknown, h.live)
 	if err != nil {
+		h.overtake.Store(false)
 		return err
 	}
 	gaps.add(end, h.unknown-end)
@@ -146,7 +187,8 @@ func (h *Heap) usedSpans(live iter.Seq2[Location, error]) ([]span, error) {
 // withLeaving adds the records that Leave was told of, unless the catalog still had them.
 func (h *Heap) withLeaving(used []span) []span {
 	h.mu.Lock()
-	defer h.mu.Unlock()
-	used = slices.DeleteFunc(used, func(s span) bool { return h.leaving[s.begin] == s })
-	return slices.AppendSeq(used, maps.Values(h.leaving))
+	leaving := maps.Clone(h.leaving) // appends must not wait for a pass over all records
+	h.mu.Unlock()
+	used = slices.DeleteFunc(used, func(s span) bool { return leaving[s.begin] == s })
+	return slices.AppendSeq(used, maps.Values(leaving))
 }

@@ -128,6 +128,9 @@ func (h *Heap) loadChunk(loc Location, digest digest.Digest, body []byte) (*head
 // bytes. The error wraps ErrCorrupt when the record is not that chunk.
 func (h *Heap) Copy(loc Location, digest digest.Digest, buffer []byte, to *Heap) (Location, error) {
 	head, err := h.loadChunk(loc, digest, buffer)
+	if err == nil {
+		err = to.admit(loc.Size)
+	}
 	if err != nil {
 		return Location{}, err
 	}

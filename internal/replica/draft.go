@@ -58,6 +58,7 @@ func (t *Draft) Add(ctx context.Context, c Chunk, data []byte) error {
 	if err != nil {
 		return err
 	}
+	t.db.parts.Heap.Pace()
 	location, err := t.db.parts.Heap.Append(c.Digest, data)
 	if err == nil {
 		t.mu.Lock()
