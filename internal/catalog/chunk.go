@@ -165,14 +165,19 @@ func (t *Tx) MoveChunk(id, offset, stored int64) error {
 	if err != nil {
 		return err
 	}
-	old := c
+	return t.MoveKnownChunk(&c, offset, stored)
+}
+
+// MoveKnownChunk is MoveChunk for a caller that has read the row, which has not changed since.
+func (t *Tx) MoveKnownChunk(old *Chunk, offset, stored int64) error {
+	c := *old
 	c.Offset, c.Stored = offset, stored
 	if err := t.allow(&c); err != nil {
 		return err
 	}
-	t.conn.uncommitted.countChunk(&old, -1)
+	t.conn.uncommitted.countChunk(old, -1)
 	t.conn.uncommitted.countChunk(&c, 1)
-	return t.conn.exec(`UPDATE chunk SET offset = ?, size = ?, crc = ? WHERE id = ?`, offset, c.sizes(), c.sum().sum(), id)
+	return t.conn.exec(`UPDATE chunk SET offset = ?, size = ?, crc = ? WHERE id = ?`, offset, c.sizes(), c.sum().sum(), c.ID)
 }
 
 // allow raises the tables to version 3 before the first compressed chunk is referenced:

@@ -44,10 +44,13 @@ func (v *View) LastChunk() (c Chunk, found bool, err error) {
 		bound = `SELECT max(offset) FROM (SELECT offset FROM chunk ORDER BY id DESC LIMIT 64)`
 		last  = `SELECT id FROM chunk WHERE offset >= (` + bound + `) ORDER BY offset DESC LIMIT 1`
 	)
-	err = v.conn.query(selectChunks+`WHERE id = (`+last+`)`,
-		func(s *sqlite3.Stmt) (bool, error) {
-			found = true
-			return false, scanChunk(s, &c)
-		})
+	var id int64
+	err = v.conn.query(last, func(s *sqlite3.Stmt) (bool, error) {
+		id, found = s.ColumnInt64(0), true
+		return false, nil
+	})
+	if err == nil && found {
+		c, err = v.Chunk(id)
+	}
 	return c, found, err
 }

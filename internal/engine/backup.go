@@ -7,16 +7,21 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/heap"
 	"github.com/stardustdb/stardust/internal/payload"
 )
 
-// backupBatch is how many chunks of a backup become durable together.
-const backupBatch = 256
+// The chunks of a backup become durable in batches, of at most so many chunks and about so many bytes.
+const (
+	backupChunks = 16_000
+	backupBytes  = 256 << 20
+)
 
 // Backup copies the database as it is now to a new file, and verifies every chunk on the
 // way. Progress, which may be nil, gets one call at a time.
@@ -75,17 +80,37 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	if err != nil {
 		return err
 	}
-	err = copied.Sound(ctx)
-	if err == nil {
-		err = copied.Write(ctx, func(tx *catalog.Tx) error { return tx.DropDepartedExcept(catalog.Departed{}) })
-	}
-	if err == nil {
-		err = b.copyChunks(ctx, copied, target)
-	}
+	err = whileChecking(ctx, copied, func(ctx context.Context) error {
+		err := copied.Write(ctx, func(tx *catalog.Tx) error { return tx.DropDepartedExcept(catalog.Departed{}) })
+		if err != nil {
+			return err
+		}
+		return b.copyChunks(ctx, copied, target)
+	})
 	if err == nil { // what the file lacked came from the bucket
 		err = copied.Write(ctx, (*catalog.Tx).MakeWhole)
 	}
 	return errors.Join(err, copied.Close())
+}
+
+// whileChecking runs work beside a check of the tables as they were before it. With small files
+// the two take equally long. A problem of the tables ends the work, and is the error.
+func whileChecking(ctx context.Context, tables *catalog.Catalog, work func(context.Context) error) error {
+	workCtx, stop := context.WithCancel(ctx)
+	defer stop()
+	var working errgroup.Group
+	problem := tables.Read(ctx, catalog.Live, func(v *catalog.View) error {
+		_, err := v.LastRevision() // the snapshot begins with its first query
+		if err != nil {
+			return err
+		}
+		working.Go(func() error { return work(workCtx) })
+		return v.FirstProblem(ctx)
+	})
+	if problem != nil {
+		stop()
+	}
+	return cmp.Or(problem, working.Wait())
 }
 
 // copyChunks copies the chunks that the copied rows name, in batches, and
@@ -93,22 +118,26 @@ func (b *backup) write(ctx context.Context, target *File) error {
 func (b *backup) copyChunks(ctx context.Context, to *catalog.Catalog, target *File) error {
 	for after := int64(0); ; {
 		var batch []catalog.Chunk
+		var bytes int64
 		err := to.ReadOne(ctx, catalog.Live, func(v *catalog.View) error {
 			return v.Chunks(after, func(c *catalog.Chunk) bool {
 				batch = append(batch, *c)
-				return len(batch) < backupBatch
+				bytes += c.Size
+				return len(batch) < backupChunks && bytes < backupBytes
 			})
 		})
 		if err != nil || len(batch) == 0 {
 			return err
 		}
 		after = batch[len(batch)-1].ID
-		if err := b.copyBatch(ctx, batch, target); err != nil {
+		copies, err := b.copyBatch(ctx, batch, target)
+		if err != nil {
 			return err
 		}
 		err = to.Write(ctx, func(tx *catalog.Tx) error {
-			for _, c := range batch {
-				if err := tx.MoveChunk(c.ID, c.Offset, c.Stored); err != nil {
+			for i, at := range copies {
+				err := tx.MoveKnownChunk(&batch[i], at.Offset, at.Stored)
+				if err != nil {
 					return err
 				}
 			}
@@ -120,30 +149,42 @@ func (b *backup) copyChunks(ctx context.Context, to *catalog.Catalog, target *Fi
 	}
 }
 
-// copyBatch copies chunks and sets their new offsets.
-func (b *backup) copyBatch(ctx context.Context, batch []catalog.Chunk, target *File) error {
+// copyBatch copies chunks, and returns where each copy is.
+func (b *backup) copyBatch(ctx context.Context, batch []catalog.Chunk, target *File) ([]heap.Location, error) {
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(runtime.GOMAXPROCS(0))
 	plan := b.engine.Payloads.NewPlan(ctx)
 	defer plan.Close()
 	reads := plan.AddMissing(batch)
-	for i := range batch {
-		group.Go(func() error { return b.copyChunk(ctx, &batch[i], reads[i], target) })
+	copies := make([]heap.Location, len(batch))
+	var taken atomic.Int64 // the workers take the chunks in order, as the plan needs
+	for range runtime.GOMAXPROCS(0) {
+		group.Go(func() (err error) {
+			for err == nil {
+				i := taken.Add(1) - 1
+				if i >= int64(len(batch)) {
+					break
+				}
+				copies[i], err = b.copyChunk(ctx, &batch[i], reads[i], target)
+			}
+			return err
+		})
 	}
-	if err := group.Wait(); err != nil {
-		return err
+	err := group.Wait()
+	if err != nil {
+		return nil, err
 	}
-	return target.Heap.Sync()
+	return copies, target.Heap.Sync()
 }
 
 // copyChunk copies one chunk. planned is nil unless that is on its way from the bucket.
-func (b *backup) copyChunk(ctx context.Context, c *catalog.Chunk, planned *payload.PlannedRead, target *File) error {
-	if err := payload.CheckSize(c); err != nil {
-		return err
+func (b *backup) copyChunk(ctx context.Context, c *catalog.Chunk, planned *payload.PlannedRead, target *File) (heap.Location, error) {
+	err := cmp.Or(ctx.Err(), payload.CheckSize(c))
+	if err != nil {
+		return heap.Location{}, err
 	}
 	buffer, err := b.engine.Payloads.Buffer(ctx, c.Size, "the backup's buffer")
 	if err != nil {
-		return err
+		return heap.Location{}, err
 	}
 	defer buffer.Release()
 	location, gone, err := b.engine.Payloads.CopyStored(ctx, c, planned, buffer.Data, target.Heap)
@@ -151,11 +192,10 @@ func (b *backup) copyChunk(ctx context.Context, c *catalog.Chunk, planned *paylo
 		err = fmt.Errorf("chunk %v %w", c.Digest, ErrOvertaken)
 	}
 	if err != nil {
-		return err
+		return heap.Location{}, err
 	}
-	c.Offset, c.Stored = location.Offset, location.Stored
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.progress.step(location.Size, b.report)
-	return nil
+	return location, nil
 }

@@ -110,6 +110,12 @@ func (s *Store) CopyStored(ctx context.Context, c *catalog.Chunk, planned *Plann
 			return copied, false, err
 		}
 	}
+	if c.Local() { // most chunks are where their row said
+		copied, err = s.heap.Copy(Place(c), c.Digest, buffer[:c.Stored], to)
+		if err == nil {
+			return copied, false, nil
+		}
+	}
 	gone, err = s.withStored(ctx, c, func(c *catalog.Chunk) (err error) {
 		copied, err = s.heap.Copy(Place(c), c.Digest, buffer[:c.Stored], to)
 		return err
