@@ -79,6 +79,8 @@ type Container struct {
 	tail    int64      // where the next range is taken from
 	strayed bool       // a move of the trailer failed: a copy may be in a range not known to be free
 	closed  bool
+
+	leftovers []Extent // see Leftovers
 }
 
 // Path returns the absolute path of the file, without symbolic links.

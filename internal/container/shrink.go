@@ -103,6 +103,7 @@ func (c *Container) TrimPages() ([]Extent, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.leaveOver(from, at)
 	c.log.Debug("released space for SQLite pages", "path", c.path, "extents", len(gone)-1)
 	return gone, nil
 }

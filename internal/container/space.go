@@ -141,11 +141,11 @@ func (c *Container) CheckEnd(end int64) error {
 }
 
 // Reserved returns the ranges that are not records: the head of the file, the
-// extents of SQLite's pages and the trailer, in order.
+// extents of SQLite's pages, the trailer, and the leftovers that nobody has taken yet, in order.
 func (c *Container) Reserved() []Extent {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	ranges := c.super.reserved()
+	ranges := append(c.super.reserved(), c.leftovers...)
 	slices.SortFunc(ranges, func(a, b Extent) int { return cmp.Compare(a.Offset, b.Offset) })
 	return ranges
 }
@@ -200,11 +200,35 @@ func (c *Container) growPages(need int64) error {
 		c.untake(from, taken)
 		return err
 	}
+	old := c.super.trailer
 	if err := c.moveTrailer(longer, e.End(), func() { c.untake(from, taken) }); err != nil {
 		return err
 	}
+	if old != 0 {
+		c.leaveOver(old, old+trailerSize)
+	}
+	c.leaveOver(from, off)
 	c.log.Debug("added space for SQLite pages", "path", c.path, "offset", off, "size", size)
 	return nil
+}
+
+// leaveOver notes a range for Leftovers. c.mu is held.
+func (c *Container) leaveOver(from, until int64) {
+	from = align(from, c.super.recordUnit())
+	if from < until {
+		c.leftovers = append(c.leftovers, Extent{from, until - from})
+	}
+}
+
+// Leftovers hands over the ranges that growing and trimming the pages have left unused since the
+// last call: former trailers, and the gaps before ranges that begin at a page. They lie between the
+// extents, so the file cannot be truncated below them until the caller frees them.
+func (c *Container) Leftovers() []Extent {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	ranges := c.leftovers
+	c.leftovers = nil
+	return ranges
 }
 
 // untake gives a range back when it is still the last one that was taken.

@@ -171,8 +171,10 @@ func (c *compaction) settle() error {
 		return err
 	}
 	gone, err := f.Container.TrimPages()
-	f.Heap.Release(gone...)
-	return err
+	if err != nil {
+		return err
+	}
+	return f.Heap.Shorten(f.Container, append(gone, f.Container.Leftovers()...)...)
 }
 
 // step runs fn between two commits.
@@ -185,19 +187,7 @@ func (c *compaction) step(ctx context.Context, fn func() error) error {
 // be truncated below it.
 func (c *compaction) lowerTrailer(ctx context.Context) error {
 	f := c.engine.File
-	return c.step(ctx, func() error {
-		earliest, now := f.Container.LowestTrailer()
-		at, ok := f.Heap.TakeLowest(container.TrailerSize, container.PageSize, earliest, now)
-		if !ok {
-			return nil
-		}
-		old, err := f.Container.LowerTrailer(at)
-		if err != nil {
-			return err // a slot may reference the allocated space; it is free at the next open
-		}
-		f.Heap.Release(old)
-		return nil
-	})
+	return c.step(ctx, func() error { return f.Heap.Shorten(f.Container) })
 }
 
 // giveBack cuts off the free space at the end, and turns the other free ranges into

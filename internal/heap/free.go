@@ -2,6 +2,7 @@ package heap
 
 import (
 	"math/bits"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/invariants"
 )
@@ -14,6 +15,7 @@ type free struct {
 	// classes lists where ranges begin by the binary logarithm of their size. Stale
 	// entries are skipped when encountered.
 	classes [63][]int64
+	listed  int // at least the number of entries in classes
 	total   int64
 }
 
@@ -40,6 +42,26 @@ func (f *free) add(off, n int64) {
 	f.size[off], f.begin[off+n] = n, off
 	f.classes[class(n)] = append(f.classes[class(n)], off)
 	f.total += n
+	f.listed++
+	if f.listed > 4*len(f.size)+1024 {
+		f.dropStale()
+	}
+}
+
+// dropStale leaves one entry for each range in classes. take never comes across most of the stale ones.
+func (f *free) dropStale() {
+	seen := make(map[int64]bool, len(f.size))
+	for c, list := range f.classes {
+		f.classes[c] = slices.DeleteFunc(list, func(off int64) bool {
+			size, ok := f.size[off]
+			if !ok || class(size) != c || seen[off] {
+				return true
+			}
+			seen[off] = true
+			return false
+		})
+	}
+	f.listed = len(f.size)
 }
 
 // last takes the range that ends at end, if there is one, and returns where it

@@ -52,3 +52,19 @@ func TestFreeRangesAgreeWithAMap(t *testing.T) {
 		t.Errorf("not one range at the end: %v", f.size)
 	}
 }
+
+func TestFreeRangesTakeBoundedMemory(t *testing.T) {
+	f := newFree()
+	f.add(0, 1<<20)
+	for range 100_000 {
+		off, _ := f.take(1000)
+		f.add(off, 1000)
+	}
+	entries := 0
+	for _, list := range f.classes {
+		entries += len(list)
+	}
+	if entries > 2000 {
+		t.Errorf("%d entries for %d ranges", entries, len(f.size))
+	}
+}

@@ -30,21 +30,39 @@ func (h *Heap) HasRetired() bool {
 	return len(h.retired) > 0
 }
 
-// Release frees ranges of the file that held something other than records.
-func (h *Heap) Release(ranges ...container.Extent) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, e := range ranges {
-		h.free.add(e.Offset, e.Size)
-	}
+// Trailer is what must come after the other parts of a file. *container.Container has one.
+type Trailer interface {
+	// LowestTrailer returns its lowest possible offset, and its present one.
+	LowestTrailer() (earliest, now int64)
+	// LowerTrailer moves it to an unused range, and returns the range that this frees.
+	LowerTrailer(at int64) (container.Extent, error)
 }
 
-// TakeLowest takes n bytes of free space between two offsets, at a multiple of
-// unit, as near to the file's beginning as possible. It reports false when
-// there are none.
-func (h *Heap) TakeLowest(n, unit, from, until int64) (int64, bool) {
+// Shorten frees ranges that held something other than records, moves the trailer as far forward as it
+// can, and does CutEnd. No record is placed meanwhile. One in those ranges would keep the file long, the
+// next extents would come after it, and so every compaction would leave a longer file.
+func (h *Heap) Shorten(t Trailer, unused ...container.Extent) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	for _, e := range unused {
+		h.free.add(e.Offset, e.Size)
+	}
+	earliest, now := t.LowestTrailer()
+	at, ok := h.takeLowest(container.TrailerSize, container.PageSize, earliest, now)
+	if ok {
+		old, err := t.LowerTrailer(at)
+		if err != nil {
+			return err // a slot may reference the allocated space; it is free at the next open
+		}
+		h.free.add(old.Offset, old.Size)
+	}
+	return h.cutEnd(true)
+}
+
+// takeLowest takes n bytes of free space between two offsets, at a multiple of
+// unit, as near to the file's beginning as possible. It reports false when
+// there are none. h.mu is held.
+func (h *Heap) takeLowest(n, unit, from, until int64) (int64, bool) {
 	best, found := int64(0), false
 	var in int64 // the beginning of the range with the best place
 	for off, size := range h.free.size {
@@ -72,6 +90,11 @@ func (h *Heap) Shrink() error { return h.giveBack(false) }
 func (h *Heap) giveBack(all bool) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	return h.cutEnd(all)
+}
+
+// cutEnd does the work of giveBack. h.mu is held.
+func (h *Heap) cutEnd(all bool) error {
 	end := h.file.Tail()
 	from, ok := h.free.last(end)
 	if !ok {
