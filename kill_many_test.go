@@ -33,7 +33,7 @@ func withManyChunks(t *testing.T) *session {
 	succeed(t, err)
 	batch := s.db.Tree().NewBatch(nil)
 	for i := range 2100 {
-		batch.WriteFile(fmt.Sprint("many/", i), fmt.Append(nil, i), &PutOptions{Parents: true})
+		succeed(t, batch.WriteFile(fmt.Sprint("many/", i), fmt.Append(nil, i), &PutOptions{Parents: true}))
 	}
 	_, err = batch.Commit()
 	succeed(t, err)

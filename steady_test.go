@@ -37,7 +37,7 @@ func (l *steadyLoad) overwrite(db *DB) {
 			l.writes++
 			attributes, err := Parse(fmt.Appendf(nil, `{note "%x"}`, noise.Bytes(l.writes, 8000)), DUST)
 			succeed(l.t, err)
-			batch.WriteFile(fmt.Sprint(file), noise.Bytes(l.writes, 1000), &PutOptions{Attributes: attributes})
+			succeed(l.t, batch.WriteFile(fmt.Sprint(file), noise.Bytes(l.writes, 1000), &PutOptions{Attributes: attributes}))
 		}
 		_, err := batch.Commit()
 		succeed(l.t, err)
@@ -46,7 +46,7 @@ func (l *steadyLoad) overwrite(db *DB) {
 	none, err := Parse([]byte(`{note null}`), DUST)
 	succeed(l.t, err)
 	for file := range 10 {
-		batch.WriteFile(fmt.Sprint(file), fmt.Append(nil, l.writes, file), &PutOptions{Attributes: none})
+		succeed(l.t, batch.WriteFile(fmt.Sprint(file), fmt.Append(nil, l.writes, file), &PutOptions{Attributes: none}))
 	}
 	_, err = batch.Commit()
 	succeed(l.t, err)

@@ -120,7 +120,7 @@ try {
   await accessible('in the folder picker');
   await page.locator('dialog').getByRole('button', { name: 'Move' }).click();
   await row('two.txt').waitFor({ state: 'detached' });
-  check('several are moved', (await fetch(`${address}v1/files/docs/one.txt`)).ok && await row('three.txt').count() === 1);
+  await eventually('several are moved', async () => (await fetch(`${address}v1/files/docs/one.txt`)).ok && await row('three.txt').count() === 1);
   await page.goto(`${address}#/docs`);
   await row('one.txt').waitFor();
   await page.getByRole('grid').focus();
@@ -151,7 +151,7 @@ try {
   await page.keyboard.press('Home');
   await page.waitForURL(/at=/);
   await row('renamed.txt').waitFor({ state: 'detached' });
-  check('the slider shows the past', await row('guide.md').count() === 1);
+  await eventually('the slider shows the past', async () => await row('guide.md').count() === 1 && await row('renamed.txt').count() === 0);
   check('the past cannot be changed', await page.getByRole('button', { name: 'Upload', exact: true }).isHidden());
   await page.getByRole('button', { name: 'Back to now' }).click();
   await row('renamed.txt').waitFor();
