@@ -64,7 +64,8 @@ the rules in the database: forget without rules then applies them, and so do ser
 mount and watch. A rule saved with --in holds there in place of any general one.
 
 --path removes a path, or what matches a pattern, from every revision, the latest
-included. If it could be either, nothing is removed; --pattern is always a pattern.
+included. A stored path whose wildcards match other files is refused; --pattern is
+always a pattern.
 --revision drops one revision. These and --end-series leave everything else, unless
 rules are given too.
 
@@ -218,7 +219,7 @@ func (f *forget) options(db *stardust.DB) (*stardust.ForgetOptions, error) {
 
 // apply forgets or purges.
 func (f *forget) apply(ctx context.Context, e *env, db *stardust.DB, o *stardust.ForgetOptions) (*stardust.PurgeReport, error) {
-	patterns, err := f.patterns(ctx, db)
+	patterns, err := f.patterns(ctx, e, db)
 	if err != nil {
 		return nil, err
 	}

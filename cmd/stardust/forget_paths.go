@@ -35,11 +35,11 @@ func (purgeFlag) String() string { return "" }
 func (purgeFlag) Type() string { return "stringArray" }
 
 // patterns returns those of the purge.
-func (f *forget) patterns(ctx context.Context, db *stardust.DB) (patterns []string, err error) {
+func (f *forget) patterns(ctx context.Context, e *env, db *stardust.DB) (patterns []string, err error) {
 	for _, one := range f.paths {
 		pattern := one.text
 		if !one.isPattern {
-			pattern, err = pathOrPattern(ctx, db, one.text)
+			pattern, err = pathOrPattern(ctx, e, db, one.text)
 		}
 		if err != nil {
 			return nil, err
@@ -50,8 +50,9 @@ func (f *forget) patterns(ctx context.Context, db *stardust.DB) (patterns []stri
 }
 
 // pathOrPattern returns the pattern for an argument of --path. Other people choose the names of files, so a stored
-// path can look like a pattern. It then means that file, and is refused if it matches others.
-func pathOrPattern(ctx context.Context, db *stardust.DB, argument string) (string, error) {
+// path can look like a pattern. It then means that file, and is refused if its wildcards match others.
+// One without wildcards that matches others stays a pattern, since scripts rely on a name matching in every directory.
+func pathOrPattern(ctx context.Context, e *env, db *stardust.DB, argument string) (string, error) {
 	path := "/" + strings.TrimPrefix(localname.Stored(argument), "/")
 	exact := patternOf(path)
 	if exact == argument {
@@ -64,6 +65,11 @@ func pathOrPattern(ctx context.Context, db *stardust.DB, argument string) (strin
 	others, err := matchesOthers(ctx, db, strings.TrimPrefix(argument, "!"), exact)
 	if err != nil || !others {
 		return exact, err
+	}
+	if !strings.ContainsAny(argument, "*?[") {
+		e.Warn("warning: --path %s is taken as a pattern, and matches other files than %s; for that path alone write --path %s",
+			ui.ShellWord(argument), ui.Quote(path), ui.ShellWord(exact))
+		return argument, nil
 	}
 	return "", ui.Usagef("--path %s is both a stored path and a pattern for other files, so nothing was erased; for that path write --path %s, and for the pattern write --pattern %s",
 		ui.ShellWord(argument), ui.ShellWord(exact), ui.ShellWord(argument))

@@ -15,9 +15,6 @@ func TestAStoredPathIsNeverTakenForAPatternOfOthers(t *testing.T) {
 		{"/up/scan[1].pdf", "/up/scan[1].pdf", "/up/scan1.pdf", `/up/scan\[1].pdf`},
 		{"up/*", "/up/*", "/up/other", `/up/\*`},
 		{"/a?/", "/a?/f", "/ab/f", `/a\?/`},
-		{`/a\b`, `/a\b`, "/ab", `/a\\b`},
-		{"/a ", "/a ", "/a", `/a\ `},
-		{"key", "/key", "/up/key", "/key"},
 	} {
 		t.Run(c.argument, func(t *testing.T) {
 			w := newWorld(t, "paths")
@@ -33,6 +30,32 @@ func TestAStoredPathIsNeverTakenForAPatternOfOthers(t *testing.T) {
 			w.keeps(c.named)
 		})
 	}
+	t.Run("a plain name matches in every directory", func(t *testing.T) {
+		w := newWorld(t, "paths")
+		for _, path := range []string{"/stays", "/key", "/old/key", "/id", "/old/id"} {
+			w.putText(path, path)
+		}
+		w.says(0, w.forgetWith("--path", "key"), "warning", "--path /key")
+		w.do("forget", "--path", "/id")
+		for _, path := range []string{"/key", "/old/key", "/id"} {
+			w.keeps(path)
+		}
+		w.keeps("/old/id", "/old/id")
+	})
+	t.Run("without wildcards nothing is refused", func(t *testing.T) {
+		w := newWorld(t, "paths")
+		for _, path := range []string{"/stays", `/a\b`, "/ab", "/c ", "/c", "/!key", "/up/key", "/up/other"} {
+			w.putText(path, path)
+		}
+		w.says(0, w.forgetWith("--path", `/a\b`, "--path", "/c ", "--path", "/up/*", "--path", "!key"),
+			"--path "+ui.ShellWord(`/a\\b`), "--path "+ui.ShellWord(`/c\ `), "--path "+ui.ShellWord("/!key"))
+		for _, path := range []string{"/ab", "/c", "/up/other"} {
+			w.keeps(path)
+		}
+		for _, path := range []string{`/a\b`, "/c ", "/!key", "/up/key"} {
+			w.keeps(path, path)
+		}
+	})
 	t.Run("what can mean only one thing", func(t *testing.T) {
 		w := newWorld(t, "paths")
 		for _, path := range []string{"/stays", "/scan[1].pdf", "/a[b", "/#1", "/up/x.log", "/up/up", "/old[1]", "/old1"} {
