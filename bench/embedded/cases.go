@@ -34,21 +34,28 @@ func datasets() []dataset {
 	return []dataset{
 		{"1 KB", 10_000, 1000, false, []benchmark{
 			{"read, the first time", firstRead, 2, s},
-			{"read", read, 0.8, s},
+			{"read again", read, 0.6, s},
 			{"read by digest, the first time", digestRead, 2, s},
-			{"read in another process", readElsewhere, 0, s},
-			{"read beside a writer", readBesideWriter, 1, s},
+			{"read again beside a writer", besideWriter((*subject).readAgain), 1, s},
+			{"read again in another process", readElsewhere, 0, s},
+			{"read again in another process, beside a writer", besideWriter(readElsewhere), 2, s},
 			{"stat", stat, 0.3, s},
 			{"put", put(400, 1, 1), 3, s},
+			{"overwrite", overwrite, 0, s},
 			{"put, 16 callers", put(960, 16, 1), 0.5, s},
 			{"put, 32 callers", put(workerPuts*workers, workerCallers*workers, 1), 0, s},
 			{"put, 32 callers in four processes", putInWorkers, 0, s},
-			{"put, 1,000 together", put(1000, 1, 1000), 2, s},
+			{"put, 1,000 together", put(1000, 1, 1000), 2.3, s},
 		}},
-		{"1 KB of text", 10_000, 1000, true, []benchmark{{"read", read, 1.3, s}, {"put", put(200, 1, 1), 0, s}}},
-		{"1 KB among 100,000", 100_000, 1000, false, []benchmark{{"read", read, 0, s}, {"put", put(200, 1, 1), 0, s}}},
-		{"100 KB", 500, 100_000, false, []benchmark{{"read", read, 1.2, "limit"}, {"put", put(100, 1, 1), 0, s}}},
-		{"64 MiB", 2, 64 << 20, false, []benchmark{{"read", read, 0, s}, {"put", put(1, 1, 1), 0, s}}},
+		{"1 KB of text", 10_000, 1000, true, []benchmark{{"read again", read, 0.6, s}, {"put", put(200, 1, 1), 0, s}}},
+		{"1 KB among 100,000", 100_000, 1000, false, []benchmark{{"read again", read, 0, s}, {"put", put(200, 1, 1), 0, s}}},
+		{"10 KB among 600 MB, beyond the caches", 60_000, 10_000, false, []benchmark{{"read again", readAtRandom, 0, s}}},
+		{"100 KB", 500, 100_000, false, []benchmark{
+			{"read, the first time", firstRead, 1.2, "limit"},
+			{"read again", read, 0.8, s},
+			{"put", put(100, 1, 1), 0, s},
+		}},
+		{"64 MiB", 2, 64 << 20, false, []benchmark{{"read again", read, 0, s}, {"put", put(1, 1, 1), 0, s}}},
 	}
 }
 
@@ -132,7 +139,29 @@ func read(s *subject) time.Duration {
 	for _, o := range s.order {
 		verify(o, s.read(o))
 	}
+	return s.readAgain()
+}
+
+// readAgain times the reads of files that have been read twice.
+func (s *subject) readAgain() time.Duration {
+	s.readAll()
+	s.readAll()
 	return s.readAll()
+}
+
+// readAtRandom picks each file anew. A fixed order would never find a file in a cache that is too small for all.
+func readAtRandom(s *subject) time.Duration {
+	s.series++
+	random := rand.New(rand.NewPCG(uint64(s.series), 1))
+	var took time.Duration
+	for range 3 { // the first two fill the caches
+		picked := subject{store: s.store}
+		for range s.order {
+			picked.order = append(picked.order, s.order[random.IntN(len(s.order))])
+		}
+		took = picked.readAll()
+	}
+	return took
 }
 
 func digestRead(s *subject) time.Duration {
@@ -154,27 +183,42 @@ func readElsewhere(s *subject) time.Duration {
 	return must(time.ParseDuration(string(out)))
 }
 
-// readBesideWriter reads while another goroutine keeps replacing the same files.
-func readBesideWriter(s *subject) time.Duration {
-	s.readAll()
-	s.series++
-	var done atomic.Bool
-	var writer sync.WaitGroup
-	others := s.data.objects(s.series, 2000)
-	writer.Go(func() {
-		for i := 0; !done.Load(); i++ {
-			original, other := s.order[i%len(s.order)], *others[i%len(others)]
-			_, isLimit := s.store.(*limit)
-			if !isLimit { // whose index has no digests
-				other.path = original.path
+// besideWriter returns a case that is measured while a goroutine keeps replacing the same files.
+func besideWriter(measure func(*subject) time.Duration) func(*subject) time.Duration {
+	return func(s *subject) time.Duration {
+		s.series++
+		var done atomic.Bool
+		var writer sync.WaitGroup
+		others := s.data.objects(s.series, 2000)
+		writer.Go(func() {
+			for i := 0; !done.Load(); i++ {
+				original, other := s.order[i%len(s.order)], *others[i%len(others)]
+				_, isLimit := s.store.(*limit)
+				if !isLimit { // whose index has no digests
+					other.path = original.path
+				}
+				s.put(&other)
+				s.put(original)
 			}
-			s.put(&other)
-			s.put(original)
-		}
-	})
-	defer writer.Wait()
-	defer done.Store(true)
-	return (s.readAll() + s.readAll()) / 2
+		})
+		defer writer.Wait()
+		defer done.Store(true)
+		return measure(s)
+	}
+}
+
+// overwrite gives files new content, one at a time.
+func overwrite(s *subject) time.Duration {
+	const count = 400
+	s.series += 2
+	old, next := s.data.objects(s.series-1, count), s.data.objects(s.series, count)
+	s.put(old...)
+	began := time.Now()
+	for i, o := range next {
+		o.path = old[i].path
+		s.put(o)
+	}
+	return time.Since(began) / count
 }
 
 // put returns the case of new objects, put by some callers, so many together.

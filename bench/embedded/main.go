@@ -1,11 +1,13 @@
 // Command embedded compares the library with SQLite blobs, a directory, bbolt and Pebble, on Linux. The
-// stores take turns, and each figure is the median of the rounds. docs/benchmarks.md has the terms.
+// stores take turns, and each figure is the median of the rounds. With -upkeep it measures how long
+// upkeep holds up a small put. docs/benchmarks.md has the terms.
 package main
 
 import (
 	"context"
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"regexp"
 	"runtime"
@@ -24,6 +26,8 @@ func main() {
 	profile := flag.String("cpuprofile", "", "a file for a profile")
 	reads := flag.Bool("reader", false, "be the other process, which reads the store in -dir")
 	series := flag.Int("worker", 0, "be one of several processes, which puts this series into the store in -dir")
+	files := flag.Int("upkeep", 0, "measure upkeep among so many files, in Stardust and SQLite")
+	victim := flag.Bool("victim", false, "be the process that puts into the store in -dir until it is killed")
 	flag.Parse()
 	stores := slices.DeleteFunc(kinds(), func(k kind) bool { return !must(regexp.MatchString(*names, k.name)) })
 	if len(stores) == 0 || *rounds < 1 {
@@ -34,14 +38,29 @@ func main() {
 		work(stores[0], *dir, *series)
 		return
 	}
+	if *victim {
+		putUntilKilled(stores[0].name, *dir)
+		return
+	}
 	if *reads {
 		data := datasets()[0]
-		fmt.Print(read(&subject{store: stores[0].open(*dir, reader), order: shuffled(data.objects(0, data.count))}))
+		s := &subject{store: stores[0].open(*dir, reader), order: shuffled(data.objects(0, data.count))}
+		fmt.Print(s.readAgain())
 		return
 	}
 	if *profile != "" {
 		check(pprof.StartCPUProfile(must(os.Create(*profile))))
 		defer pprof.StopCPUProfile()
+	}
+	if *files > 0 {
+		u := upkeep{dir: *dir, files: *files, rounds: *rounds}
+		for _, k := range stores {
+			if k.name == "Stardust" || k.name == "SQLite" {
+				u.stores = append(u.stores, k.name)
+			}
+		}
+		u.run(*only)
+		return
 	}
 	fmt.Print("| µs for each file |")
 	for _, k := range stores {
@@ -110,14 +129,21 @@ func inTurns(row string, b benchmark, subjects []*subject, rounds int) map[strin
 	return medians
 }
 
-func figure(microseconds float64) string {
+// figure returns a number as the manual's tables have it, or a dash if there is none.
+func figure(value float64) string {
 	switch {
-	case microseconds == 0:
+	case value == 0 || math.IsNaN(value):
 		return "-"
-	case microseconds < 10:
-		return fmt.Sprintf("%.1f", microseconds)
+	case value < 1:
+		return fmt.Sprintf("%.2f", value)
+	case value < 10:
+		return fmt.Sprintf("%.1f", value)
 	}
-	return fmt.Sprintf("%.0f", microseconds)
+	digits := fmt.Sprintf("%.0f", value)
+	for at := len(digits) - 3; at > 0; at -= 3 {
+		digits = digits[:at] + "," + digits[at:]
+	}
+	return digits
 }
 
 func check(err error) {

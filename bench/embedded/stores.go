@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"crypto/sha256"
-	"database/sql"
 	"errors"
 	"io"
 	"os"
@@ -13,7 +12,6 @@ import (
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
-	_ "github.com/mattn/go-sqlite3" // SQLite in C
 	"go.etcd.io/bbolt"
 
 	"github.com/stardustdb/stardust"
@@ -106,57 +104,6 @@ func readByDigest(s store, o *object) []byte {
 	must(io.ReadFull(stream, data))
 	return data
 }
-
-// sqlite has one connection that writes, so that callers queue instead of polling, and prepared statements.
-type sqlite struct {
-	writer, readers         *sql.DB
-	upsert, content, length *sql.Stmt
-}
-
-func openSQLite(dir string, _ role) store {
-	name := "file:" + filepath.Join(dir, "db") + "?_journal_mode=WAL&_synchronous=FULL&_busy_timeout=60000"
-	s := sqlite{writer: must(sql.Open("sqlite3", name)), readers: must(sql.Open("sqlite3", name))}
-	s.writer.SetMaxOpenConns(1)
-	must(s.writer.Exec(`CREATE TABLE IF NOT EXISTS file(name TEXT PRIMARY KEY, content BLOB)`))
-	s.upsert = must(s.writer.Prepare(`INSERT INTO file VALUES(?1, ?2) ON CONFLICT DO UPDATE SET content = ?2`))
-	s.content = must(s.readers.Prepare(`SELECT content FROM file WHERE name = ?`))
-	s.length = must(s.readers.Prepare(`SELECT length(content) FROM file WHERE name = ?`))
-	return s
-}
-
-func (s sqlite) put(objects ...*object) {
-	if len(objects) == 1 {
-		must(s.upsert.Exec(objects[0].path, objects[0].data))
-		return
-	}
-	tx := must(s.writer.Begin())
-	upsert := tx.Stmt(s.upsert)
-	for _, o := range objects {
-		must(upsert.Exec(o.path, o.data))
-	}
-	check(tx.Commit())
-}
-
-// blob takes the driver's copy of a value. Scanning into a []byte would copy it again.
-type blob []byte
-
-func (b *blob) Scan(value any) error {
-	*b = value.([]byte)
-	return nil
-}
-
-func (s sqlite) read(o *object) []byte {
-	var data blob
-	check(s.content.QueryRow(o.path).Scan(&data))
-	return data
-}
-
-func (s sqlite) size(o *object) (size int64) {
-	check(s.length.QueryRow(o.path).Scan(&size))
-	return size
-}
-
-func (s sqlite) Close() error { return errors.Join(s.readers.Close(), s.writer.Close()) }
 
 // directory replaces a file by a rename, and syncs the file and its directory. It has no transactions.
 type directory string
