@@ -128,7 +128,7 @@ func (v Tree) Stat(path string) (info FileInfo, err error) {
 func (v Tree) List(path string) iter.Seq2[Record, error] { return v.ListAfter(path, "") }
 
 // ListAfter is [Tree.List] from the first name greater than after, in byte order. No child need have that
-// name. Its cost depends only on how many records are read.
+// name. Its cost is that of [Tree.ChildrenAfter].
 func (v Tree) ListAfter(path, after string) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		var directory Record

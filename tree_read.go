@@ -75,7 +75,8 @@ func (v Tree) Lookup(parent int64, name string) (Record, error) {
 func (v Tree) Children(parent int64) iter.Seq2[Record, error] { return v.ChildrenAfter(parent, "") }
 
 // ChildrenAfter is [Tree.Children] from the first name greater than after, in byte
-// order. Its cost depends only on how many records are read.
+// order. Its cost depends only on how many records are read, unless the revision is long past.
+// Then it also grows with the versions that the directory has had.
 func (v Tree) ChildrenAfter(parent int64, after string) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		for page, err := range v.pages(parent, after, nil) {

@@ -80,6 +80,7 @@ func stateAt(t *testing.T, c *Catalog, at int64) string {
 	t.Helper()
 	var b strings.Builder
 	read(t, c, at, func(v *View) error {
+		checkAgainstScan(t, v, Root, "")
 		var nodes []Node
 		if err := v.Children(Root, "", func(n *Node) bool { nodes = append(nodes, *n); return true }); err != nil {
 			return err

@@ -31,8 +31,11 @@ func (v *View) Node(entity int64) (n Node, found bool, err error) {
 	if err != nil || v.at == Live || found && n.Revision <= v.at {
 		return n, found, err
 	}
-	// The present node is newer than the view, or no longer exists.
-	found = false
+	return v.endedNode(entity)
+}
+
+// endedNode returns an entity's node as the view shows it, if that version has ended since.
+func (v *View) endedNode(entity int64) (n Node, found bool, err error) {
 	var old Version
 	err = v.conn.query(`SELECT `+versionColumns+versionJoin+
 		`WHERE n.entity = ?1 AND n.revision <= ?2 ORDER BY n.revision DESC LIMIT 1`,
@@ -64,43 +67,6 @@ func (v *View) Child(parent int64, name string) (n Node, found bool, err error) 
 			return false, scanVersion(s, &old)
 		}, parent, []byte(name), v.at)
 	return old.Node, found, err
-}
-
-// Children calls fn with the children of a directory whose names sort after
-// the given one, in name order, until fn returns false.
-func (v *View) Children(parent int64, after string, fn func(*Node) bool) error {
-	if v.at == Live {
-		var n Node
-		return v.conn.query(`SELECT `+nodeColumns+nodeJoin+
-			`WHERE n.parent = ? AND n.name > ? ORDER BY n.name`,
-			func(s *sqlite3.Stmt) (bool, error) {
-				if err := scanNode(s, &n); err != nil {
-					return false, err
-				}
-				return fn(&n), nil
-			}, parent, []byte(after))
-	}
-	// A compound's own ORDER BY merges the two, each in index order, so a
-	// page costs no more than a page.
-	return v.conn.query(`SELECT `+nodeColumns+`, NULL, NULL`+nodeJoin+
-		`WHERE n.parent = ?1 AND n.name > ?2 AND n.revision <= ?3
-		UNION ALL SELECT `+versionColumns+versionJoin+
-		`WHERE n.parent = ?1 AND n.name > ?2 AND n.revision <= ?3 AND n.until > ?3
-		ORDER BY 4`,
-		func(s *sqlite3.Stmt) (bool, error) {
-			var old Version
-			if err := scanNodeOrVersion(s, &old); err != nil {
-				return false, err
-			}
-			return fn(&old.Node), nil
-		}, parent, []byte(after), v.at)
-}
-
-// HasChildren reports whether a directory has any child.
-func (v *View) HasChildren(parent int64) (bool, error) {
-	found := false
-	err := v.Children(parent, "", func(*Node) bool { found = true; return false })
-	return found, err
 }
 
 // Files calls fn with the entities of the files that hold a payload, ascending
