@@ -195,7 +195,7 @@ func (b *Batch) ReadDir(path string) (children []FileInfo, err error) {
 // OpenFile is [Tree.OpenFile] of what the batch sees. Content that the batch itself brings can be read
 // only until the batch ends.
 func (b *Batch) OpenFile(path string) (*File, error) {
-	reader, info, err := b.open(path)
+	reader, info, err := b.open((*payload.Store).NewReader, path)
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +208,7 @@ func (b *Batch) OpenFile(path string) (*File, error) {
 
 // ReadFile is [Tree.ReadFile] of what the batch sees.
 func (b *Batch) ReadFile(path string) (data []byte, err error) {
-	reader, _, err := b.open(path)
+	reader, _, err := b.open((*payload.Store).NewWholeReader, path)
 	if err != nil {
 		return nil, err
 	}
@@ -218,7 +218,7 @@ func (b *Batch) ReadFile(path string) (data []byte, err error) {
 	return data, nil
 }
 
-func (b *Batch) open(path string) (reader *payload.Reader, info FileInfo, err error) {
+func (b *Batch) open(open opener, path string) (reader *payload.Reader, info FileInfo, err error) {
 	var snapshot Tree
 	err = b.read(commit.Stat, path, func(view *catalog.View, found *commit.Found) (err error) {
 		info, err = b.view.describe(view, &found.Node)
@@ -230,7 +230,7 @@ func (b *Batch) open(path string) (reader *payload.Reader, info FileInfo, err er
 		return cmp.Or(err, checkFile(path, &info.Record))
 	})
 	if err == nil && reader == nil {
-		reader, err = snapshot.newReader(func(*catalog.Lookup) (Digest, error) { return info.Record.Digest, nil })
+		reader, err = snapshot.newReader(open, func(*catalog.Lookup) (Digest, error) { return info.Record.Digest, nil })
 	}
 	return reader, info, withOp(opOpen, err)
 }

@@ -161,15 +161,18 @@ func (v Tree) open(digest Digest) (*PluginStream, error) {
 
 // openFound opens the payload that find names, in the same snapshot.
 func (v Tree) openFound(find func(*catalog.Lookup) (Digest, error)) (*PluginStream, error) {
-	r, err := v.newReader(find)
+	r, err := v.newReader((*payload.Store).NewReader, find)
 	if err != nil {
 		return nil, withOp(opOpen, err)
 	}
 	return v.newStream(opOpen, &PluginStream{reader: r})
 }
 
+// opener is [payload.Store.NewReader] or [payload.Store.NewWholeReader].
+type opener func(*payload.Store, *catalog.Lookup, *catalog.Content) (*payload.Reader, error)
+
 // newReader is openFound without the stream.
-func (v Tree) newReader(find func(*catalog.Lookup) (Digest, error)) (r *payload.Reader, err error) {
+func (v Tree) newReader(open opener, find func(*catalog.Lookup) (Digest, error)) (r *payload.Reader, err error) {
 	discard := func() {
 		if r != nil {
 			r.Close()
@@ -186,7 +189,7 @@ func (v Tree) newReader(find func(*catalog.Lookup) (Digest, error)) (r *payload.
 		if content == nil {
 			return cmp.Or(err, tree.NotPublished("digest", digest))
 		}
-		r, err = v.db.engine().Payloads.NewReader(l, content)
+		r, err = open(v.db.engine().Payloads, l, content)
 		return err
 	})
 	if err != nil {

@@ -14,6 +14,8 @@ type buffer struct {
 	data []byte
 	// refs counts the users of the data besides its owner.
 	refs atomic.Int32
+	// repeated says that it was cached for reads of a whole payload.
+	repeated bool
 
 	slab  *buffer // the slab that this buffer is a piece of
 	piece int     // index within the slab
@@ -33,8 +35,14 @@ func (b *buffer) size() int64 {
 	if b.slab != nil {
 		return 0
 	}
+	if cap(b.data) < smallestBuffer {
+		return int64(cap(b.data)) + entryCost
+	}
 	return int64(cap(b.data))
 }
+
+// entryCost is the memory of a buffer's place in the cache, which matters for those that have no class.
+const entryCost = 256
 
 func newBuffer(size int64) *buffer { return &buffer{data: make([]byte, 0, classSize(size))} }
 
@@ -88,6 +96,7 @@ func (i *idleBuffers) remove(class int) *buffer {
 	i.classes[class] = list[:len(list)-1]
 	i.bytes -= b.size()
 	b.data = b.data[:0]
+	b.repeated = false
 	return b
 }
 

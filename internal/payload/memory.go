@@ -340,6 +340,24 @@ func (m *memory) getAhead(size int64) *buffer {
 	return b
 }
 
+// getSpare returns a buffer for the cache, or nil if others need the memory. A small one has just that size.
+func (m *memory) getSpare(size int64) *buffer {
+	if size >= smallestBuffer {
+		b := m.getAhead(size)
+		if b != nil {
+			m.settle(b.size())
+		}
+		return b
+	}
+	b := &buffer{data: make([]byte, 0, size)}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.waiting > 0 || m.used-m.idle.bytes-m.kept+b.size() > m.limit || !m.fits(b.size()) {
+		return nil
+	}
+	return b
+}
+
 // settle notes that n bytes of work ahead are no longer under way.
 func (m *memory) settle(n int64) {
 	m.mu.Lock()

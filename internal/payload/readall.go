@@ -11,14 +11,13 @@ import (
 )
 
 // ReadAll fills data, of the payload's size, with all of it. Chunks are verified in place, several at
-// a time, so it takes nothing of the memory budget. After an error, data is all zeros.
+// a time, so it needs nothing of the memory budget. After an error, data is all zeros.
 func (r *Reader) ReadAll(ctx context.Context, data []byte) (err error) {
 	switch {
 	case r.draft != nil:
 		_, err = r.draft.readAt(ctx, data, 0)
 	case r.only != nil:
-		r.store.expect(ctx, r.onlySpan())
-		_, err = r.store.readChunk(ctx, r.onlySpan(), data)
+		err = r.readOnlyChunk(ctx, data)
 	default:
 		err = r.readChunks(ctx, data)
 	}

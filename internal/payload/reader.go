@@ -19,6 +19,8 @@ type Reader struct {
 	payload catalog.Payload
 	only    *catalog.Chunk // the row of its one chunk when it was opened, or nil
 	draft   *draftContent  // nil unless the payload is not published yet
+	whole   bool           // see repeated.go
+	cached  *buffer        // all of the payload, held in place of a pin; or nil
 
 	waits     bool        // see waiting.go
 	downloads atomic.Bool // see downloadShare
@@ -38,9 +40,7 @@ type Reader struct {
 // content until it is closed, whichever process forgets it.
 func (s *Store) NewReader(l *catalog.Lookup, c *catalog.Content) (*Reader, error) {
 	r := &Reader{store: s, payload: c.Payload}
-	if c.Size <= chunk.Min {
-		s.processors.smallReads.Add(1)
-	}
+	s.noteRead(c.Size)
 	if c.Only.ID != 0 {
 		r.only = &c.Only
 	} else if c.Size > 0 {
@@ -56,8 +56,17 @@ func (s *Store) NewReader(l *catalog.Lookup, c *catalog.Content) (*Reader, error
 	return r, nil
 }
 
-// IsQuick reports whether all of the payload is one read of the file.
-func (r *Reader) IsQuick() bool { return r.payload.Size == 0 || r.only != nil && r.only.Local() }
+// noteRead lets large uploads make way for the reads of small payloads.
+func (s *Store) noteRead(size int64) {
+	if size <= chunk.Min {
+		s.processors.smallReads.Add(1)
+	}
+}
+
+// IsQuick reports whether all of the payload is at most one read of the file.
+func (r *Reader) IsQuick() bool {
+	return r.payload.Size == 0 || r.cached != nil || r.only != nil && r.only.Local()
+}
 
 // Size returns the payload's size in bytes.
 func (r *Reader) Size() int64 { return r.payload.Size }
@@ -222,6 +231,10 @@ func (r *Reader) Seek(offset int64, whence int) (int64, error) {
 // writer has: that comes back when the writer returns. It may be called again.
 func (r *Reader) Close() {
 	if !r.closed.CompareAndSwap(false, true) {
+		return
+	}
+	if r.cached != nil {
+		r.store.drop(r.cached)
 		return
 	}
 	r.mu.Lock()

@@ -23,6 +23,7 @@ type Store struct {
 	processors *processors
 	cache      *cache[*buffer] // the bytes of verified chunks
 	vouched    *cache[*vouched]
+	seen       seen
 	seed       uint64    // of the hashes of vouched blocks
 	scratch    sync.Pool // of *[blockSize]byte
 	aheads     aheads
@@ -69,10 +70,14 @@ func (s *Store) Uploads() int64 { return s.memory.limit / (pipelineBuffers * wor
 func (s *Store) Held() int64 { return s.memory.held() }
 
 // cachedChunk returns the bytes of a verified chunk, which the caller drops, or
-// nil when they are not in the cache.
+// nil when the cache does not have them for a stream.
 func (s *Store) cachedChunk(at span) (*buffer, error) {
 	b, ok := s.cache.get(at.row)
 	if !ok {
+		return nil, nil
+	}
+	if b.repeated {
+		s.drop(b)
 		return nil, nil
 	}
 	if size := int64(len(b.data)); size != at.size {
