@@ -6,6 +6,7 @@ import pathlib
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from datetime import datetime, timedelta, timezone
 
 import django
@@ -26,7 +27,7 @@ from PIL import Image
 import stardust
 from stardust.django import StardustStorage
 
-settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}, MEDIA_URL="/media/")
+settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}, MEDIA_URL="/media/", USE_TZ=True)
 django.setup()
 
 
@@ -44,8 +45,12 @@ with connection.schema_editor() as editor:
     editor.create_model(Post)
 
 
+@contextmanager
 def configured(**options):
-    return override_settings(STORAGES={"default": {"BACKEND": "stardust.django.StardustStorage", "OPTIONS": options}})
+    with override_settings(STORAGES={"default": {"BACKEND": "stardust.django.StardustStorage", "OPTIONS": options}}):
+        # Django 4.2 derives this older setting from an override, and then prefers it, without the options.
+        vars(settings._wrapped).pop("DEFAULT_FILE_STORAGE", None)
+        yield
 
 
 @pytest.fixture
