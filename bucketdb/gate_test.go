@@ -74,7 +74,7 @@ func (s *gated) fail(op string, path objectstore.Path, err error) error {
 func (s *gated) doubt(path objectstore.Path, failed bool) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
-	s.p.doubtful = s.p.doubtful || failed && strings.HasPrefix(string(path), batchlog.Prefix)
+	s.p.doubtful = s.p.doubtful || failed && (strings.HasPrefix(string(path), batchlog.Prefix) || path == batchlog.TrimPath)
 }
 
 // Put implements objectstore.Store.

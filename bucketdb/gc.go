@@ -37,6 +37,13 @@ type GCOptions struct {
 	// need not send its packs again; any value is safe. Zero means a day; a negative value means
 	// no grace period.
 	Grace time.Duration
+	// KeepTombstones is how long a tombstone stays, by the store's clock. Zero means for good, and a
+	// negative value no time. Those of the batches before the first GC that sets it always stay.
+	//
+	// Set it only if no release up to 39de5140 uses the bucket: one that has stalled for that long
+	// could take a lost commit for stored. A replica that has been away for that long may count as
+	// diverged. The store must support objectstore.Update.
+	KeepTombstones time.Duration
 	// DryRun reports what would be deleted without writing or deleting anything. Ages
 	// are then measured with Now.
 	DryRun bool
@@ -68,7 +75,7 @@ func (o *GCOptions) normalize() *collect.Options {
 	push := (&PushOptions{Now: o.Now, random: o.random, packSize: o.packSize}).normalize()
 	n := &collect.Options{
 		Grace: cmp.Or(o.Grace, 24*time.Hour), DryRun: o.DryRun, Workers: cmp.Or(max(0, o.Workers), 8), Repack: collect.Repack(o.Repack),
-		Progress: o.Progress, Now: push.Now, Random: push.random, PackSize: int64(push.packSize),
+		KeepTombstones: o.KeepTombstones, Progress: o.Progress, Now: push.Now, Random: push.random, PackSize: int64(push.packSize),
 	}
 	if o.Planned != nil {
 		n.Planned = func(plan collect.Report) { o.Planned(GCReport(plan)) }
@@ -101,7 +108,7 @@ type GCReport struct {
 	// Written is the bytes of the new packs and of the new base's snapshot.
 	Written int64
 	// Batches is how many became tombstones. LogBytes is what that freed, together with the
-	// snapshots and bundles.
+	// snapshots, bundles and old tombstones.
 	Batches, LogBytes int64
 	// Stay counts the batches that could not be overwritten for lack of permission.
 	Stay int64
@@ -109,6 +116,8 @@ type GCReport struct {
 	Spared int64
 	// Locked counts the objects that the store refused to delete, as under a retention rule.
 	Locked int64
+	// Tombstones is how many old ones were deleted; see GCOptions.KeepTombstones.
+	Tombstones int64
 }
 
 // GC frees the space of what the database in a store has forgotten, and of pushes that were

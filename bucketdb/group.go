@@ -112,6 +112,16 @@ func (p *puller) gather(g *group, l *batchlog.Batch) error {
 
 // applyGroup fetches the chunks of a group, and applies it in one commit.
 func (p *puller) applyGroup(ctx context.Context, g *group) error {
+	if g.batches > 0 {
+		// If the last batch is no stray, neither are those that it follows.
+		stray, err := p.bucket.Log.IsTrimmed(ctx, g.last.Number, g.last)
+		if err != nil {
+			return err
+		}
+		if stray {
+			return errReload
+		}
+	}
 	if g.rows.Empty() && g.to == p.local { // such as a batch that moves the horizon
 		p.last = g.last
 		return nil

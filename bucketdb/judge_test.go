@@ -48,7 +48,7 @@ func (w *world) judge(p *process) {
 	case errors.Is(err, ErrBehind):
 		w.judgeBehind(p)
 	case errors.Is(err, ErrUnknown):
-		if !p.doubtful {
+		if !p.doubtful && w.oracle.trim.UpTo <= int64(p.length) {
 			w.fail("told: a %s does not know what it could: %v", p.kind, err)
 		}
 		w.count("unknown outcomes", 1)
@@ -150,6 +150,10 @@ func (w *world) judgeDiverged(p *process) {
 
 // lacksProof reports whether a process had to refuse to go on, since missing rows prove nothing.
 func (w *world) lacksProof(p *process) bool {
+	if w.oracle.mayLackProof(p.err) {
+		w.count("refusals after a trim", 1)
+		return true
+	}
 	for n := p.length; n < len(w.oracle.states); n++ {
 		if w.proofIsGone(p.of.db.tables(), p.of.db.bookmarks, n) {
 			w.count("refusals for want of proof", 1)

@@ -366,7 +366,7 @@ func (l *live) look(ctx context.Context) (came bool, err error) {
 			return false, err
 		}
 	}
-	if more, err := l.bucket.Log.Has(ctx, l.number()+1); err != nil || !more {
+	if more, err := l.bucket.Log.GoesOn(ctx, l.shared.Load()); err != nil || !more {
 		return false, err
 	}
 	err = l.file.Follow(ctx)

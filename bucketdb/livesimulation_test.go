@@ -3,6 +3,7 @@ package bucketdb
 import (
 	"errors"
 	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -141,7 +142,9 @@ func (w *world) judgeAnswer(a *ask) {
 		}
 		a.never = true
 		w.count("answers: refused", 1)
-	case a.calm, isFalseAlarm(a.err):
+	case e != nil && e.Code == CodeUnknownOutcome && strings.Contains(a.err.Error(), "deleted the tombstone"):
+		w.count("answers: unknown after a trim", 1)
+	case (a.calm || isFalseAlarm(a.err)) && !w.oracle.mayLackProof(a.err):
 		w.fail("%q failed for no reason: %v", a.label, a.err)
 	case a.label == "":
 	case e != nil && e.Code == CodeNotWritten, e == nil && errors.Is(a.err, errFull):
@@ -166,8 +169,9 @@ func (w *world) judgeAnswer(a *ask) {
 func (w *world) closeAll() {
 	for _, m := range w.members {
 		if s := m.session; s != nil {
-			w.alone(func() { w.ask(&ask{s: s}) })
-			if !m.db.equal(w.oracle.head()) {
+			a := &ask{s: s}
+			w.alone(func() { w.ask(a) })
+			if !m.db.equal(w.oracle.head()) && !w.oracle.mayLackProof(a.err) {
 				w.fail("equal: in the end a live replica is at %+v, the log at %+v", m.db.at, w.oracle.db.at)
 			}
 			w.alone(func() { w.close(s) })

@@ -35,6 +35,8 @@ type oracle struct {
 	purge int64
 	// spare is the last batch of which a spare was written, or zero.
 	spare int64
+	// trim is the range of the log in which anything may lie, or nothing.
+	trim batch.Trim
 
 	labels map[string]int64 // the revisions of what was written
 	asks   map[string]*ask  // writes to live databases
@@ -290,7 +292,7 @@ func (w *world) base(base batch.Base) {
 		w.fail("snapshot: that of base %d has %d packs, not %d", base.Number, len(s.Packs), base.Packs)
 	}
 	for n := range base.Swept {
-		if !o.isTombstone(batchlog.Path(n + 1)) {
+		if !o.isTombstone(batchlog.Path(n+1)) && !o.trim.Covers(n+1) {
 			w.fail("rule: base %d says that batch %d is a tombstone", base.Number, n+1)
 		}
 	}

@@ -34,6 +34,10 @@ func (w *world) observe() {
 		w.isEncrypted(path, data)
 		n, inLog := batchlog.Number(path)
 		switch {
+		case path == batchlog.TrimPath:
+			w.trimGrows(data)
+		case inLog && w.oracle.trim.Covers(n):
+			w.inTrim(data)
 		case inLog && n > w.oracle.last().Number:
 			w.batch(data)
 		case inLog:

@@ -83,6 +83,16 @@ func bugsOfExpiry() []bug {
 	}
 }
 
+func bugsOfTrimming() []bug {
+	const ofTrims = "TestSimulationOfTrimming"
+	return []bug{
+		{"a stray counts as written", ofTrims + "/live", writing, "err = cmp.Or(w.checkUntrimmed(ctx, b.Number), err)", "_ = w.checkUntrimmed"},
+		{"a trimmed number counts as the end of the log", ofTrims + "/live", "upstream.go", "if err == nil && !trimmed {", "if err == nil || trimmed {"},
+		{"a missing trim counts for later bases", ofTrims + "/live", "internal/batchlog/trim.go", "l.trim.untrimmed.Store(base)", "l.trim.untrimmed.Store(base + 1000)"},
+		{"tombstones go without the trim", ofTrims, "internal/collect/trim.go", "if to != t.stored.Trim {", "if t.stored.After == 0 {"},
+	}
+}
+
 func bugsOfReplay() []bug {
 	const in = "../history/replay/"
 	return []bug{
@@ -113,7 +123,7 @@ func bugsOfRescue() []bug {
 func TestSimulationsCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
 	violation := regexp.MustCompile(`seed \d+: .{1,120}|--- FAIL: \w+/\d+`)
-	for _, b := range slices.Concat(bugs(), bugsOfExpiry(), bugsOfReplay(), bugsOfRescue()) {
+	for _, b := range slices.Concat(bugs(), bugsOfExpiry(), bugsOfTrimming(), bugsOfReplay(), bugsOfRescue()) {
 		t.Run(b.name, func(t *testing.T) {
 			overlay := b.plant(t)
 			if os.Getenv("STARDUST_LONG") == "" {

@@ -141,6 +141,9 @@ func (w *world) gcOptions() GCOptions {
 	if w.draw(2) == 0 || w.quiet {
 		o.Grace = -1
 	}
+	if w.trims {
+		o.KeepTombstones = o.Grace
+	}
 	return o
 }
 
@@ -186,7 +189,7 @@ func (w *world) problem(err error) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if isFalseAlarm(err) {
+	if isFalseAlarm(err) && !w.oracle.mayLackProof(err) {
 		w.violation = "told: " + err.Error()
 	}
 }

@@ -130,6 +130,12 @@ func (r *repairer) mend(ctx context.Context) error {
 			return err
 		}
 	}
+	if c.BadTrim { // the numbers that it had freed are taken again
+		err := b.Store.Delete(ctx, batchlog.TrimPath)
+		if err != nil && !errors.Is(err, objectstore.ErrNotFound) {
+			return err
+		}
+	}
 	for _, spare := range c.BadSpares { // the next GC writes a new one
 		if err := b.Store.Delete(ctx, spare.Path()); err != nil && !errors.Is(err, objectstore.ErrNotFound) {
 			return err

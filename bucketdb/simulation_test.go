@@ -46,6 +46,7 @@ type world struct {
 
 	live          bool // some members write through the bucket
 	forgets       bool // members forget
+	trims         bool // GCs delete tombstones
 	asked         []*ask
 	members       []*member
 	processes     []*process
@@ -94,6 +95,7 @@ func newWorld(t *testing.T, seed int, compressor *batch.Compressor, live bool) *
 	w.raw = memory.New(&memory.Options{Now: w.clock(0)})
 	w.inner, w.oracle = w.decrypted(w.raw), newOracle()
 	w.rate, w.forgets = w.random.Float64()*0.3, w.draw(8) > 0
+	w.trims = seed > trimmingSeeds
 	genesis := objectstore.Bytes(batch.Genesis{Identity: w.identity}.Encode())
 	if _, err := w.inner.Put(context.Background(), bucket.GenesisPath, genesis, nil); err != nil {
 		w.fail("%v", err)
@@ -257,6 +259,8 @@ func (w *world) step() {
 		w.listings = append(w.listings, w.listing(nil, false))
 	}
 	switch what := w.draw(100); {
+	case w.trims && what >= 90:
+		w.leaveBehind()
 	case what < 40 && w.letGo(nil):
 	case what >= 40 && what < 54 && len(w.processes) > 0:
 		w.hurry(w.processes[w.draw(len(w.processes))], w.draw(60))
@@ -343,10 +347,11 @@ func (w *world) arrive() {
 	w.late = slices.Delete(w.late, i, i+1)
 	err := l.run()
 	w.tell("late %s: %v", l.what, err)
-	if err != nil && !errors.Is(err, objectstore.ErrAlreadyExists) && !errors.Is(err, objectstore.ErrNotFound) {
+	if err != nil && !errors.Is(err, objectstore.ErrAlreadyExists) && !errors.Is(err, objectstore.ErrNotFound) && !errors.Is(err, objectstore.ErrPrecondition) {
 		w.fail("late: %v", err)
 	}
-	if err == nil && l.p != nil && w.failed[l.p] && strings.HasPrefix(l.what, "put "+batchlog.Prefix) {
+	n, _ := batchlog.Number(objectstore.Path(strings.TrimPrefix(l.what, "put ")))
+	if err == nil && l.p != nil && !w.oracle.trim.Covers(n) && w.failed[l.p] && strings.HasPrefix(l.what, "put "+batchlog.Prefix) {
 		w.fail("told: a push failed with %v, and its batch came to the log later", l.p.err)
 	}
 }

@@ -29,9 +29,9 @@ type TrackOptions struct {
 
 // Track pulls what others commit to a bucket into a file, until ctx ends, and returns
 // ctx's error. It is for replicas that only read: it needs no permission to write to
-// the bucket, and a poll that finds nothing is one request. The database may be read
-// meanwhile, also with a [Fetcher], but nothing else may write to it. Callbacks run on
-// the caller's goroutine.
+// the bucket, and a poll that finds nothing is one request, or two once GCOptions.KeepTombstones
+// was used. The database may be read meanwhile, also with a [Fetcher], but nothing else may
+// write to it. Callbacks run on the caller's goroutine.
 //
 // Track calls from until that returns a store, which stays the caller's to close; so it
 // can begin while the bucket is unreachable. It waits out transient failures and
@@ -107,7 +107,7 @@ func (t *tracker) look(ctx context.Context, report *Report) (err error) {
 		}
 	}
 	if p := t.pull; p != nil && p.head != nil {
-		if more, err := p.bucket.Log.Has(ctx, p.head.Number+1); err != nil || !more {
+		if more, err := p.bucket.Log.GoesOn(ctx, p.head); err != nil || !more {
 			return err
 		}
 		if p.head.After == p.local { // nothing needs comparing

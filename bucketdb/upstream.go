@@ -1,6 +1,7 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -100,11 +101,11 @@ func (l *live) confirmLatest(ctx context.Context) error {
 		return nil
 	}
 	for attempt := 0; ; attempt++ {
-		_, err := objectstore.Head(ctx, l.bucket.Store, batchlog.Path(l.number()+1))
+		more, err := l.bucket.Log.GoesOn(ctx, l.writer.Last)
 		switch {
-		case err == nil:
+		case more:
 			return bucket.ErrTaken
-		case errors.Is(err, objectstore.ErrNotFound):
+		case err == nil:
 			return l.witness.confirm(ctx, l.bucket, l.writer.Last)
 		case !objectstore.IsTransient(err) || !l.bucket.Again(ctx, attempt):
 			return err
@@ -227,7 +228,12 @@ func (f *livePuller) next(ctx context.Context) (came bool, err error) {
 	for attempt := 0; ; attempt++ {
 		next, err := f.bucket.Log.Get(ctx, l.number()+1)
 		if errors.Is(err, objectstore.ErrNotFound) {
-			return false, nil
+			var trimmed bool
+			trimmed, err = f.bucket.Log.IsTrimmed(ctx, l.number()+1, l.writer.Last)
+			if err == nil && !trimmed {
+				return false, nil
+			}
+			err = cmp.Or(err, errReload)
 		}
 		if err == nil {
 			err = f.applyOne(ctx, next)

@@ -64,7 +64,7 @@ func (w *witness) look(ctx context.Context, b *bucket.Bucket) (err error) {
 func (w *witness) compare(ctx context.Context, b *bucket.Bucket) error {
 	meta, err := objectstore.Head(ctx, b.Store, batchlog.Path(w.watched.number))
 	if err != nil || w.etag != "" && meta.ETag == w.etag {
-		return err
+		return b.Log.UnlessTrimmed(ctx, w.watched.number, err)
 	}
 	if err := b.Log.Confirm(ctx, w.watched.number, w.watched.sum); err != nil {
 		return err
@@ -101,7 +101,7 @@ func (w *witness) confirm(ctx context.Context, b *bucket.Bucket, last *batchlog.
 		before.Go(func() error {
 			return persist(func() error {
 				_, err := objectstore.Head(ctx, b.Store, batchlog.Path(last.Number-1))
-				return err
+				return b.Log.UnlessTrimmed(ctx, last.Number-1, err)
 			})
 		})
 	}

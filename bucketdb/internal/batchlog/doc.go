@@ -5,6 +5,7 @@
 //   - A bundle is a copy of the batches of a [Span] in one object. It only saves requests:
 //     when it is missing or damaged, the batches themselves are read.
 //   - A tombstone takes the place of a batch that a snapshot stands for.
+//   - The trim is the range of numbers whose tombstones a GC was asked to delete.
 //
 // It knows neither files nor keys: the store that it is given may encrypt. The format is
 // in docs/formats-bucket.md.

@@ -15,32 +15,54 @@ func (l *Log) Head(ctx context.Context) (*Batch, error) { return l.HeadFrom(ctx,
 
 // HeadFrom is Head when the log is known to have at least the given number of batches.
 func (l *Log) HeadFrom(ctx context.Context, known int64) (*Batch, error) {
+	for passed := false; ; passed = true {
+		n, head, err := l.end(ctx, known)
+		if err != nil && !errors.Is(err, damage.Err) && !errors.Is(err, objectstore.ErrNotFound) {
+			return nil, err
+		}
+		// The search may have ended just before the trim, or in it.
+		trimmed, other := l.IsTrimmed(ctx, n+1, head)
+		switch trim := l.SeenTrim(); {
+		case other != nil:
+			return nil, other
+		case trimmed || trim.Covers(n):
+			known = trim.UpTo + 1
+		case passed && n == known && errors.Is(err, objectstore.ErrNotFound):
+			return nil, l.EndsInTrim()
+		default:
+			return head, err
+		}
+	}
+}
+
+// end returns a batch from known on that no other follows. With an error, it still says where it looked.
+func (l *Log) end(ctx context.Context, known int64) (int64, *Batch, error) {
 	var restarts Restarts
 	for {
 		n, err := l.headNumber(ctx, known)
 		if err != nil {
-			return nil, err
+			return n, nil, err
 		}
 		next, err := l.after(ctx, n)
 		switch {
 		case err != nil:
-			return nil, err
+			return n, nil, err
 		case next == n+1 && restarts.Allow(n):
 			continue // it has just been written
 		case next == n+1:
-			return nil, restarts.GaveUp(fmt.Errorf("%s lists %q, but does not find it", l.store, Path(next)))
+			return n, nil, restarts.GaveUp(fmt.Errorf("%s lists %q, but does not find it", l.store, Path(next)))
 		case next != 0:
-			return nil, damage.Objectf("%q in %s is missing, although %q is there: somebody deleted it", Path(n+1), l.store, Path(next))
+			return n, nil, damage.Objectf("%q in %s is missing, although %q is there: somebody deleted it", Path(n+1), l.store, Path(next))
 		case n == 0:
-			return nil, nil
+			return n, nil, nil
 		}
 		head, err := l.Get(ctx, n)
 		if err != nil || head.Expired == nil {
-			return head, err
+			return n, head, err
 		}
 		// A base has been committed since, unless the tombstone is forged.
 		if more, err := l.Has(ctx, n+1); err != nil || !more {
-			return nil, cmp.Or(err, damage.Objectf("%q in %s is a tombstone, but no batch after it names a base", Path(n), l.store))
+			return n, nil, cmp.Or(err, damage.Objectf("%q in %s is a tombstone, but no batch after it names a base", Path(n), l.store))
 		}
 		known = n + 1
 	}
@@ -107,7 +129,7 @@ func (l *Log) after(ctx context.Context, n int64) (int64, error) {
 	return 0, nil
 }
 
-// CheckBetween returns damage.Err if a batch between two numbers is missing.
+// CheckBetween returns damage.Err if a batch between two numbers is missing, and not trimmed.
 func (l *Log) CheckBetween(ctx context.Context, after, before int64) error {
 	n := after + 1
 	if n >= before {
@@ -127,9 +149,14 @@ func (l *Log) CheckBetween(ctx context.Context, after, before int64) error {
 		if err != nil {
 			return err
 		}
-		if !there {
-			return damage.Objectf("the log has a gap: %q in %s is missing", Path(n), l.store)
+		if there {
+			continue
 		}
+		trimmed, err := l.IsTrimmed(ctx, n, nil)
+		if trimmed {
+			return l.CheckBetween(ctx, max(n, l.SeenTrim().UpTo), before)
+		}
+		return cmp.Or(err, damage.Objectf("the log has a gap: %q in %s is missing", Path(n), l.store))
 	}
 	return nil
 }

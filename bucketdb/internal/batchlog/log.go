@@ -22,6 +22,7 @@ type Log struct {
 	identity batch.Identity
 	problem  func(error)
 	written  atomic.Pointer[writtenBatch] // the last that Append wrote, or nil
+	trim     trimming
 }
 
 // writtenBatch lets a HEAD tell whether the log still has a batch.
@@ -43,6 +44,8 @@ type Batch struct {
 	Sum  digest.Digest // what the next batch has as Previous
 	// Expired is set if only a tombstone is left. The batch then has its Number and After.
 	Expired *batch.Tombstone
+	// Trimmed says that the tombstone is gone too. Expired then repeats the last one before the trim.
+	Trimmed bool
 }
 
 // NewBatch returns the Batch of b, whose object is data.
@@ -70,7 +73,7 @@ func (l *Log) get(ctx context.Context, n int64, near <-chan struct{}) (*Batch, e
 	return l.decode(n, data)
 }
 
-// Confirm returns damage.Err unless batch n is the one with a sum, or its tombstone.
+// Confirm returns damage.Err unless batch n is the one with a sum, or its tombstone, or is trimmed.
 func (l *Log) Confirm(ctx context.Context, n int64, sum digest.Digest) error {
 	own := l.written.Load()
 	if own != nil && own.sum == sum && own.etag != "" {
@@ -80,23 +83,46 @@ func (l *Log) Confirm(ctx context.Context, n int64, sum digest.Digest) error {
 		}
 	}
 	there, err := l.MustGet(ctx, n)
-	if err == nil && there.Sum != sum {
+	if err == nil && !there.Trimmed && there.Sum != sum {
 		return damage.Objectf("%q is not the batch that this file has", Path(n))
 	}
 	return err
 }
 
-// MustGet is Get for a batch that must exist. A missing one is damage.Err.
+// MustGet is Get for a batch that must exist. A missing one is damage.Err. For a number in the trim it
+// returns a batch that is Trimmed, whatever lies there.
 func (l *Log) MustGet(ctx context.Context, n int64) (*Batch, error) {
-	return l.mustGet(ctx, n, nil)
+	if l.SeenTrim().Covers(n) {
+		return l.standIn(ctx, n)
+	}
+	got, err := l.mustGet(ctx, n, nil)
+	switch {
+	case IsExpired(err):
+		return l.standIn(ctx, n)
+	case err != nil || got.Expired != nil:
+		return got, err
+	}
+	stray, err := l.IsTrimmed(ctx, n, got)
+	if stray {
+		return l.standIn(ctx, n)
+	}
+	return got, err
 }
 
+// mustGet returns an ExpiredError for a batch that is missing because of the trim.
 func (l *Log) mustGet(ctx context.Context, n int64, near <-chan struct{}) (*Batch, error) {
 	got, err := l.get(ctx, n, near)
+	if err == nil {
+		return got, nil
+	}
+	err = l.UnlessTrimmed(ctx, n, err)
+	if err == nil {
+		return nil, &ExpiredError{n}
+	}
 	if errors.Is(err, objectstore.ErrNotFound) {
 		err = damage.Objectf("%q in %s is missing: somebody deleted it", Path(n), l.store)
 	}
-	return got, err
+	return nil, err
 }
 
 func (l *Log) decode(n int64, data []byte) (*Batch, error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// ExpiredError says that a batch that was to be read is a tombstone.
+// ExpiredError says that a batch that was to be read is a tombstone, or is trimmed.
 type ExpiredError struct{ Number int64 }
 
 // Error implements error.
@@ -33,13 +33,13 @@ func (l *Log) decodeTombstone(n int64, data []byte) (*Batch, error) {
 // Expire replaces batch n with its tombstone, unless that was done. A base must stand for it.
 // Any number of processes may do this, in any order, and their requests may arrive late.
 func (l *Log) Expire(ctx context.Context, n int64) error {
-	got, err := l.Get(ctx, n)
+	got, err := l.MustGet(ctx, n)
 	switch {
 	case err == nil && got.Expired != nil:
 		return nil
 	case err == nil:
 		return l.PutTombstone(ctx, got.Summary())
-	case !errors.Is(err, objectstore.ErrNotFound) && !errors.Is(err, damage.Err):
+	case !errors.Is(err, damage.Err):
 		return err
 	}
 	return l.Disown(ctx, n)
@@ -50,11 +50,11 @@ func (l *Log) Disown(ctx context.Context, n int64) error {
 	// It gets the position of the batch before it, so that searches pass it by.
 	lost := &batch.Tombstone{Number: n}
 	for before := n - 1; before > 0; before-- {
-		got, err := l.Get(ctx, before)
+		got, err := l.MustGet(ctx, before)
 		if err == nil {
 			lost.After = got.After
 			break
-		} else if !errors.Is(err, objectstore.ErrNotFound) && !errors.Is(err, damage.Err) {
+		} else if !errors.Is(err, damage.Err) {
 			return err
 		}
 	}
@@ -63,7 +63,7 @@ func (l *Log) Disown(ctx context.Context, n int64) error {
 
 // PutTombstone is Expire for a batch that was read. It makes the only write without a condition.
 //
-// Rule 3: a batch is overwritten and never deleted, or a delayed PUT could land on its number.
+// Rule 3: a batch is overwritten, or a delayed PUT could land on its number. Only the trim frees one.
 func (l *Log) PutTombstone(ctx context.Context, t *batch.Tombstone) error {
 	_, err := l.store.Put(ctx, Path(t.Number), objectstore.Bytes(t.Encode(l.identity)), nil)
 	return err

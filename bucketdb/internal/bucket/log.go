@@ -72,7 +72,13 @@ func (w *Writer) Append(ctx context.Context, b *batch.Batch) error {
 	if len(data) > batch.MaxSize {
 		return fmt.Errorf("batch %d has %d bytes, %w", b.Number, len(data), ErrTooLarge)
 	}
+	if w.Log.SeenTrim().Covers(b.Number) {
+		return ErrTaken
+	}
 	ours, err := w.Log.Append(ctx, b.Number, data, w.Again)
+	if err == nil || errors.Is(err, objectstore.ErrAlreadyExists) {
+		err = cmp.Or(w.checkUntrimmed(ctx, b.Number), err)
+	}
 	if err != nil {
 		return err
 	}
@@ -81,6 +87,22 @@ func (w *Writer) Append(ctx context.Context, b *batch.Batch) error {
 	}
 	w.Last = batchlog.NewBatch(b, data)
 	return nil
+}
+
+// checkUntrimmed returns batchlog.ErrUnknown unless the store's answer to the write of batch n counts.
+// If the number is trimmed, the batch may have come first before that, or may be a stray.
+func (w *Writer) checkUntrimmed(ctx context.Context, n int64) error {
+	for attempt := 0; ; attempt++ {
+		trimmed, err := w.Log.IsTrimmed(ctx, n, w.Last)
+		switch {
+		case trimmed:
+			return fmt.Errorf("%w (%q in %s): gc has deleted the tombstone of that number", batchlog.ErrUnknown, batchlog.Path(n), w.Store)
+		case err == nil:
+			return nil
+		case !objectstore.IsTransient(err) || w.Again == nil || !w.Again(ctx, attempt):
+			return fmt.Errorf("%w (%q in %s): %w", batchlog.ErrUnknown, batchlog.Path(n), w.Store, err)
+		}
+	}
 }
 
 // NewPackName returns a name after a horizon, whatever the time is: no batch may introduce another.

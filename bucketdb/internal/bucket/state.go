@@ -140,6 +140,9 @@ func (b *Bucket) TrustedBase(ctx context.Context, head *batchlog.Batch) (batch.B
 	for l := head; l.Base.Number > 0; {
 		base := l.Base
 		own, err := b.Log.MustGet(ctx, base.Number)
+		if err == nil && own.Trimmed { // the head is out of date, or a writer has forged the trim
+			err = &batchlog.ExpiredError{Number: own.Number}
+		}
 		if err != nil || own.Expired != nil {
 			return base, err
 		}

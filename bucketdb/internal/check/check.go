@@ -78,6 +78,8 @@ type Result struct {
 	LastNumber int64
 	// Broken lists the batches and tombstones that cannot be read.
 	Broken []int64
+	// BadTrim says that the trim cannot be read, or that the log ends in it. The check has then ignored it.
+	BadTrim bool
 	// BadSpares lists the spare snapshots that are damaged, or of batches that are lost. Beyond is
 	// the furthest position that any of those has.
 	BadSpares []bucket.Snapshot
@@ -138,7 +140,7 @@ func (c *checker) run(ctx context.Context, store objectstore.Store) (err error) 
 	if err := c.open(ctx, store); err != nil || c.Bucket == nil {
 		return err
 	}
-	steps := []func(context.Context) error{c.keys, c.listSnapshots, c.findHead, c.tombstones, c.batches, c.packs, c.bundles, c.readSpares}
+	steps := []func(context.Context) error{c.keys, c.listSnapshots, c.readTrim, c.findHead, c.tombstones, c.batches, c.packs, c.bundles, c.readSpares}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
@@ -175,7 +177,7 @@ func (c *checker) foundBesideGC(ctx context.Context, err error) error {
 		return c.found(err)
 	}
 	for n := c.LastNumber + 1; ; n++ {
-		l, other := c.Bucket.Log.Get(ctx, n)
+		l, other := c.Bucket.Log.MustGet(ctx, n)
 		if other != nil {
 			return c.found(err)
 		}

@@ -16,6 +16,21 @@ import (
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
+// readTrim reads which tombstones may be missing.
+func (c *checker) readTrim(ctx context.Context) error {
+	_, err := c.Bucket.Log.ReadTrim(ctx)
+	return c.foundInTrim(err)
+}
+
+// foundInTrim is found for an error of the trim, which may be nil.
+func (c *checker) foundInTrim(err error) error {
+	if errors.Is(err, damage.Err) {
+		c.BadTrim = true
+		c.Bucket.Log.IgnoreTrim()
+	}
+	return c.found(err)
+}
+
 // findHead lists the log, and reads its last batch, even if there are gaps.
 func (c *checker) findHead(ctx context.Context) error {
 	sizes, err := c.Bucket.Sizes(ctx, batchlog.Prefix)
@@ -29,6 +44,10 @@ func (c *checker) findHead(ctx context.Context) error {
 			c.LastNumber = max(c.LastNumber, n)
 		}
 	}
+	trim := c.Bucket.Log.SeenTrim()
+	if trim.UpTo > c.LastNumber || trim.Covers(c.LastNumber) {
+		_ = c.foundInTrim(c.Bucket.Log.EndsInTrim()) // damage is noted, not returned
+	}
 	for _, n := range slices.Backward(slices.Sorted(maps.Keys(c.log))) {
 		l, err := c.Bucket.Log.MustGet(ctx, n)
 		switch err := c.orDamage(n, err); {
@@ -38,8 +57,10 @@ func (c *checker) findHead(ctx context.Context) error {
 		case l.Expired == nil:
 			c.Head = l
 			return nil
+		case n == c.LastNumber && l.Trimmed:
+			return errCollected
 		case n == c.LastNumber:
-			if more, err := c.Bucket.Log.Has(ctx, n+1); err != nil || more {
+			if more, err := c.Bucket.Log.GoesOn(ctx, l); err != nil || more {
 				return cmp.Or(err, errCollected)
 			}
 		}
@@ -63,9 +84,14 @@ func (c *checker) base() batch.Base {
 	return c.Head.Base
 }
 
-// tombstones checks that no name up to the base is free, and with Read what is there.
+// tombstones checks that no name up to the base is free, except in the trim, and with Read what is there.
 func (c *checker) tombstones(ctx context.Context) error {
 	for n := int64(1); n <= c.base().Number; n++ {
+		trim := c.Bucket.Log.SeenTrim()
+		if trim.Covers(n) {
+			n = trim.UpTo
+			continue
+		}
 		if !c.options.Read && c.log[n] >= batch.TombstoneSize {
 			continue
 		}

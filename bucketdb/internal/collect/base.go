@@ -31,9 +31,10 @@ type expiry struct {
 	// replaced has the snapshots of the batches after the trusted base.
 	replaced map[objectstore.Path]bool
 
-	listed     map[int64]objectstore.ObjectMeta // the objects of the log that may not be tombstones yet
-	tombstones map[int64]*batch.Tombstone       // of the batches that were read
-	batches    []int64                          // that become tombstones, the base's own first
+	sweptBefore int64                            // a batch up to which all are known to be tombstones, or trimmed
+	listed      map[int64]objectstore.ObjectMeta // the objects of the log that may not be tombstones yet
+	tombstones  map[int64]*batch.Tombstone       // of the batches that were read
+	batches     []int64                          // that become tombstones, the base's own first
 }
 
 // replay reads the log up to its head, and chooses the base.
@@ -50,6 +51,11 @@ func (c *collection) replay(ctx context.Context, head *batchlog.Batch) (err erro
 		return err
 	}
 	c.base = c.trusted
+	c.sweptBefore = c.trusted.Swept
+	trim := c.bucket.Log.SeenTrim()
+	if trim.Covers(trim.UpTo) && trim.UpTo < c.trusted.Number {
+		c.sweptBefore = max(c.sweptBefore, trim.UpTo)
+	}
 	cut, err := c.lastOld(ctx, head)
 	if err != nil {
 		return err
@@ -111,7 +117,7 @@ func (c *collection) lastOld(ctx context.Context, head *batchlog.Batch) (int64, 
 		return 0, nil
 	}
 	c.listed = make(map[int64]objectstore.ObjectMeta)
-	for meta, err := range c.bucket.Store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix, Offset: string(batchlog.Path(c.trusted.Swept))}) {
+	for meta, err := range c.bucket.Store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix, Offset: string(batchlog.Path(c.sweptBefore))}) {
 		if err != nil {
 			return 0, err
 		}
@@ -178,7 +184,7 @@ func (c *collection) takeBase(ctx context.Context, n int64, own batch.Base) (err
 
 // swept returns a batch up to which all are tombstones.
 func (c *collection) swept() int64 {
-	n := c.trusted.Swept
+	n := c.sweptBefore
 	for n < c.trusted.Number && c.listed[n+1].Size == batch.TombstoneSize {
 		n++
 	}

@@ -24,6 +24,7 @@
 //  5. Write the spare snapshot of the head, and delete the older ones.
 //  6. Turn the batches up to the base into tombstones, the base's own first.
 //  7. Delete the snapshots and bundles that the base has made useless.
+//  8. If asked to, grow the trim over the old tombstones, and delete them.
 //
 // A log that never forgot has no base and no waste, so only steps 4 and 5 find work.
 package collect
@@ -57,16 +58,17 @@ const (
 
 // Options are those of bucketdb.GC, without defaults.
 type Options struct {
-	Grace    time.Duration
-	DryRun   bool
-	Workers  int
-	Repack   Repack
-	Planned  func(Report)
-	Final    func(*batchlog.Batch) // is told of each forget that is past the grace period, once for each plan
-	Progress func(written int64)
-	Now      func() time.Time
-	Random   io.Reader
-	PackSize int64 // in bytes
+	Grace          time.Duration
+	KeepTombstones time.Duration
+	DryRun         bool
+	Workers        int
+	Repack         Repack
+	Planned        func(Report)
+	Final          func(*batchlog.Batch) // is told of each forget that is past the grace period, once for each plan
+	Progress       func(written int64)
+	Now            func() time.Time
+	Random         io.Reader
+	PackSize       int64 // in bytes
 	// Needed has packs that commits outside the log refer to. Run returns such a pack's error if no batch has ever named it.
 	Needed map[batch.Name]error
 }
@@ -83,6 +85,7 @@ type Report struct {
 	Stay               int64
 	Spared             int64
 	Locked             int64
+	Tombstones         int64
 }
 
 // errOtherGC says that a plan is out of date.
@@ -119,6 +122,7 @@ type collection struct {
 	state     *bucket.State
 	snapshots []bucket.Snapshot // as listed before the head was read
 	expiry
+	trim trimming
 
 	named    map[batch.Name]bool      // the packs that stay
 	garbage  map[batch.Name]int64     // sizes of the packs to delete
@@ -147,7 +151,7 @@ func (c *collection) run(ctx context.Context) error {
 	c.report.Young, c.report.Spared = c.plan.Young, c.plan.Spared
 	// Rule 9: packs are deleted only after the batches that retire them, and that put the others
 	// behind the horizon, are in the log.
-	steps := []func(context.Context) error{c.commitPlan, c.commitHorizon, c.deletePacks, c.writeSpare, c.sweep, c.deleteCopies}
+	steps := []func(context.Context) error{c.commitPlan, c.commitHorizon, c.deletePacks, c.writeSpare, c.sweep, c.deleteCopies, c.deleteTombstones}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
@@ -191,6 +195,10 @@ func (c *collection) makePlan(ctx context.Context) (err error) {
 	}
 	c.plan.Named += int64(len(c.named))
 	c.planSweep()
+	err = c.planTrim(ctx)
+	if err != nil {
+		return err
+	}
 	return c.planCopies(ctx)
 }
 
@@ -242,6 +250,10 @@ func (c *collection) findGarbage(ctx context.Context) error {
 // commitPlan writes the new packs and the base.
 func (c *collection) commitPlan(ctx context.Context) error {
 	if c.snapshot != nil {
+		err := c.announceTrim(ctx)
+		if err != nil {
+			return err
+		}
 		if err := c.bucket.PutSnapshot(ctx, c.snapshot); err != nil {
 			return err
 		}

@@ -73,7 +73,7 @@ func (c *collection) deletePacks(ctx context.Context) error {
 
 // planSweep lists the batches up to the base that are not known to be tombstones.
 func (c *collection) planSweep() {
-	for n := c.base.Number; n > c.trusted.Swept; n-- {
+	for n := c.base.Number; n > c.sweptBefore; n-- {
 		if size := c.listed[n].Size; size != batch.TombstoneSize {
 			c.batches = append(c.batches, n)
 			c.plan.LogBytes += max(0, size-batch.TombstoneSize)

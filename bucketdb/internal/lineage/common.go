@@ -143,7 +143,16 @@ func (c *comparison) isExact(ctx context.Context, common int64) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if next.After.Transaction <= common || !c.local.Reaches(next.After.WithoutChunks()) {
+	if next.After.Transaction <= common {
+		return true, nil
+	}
+	if next.Number > 1 {
+		before, err := c.log.Get(ctx, next.Number-1)
+		if err != nil || before.Trimmed { // the batch of such a push may be gone
+			return false, err
+		}
+	}
+	if !c.local.Reaches(next.After.WithoutChunks()) {
 		return true, nil
 	}
 	if had, err := c.hadCommit(ctx, next); err != nil || had {

@@ -1,0 +1,120 @@
+package collect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// trimming is the plan to delete old tombstones. batchlog/trim.go has the invariants.
+type trimming struct {
+	stored *batchlog.StoredTrim // nil if the log has none
+	upTo   int64                // where the trim is to end
+	stale  []objectstore.ObjectMeta
+}
+
+// planTrim extends the trim over the tombstones that are old enough, and chooses all that is left
+// in it: also what an interrupted GC or a late request has left there.
+func (c *collection) planTrim(ctx context.Context) (err error) {
+	if c.KeepTombstones == 0 {
+		return nil
+	}
+	t := &c.trim
+	t.stored, err = c.bucket.Log.ReadTrim(ctx)
+	if err != nil || t.stored == nil || t.stored.After == 0 {
+		return err
+	}
+	now, err := c.now(ctx)
+	if err != nil {
+		return err
+	}
+	t.upTo = t.stored.UpTo
+	// No later GC looks at the batches before a number that is trimmed.
+	if c.swept() < t.stored.After {
+		return nil
+	}
+	for meta, err := range c.bucket.Store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix, Offset: string(batchlog.Path(t.stored.After))}) {
+		if err != nil {
+			return err
+		}
+		n, ok := batchlog.Number(meta.Path)
+		if !ok || n <= t.stored.After {
+			continue
+		}
+		old := c.KeepTombstones < 0 || !meta.LastModified.IsZero() && now.Sub(meta.LastModified) >= c.KeepTombstones
+		extends := n == t.upTo+1 && meta.Size == batch.TombstoneSize && old
+		// The base's own tombstone stays, since it vouches for the base.
+		if n >= c.trusted.Number || n > t.upTo && !extends {
+			break
+		}
+		t.upTo = max(t.upTo, n)
+		t.stale = append(t.stale, meta)
+		c.plan.Tombstones++
+		c.plan.LogBytes += meta.Size
+	}
+	return nil
+}
+
+// announceTrim creates the trim's object before this GC commits a base.
+func (c *collection) announceTrim(ctx context.Context) (err error) {
+	if c.KeepTombstones == 0 || c.trim.stored != nil {
+		return nil
+	}
+	err = c.bucket.Log.AnnounceTrim(ctx)
+	if err != nil {
+		return fmt.Errorf("announce that tombstones will be deleted: %w", err)
+	}
+	c.trim.stored, err = c.bucket.Log.ReadTrim(ctx)
+	return err
+}
+
+// deleteTombstones grows the trim, and only then deletes what it covers.
+func (c *collection) deleteTombstones(ctx context.Context) error {
+	t := &c.trim
+	if t.stored == nil {
+		return nil
+	}
+	to := batch.Trim{After: t.stored.After, UpTo: max(t.stored.UpTo, t.upTo)}
+	if to.After == 0 && c.snapshot != nil {
+		// Whoever has seen the base that this GC committed finds the trim's object.
+		to = batch.Trim{After: c.log.Last.Number, UpTo: c.log.Last.Number}
+	}
+	if to != t.stored.Trim {
+		err := c.bucket.Log.GrowTrim(ctx, t.stored, to)
+		if errors.Is(err, objectstore.ErrPrecondition) {
+			return nil // another GC is at it
+		}
+		if err != nil {
+			return fmt.Errorf("record which tombstones are deleted: %w", err)
+		}
+	}
+	group, deleting := errgroup.WithContext(ctx)
+	group.SetLimit(c.Workers)
+	for _, meta := range t.stale {
+		if deleting.Err() == nil {
+			group.Go(func() error { return c.deleteTombstone(deleting, meta) })
+		}
+	}
+	return cmp.Or(group.Wait(), ctx.Err())
+}
+
+func (c *collection) deleteTombstone(ctx context.Context, meta objectstore.ObjectMeta) error {
+	gone, err := c.delete(ctx, meta.Path)
+	if err != nil {
+		return fmt.Errorf("delete an old tombstone: %w", err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if gone {
+		c.report.Tombstones++
+		c.report.LogBytes += meta.Size
+	}
+	return nil
+}

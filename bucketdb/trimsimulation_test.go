@@ -1,0 +1,78 @@
+package bucketdb
+
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/need"
+)
+
+// In the schedules of seeds above trimmingSeeds, GCs delete tombstones.
+const trimmingSeeds = 1_000_000
+
+// TestSimulationOfTrimming is TestSimulation and TestSimulationOfLiveDatabases for those seeds. Their schedules
+// are long, so it runs a twentieth as many, or 400 with STARDUST_LONG=1.
+func TestSimulationOfTrimming(t *testing.T) {
+	need.NoRace(t)
+	need.Long(t)
+	count, first := schedules()
+	if first < trimmingSeeds {
+		count, first = max(2, count/20), trimmingSeeds+1
+	}
+	if os.Getenv("STARDUST_LONG") != "" {
+		count = 400
+	}
+	t.Run("pushes", func(t *testing.T) { simulateAll(t, first, count, false) })
+	t.Run("live", func(t *testing.T) { simulateAll(t, first, count, true) })
+}
+
+// leaveBehind lets a new member and some GCs move the log on, while all other processes stand still.
+func (w *world) leaveBehind() {
+	alone := func(p *process) {
+		p.rate = 0
+		w.hurry(p, mostCalls)
+	}
+	m := new(member)
+	m.use(w.empty())
+	for range 1 + w.draw(3) {
+		alone(w.pull(m))
+		w.writeTo(m)
+		w.writeTo(m)
+		alone(w.push(m))
+		o := w.gcOptions()
+		o.Grace, o.KeepTombstones, o.sizes = -1, -1, []int64{3}
+		alone(w.collect(o))
+	}
+}
+
+// trimGrows checks a new trim.
+func (w *world) trimGrows(data []byte) {
+	o := &w.oracle
+	trim, err := batch.DecodeTrim(data, w.identity)
+	if err != nil || o.trim.After != 0 && trim.After != o.trim.After || trim.UpTo < o.trim.UpTo {
+		w.fail("trim: %+v follows %+v: %v", trim, o.trim, err)
+	}
+	if trim.Covers(trim.UpTo) && trim.UpTo >= o.trusted().Number {
+		w.fail("trim: %+v reaches the base", trim)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	o.trim = trim
+}
+
+// inTrim counts a change of a number that is trimmed.
+func (w *world) inTrim(data []byte) {
+	switch {
+	case len(data) == 0:
+		w.count("tombstones deleted", 1)
+	case !batch.IsTombstone(data):
+		w.count("strays", 1)
+	}
+}
+
+// mayLackProof reports whether an error is a refusal for which deleted tombstones may be the reason.
+func (o *oracle) mayLackProof(err error) bool {
+	return errors.Is(err, ErrDiverged) && o.trim.Covers(o.trim.UpTo)
+}
