@@ -33,6 +33,8 @@ type collected struct {
 	Stay      int64 `json:"stay,omitempty"`
 	Spared    int64 `json:"spared,omitempty"`
 	Locked    int64 `json:"locked,omitempty"`
+	// Tombstones are old ones that were deleted.
+	Tombstones int64 `json:"tombstones,omitempty"`
 	// Final are the forgets that cannot be undone any more.
 	Final []bucketdb.Forget `json:"final,omitempty"`
 }
@@ -42,7 +44,27 @@ type collecting struct {
 	dryRun, json bool
 	keep         time.Duration
 	repack       string
+	tombstones   tombstoneAge
 }
+
+// tombstoneAge is bucketdb.GCOptions.KeepTombstones as a pflag.Value. Without the flag they stay for good.
+type tombstoneAge time.Duration
+
+func (a *tombstoneAge) Set(text string) error {
+	age, err := time.ParseDuration(text)
+	if err != nil {
+		return err
+	}
+	if age < 0 {
+		return errors.New("it cannot be negative")
+	}
+	*a = tombstoneAge(graceOf(age))
+	return nil
+}
+
+func (*tombstoneAge) String() string { return "" }
+
+func (*tombstoneAge) Type() string { return "duration" }
 
 // usualCollecting is gc without flags.
 func usualCollecting() collecting { return collecting{keep: 24 * time.Hour, repack: "thin"} }
@@ -66,7 +88,7 @@ func (g *collecting) run(ctx context.Context, e *env, at open.Place) error {
 		return ui.Usagef("--repack %s: give thin, all or none", ui.Quote(g.repack))
 	}
 	return at.InBucket(ctx, &e.Opener, nil, func(store objectstore.Store) error {
-		return at.WithChoices(runGC(ctx, e, store, at.Cache(store), g.keep, packs, g.dryRun, g.json))
+		return at.WithChoices(runGC(ctx, e, store, at.Cache(store), g, packs))
 	})
 }
 
@@ -85,6 +107,11 @@ that takes longer than --keep must resend its data; nothing else is lost.
 
 --repack all rewrites every pack with any waste, so that no byte of what was forgotten
 stays. --repack none reads no pack, which suits cold storage classes.
+
+Each batch of the old log leaves a tombstone of 100 bytes. With --keep-tombstones, gc
+deletes those of later batches once they are that old. Use it only if no release up to
+39de5140 uses the bucket: those can then lose commits. A replica that was away for
+longer may need a new clone.
 
 gc fails, and deletes nothing, if a pack that a clone needs is missing. It leaves a
 spare of all names, so that clone --salvage survives the loss of any one object.
@@ -109,12 +136,15 @@ retention rule keeps stays until a later gc.`,
 		ValidArgsFunction: complete(e, completeLocal),
 	}
 	g.addFlags(cmd, "")
+	cmd.Flags().Var(&g.tombstones, "keep-tombstones", "delete the tombstones of batches after this long (default: never)")
 	return cmd
 }
 
-func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb.Cache, keep time.Duration, packs bucketdb.Repack, dryRun, asJSON bool) error {
+func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb.Cache, g *collecting, packs bucketdb.Repack) error {
+	dryRun, asJSON := g.dryRun, g.json
 	b := e.NewBar("gc", 0)
-	options := &bucketdb.GCOptions{Grace: graceOf(keep), Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set, Cache: cache}
+	options := &bucketdb.GCOptions{Grace: graceOf(g.keep), Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set, Cache: cache}
+	options.KeepTombstones = time.Duration(g.tombstones)
 	var final []bucketdb.Forget
 	options.Final = func(f bucketdb.Forget) {
 		switch {
@@ -141,7 +171,7 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb
 		return ui.Stopped(ctx, err, "run the same command again to continue")
 	}
 	if asJSON {
-		return e.PrintJSON(collected{dryRun, r.Packs, r.Bytes, r.Young, r.Named, r.Snapshots, r.Bundles, r.Repacked, r.Written, r.Batches, r.LogBytes, r.Stay, r.Spared, r.Locked, final})
+		return e.PrintJSON(collected{dryRun, r.Packs, r.Bytes, r.Young, r.Named, r.Snapshots, r.Bundles, r.Repacked, r.Written, r.Batches, r.LogBytes, r.Stay, r.Spared, r.Locked, r.Tombstones, final})
 	}
 	e.Println(gcText(r, dryRun))
 	return nil
@@ -151,7 +181,9 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb
 func graceOf(keep time.Duration) time.Duration { return cmp.Or(keep, -1) }
 
 // frees reports whether a gc changes anything.
-func frees(r *bucketdb.GCReport) bool { return r.Packs+r.Batches+r.Snapshots+r.Bundles+r.Written > 0 }
+func frees(r *bucketdb.GCReport) bool {
+	return r.Packs+r.Batches+r.Snapshots+r.Bundles+r.Tombstones+r.Written > 0
+}
 
 // freed returns by how many bytes a gc shrinks the bucket.
 func freed(r *bucketdb.GCReport) int64 { return max(0, r.Bytes+r.LogBytes-r.Written) }
@@ -172,7 +204,7 @@ func gcText(r *bucketdb.GCReport, dryRun bool) string {
 		text = packs + " that nothing names"
 	case r.Locked > 0:
 		text = "No pack deleted"
-	case r.Batches > 0:
+	case r.Batches+r.Tombstones > 0:
 		text = "No pack to delete"
 	}
 	var others []string
@@ -191,6 +223,9 @@ func gcText(r *bucketdb.GCReport, dryRun bool) string {
 	text += "."
 	if r.Batches > 0 {
 		text += "\n" + tense("Replaced ", "Would replace ") + ui.Plural(r.Batches, "batch", "batches") + " of the log with tombstones."
+	}
+	if r.Tombstones > 0 {
+		text += "\n" + tense("Deleted ", "Would delete ") + ui.Plural(r.Tombstones, "old tombstone", "old tombstones") + "."
 	}
 	if r.Written > 0 {
 		text += "\n" + tense("Freed ", "Would free ") + ui.Size(freed(r)) + " in all, after writing " + ui.Size(r.Written) + "."

@@ -53,6 +53,7 @@ With --gc-every it also frees the space of what FILE has forgotten, as stardust 
 	r.pace.addFlags(cmd, "")
 	cmd.Flags().DurationVar(&r.gcEvery, "gc-every", 0, "run gc at the start, and then with pauses of this length")
 	cmd.Flags().DurationVar(&r.gcKeep, "gc-keep", 24*time.Hour, "with --gc-every, spare what was forgotten less than this long ago")
+	cmd.Flags().Var(&r.gcTombstones, "gc-keep-tombstones", "with --gc-every, delete tombstones after this long; see gc --help for when that is safe")
 	cmd.Flags().BoolVar(&e.Keys.Encrypt, "encrypt", false, "at a first start, encrypt the database with the passphrase or identity that is given")
 	return cmd
 }
@@ -68,6 +69,8 @@ func (r *replicating) check(cmd *cobra.Command) error {
 		return ui.Usagef("--gc-every and --gc-keep cannot be negative")
 	case r.gcEvery == 0 && cmd.Flags().Changed("gc-keep"):
 		return ui.Usagef("--gc-keep requires --gc-every")
+	case r.gcEvery == 0 && r.gcTombstones != 0:
+		return ui.Usagef("--gc-keep-tombstones requires --gc-every")
 	case r.env.Keys.Encrypt && r.env.OpensWithoutKey(r.file): // its restore would be encrypted, which the service does not expect
 		return ui.Usagef("%s is not encrypted; stardust clone --encrypt makes a file that is", ui.Quote(r.file))
 	}
