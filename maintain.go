@@ -192,9 +192,7 @@ func (m *maintenance) expire(ctx context.Context, grace time.Duration) (x engine
 		x, err = m.db.engine().Expire(ctx, engine.ForgetOptions{Zone: m.zone, Unnamed: rules.Unnamed, Grace: grace})
 		return err
 	})
-	if x.Gone != nil {
-		m.report(&x)
-	}
+	m.report(&x)
 	return x, err
 }
 
@@ -208,13 +206,8 @@ func (m *maintenance) announce(rules retain.Rules) {
 
 // report logs what a pass forgot, if anything.
 func (m *maintenance) report(x *engine.Expiry) {
-	var gone []retain.Commit
-	for i, commit := range x.Commits {
-		if x.Reasons[i] == nil {
-			gone = append(gone, commit)
-		}
-	}
-	if len(gone)+len(x.Gone.Payloads)+len(x.Gone.Chunks) == 0 {
+	gone := x.Forgotten
+	if len(gone) == 0 && x.Freed.Payloads+x.Freed.Chunks == 0 {
 		return
 	}
 	log := m.log.With("policy", x.Rules.Unattended().String(), "revisions", len(gone))
@@ -222,7 +215,7 @@ func (m *maintenance) report(x *engine.Expiry) {
 		first, last := gone[0], gone[len(gone)-1]
 		log = log.With("first", first.ID, "firstTime", first.Time, "last", last.ID, "lastTime", last.Time)
 	}
-	log.Info("forgot what the retention policy does not keep", "versions", x.Gone.Versions, "payloads", len(x.Gone.Payloads), "bytes", x.Gone.ChunkBytes)
+	log.Info("forgot what the retention policy does not keep", "versions", x.Freed.Versions, "payloads", x.Freed.Payloads, "bytes", x.Freed.ChunkBytes)
 }
 
 func (m *maintenance) warn(message string, args ...any) {

@@ -79,7 +79,7 @@ func (db *DB) purge(ctx context.Context, op string, o ForgetOptions, with engine
 	}
 	purged := &PurgeReport{
 		ForgetReport: *newForgetReport(report), Paths: report.Purge.Paths, OtherPaths: report.Purge.Others,
-		Namesakes: report.Purge.Namesakes, Shared: report.Gone.Shared, Policies: report.Purge.Policies,
+		Namesakes: report.Purge.Namesakes, Shared: report.Shared, Policies: report.Purge.Policies,
 	}
 	for _, r := range report.Remnants {
 		purged.Remnants = append(purged.Remnants, Remnant(r))

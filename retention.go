@@ -108,12 +108,14 @@ type RetainedRevision struct {
 //
 // Reading a forgotten revision returns StatusNotFound and CodeForgotten.
 // [DB.Transactions] yields what is left of the log: the kept transactions, and those
-// facts of the others that led to surviving versions. Forget is a single commit.
+// facts of the others that led to surviving versions.
 // Readers that have a payload open, in any process, can keep reading. The space is used again when the
 // database is opened next, or after Compact. Replicas forget the same with their next pull.
 //
-// It first checks all tables, while other writes go on. Then they wait until it is done. It takes
-// memory for each version and chunk it removes.
+// It first checks all tables, and then forgets in short commits, the oldest revisions first. Other
+// writes go on. What they tag, pin or use meanwhile stays. After an error or a crash the history is
+// valid, but only a part may be forgotten: call it again. With Revision, Detach, DetachFrom or an
+// upstream it is one commit, for which other writes wait. It takes memory for each version and chunk it removes.
 //
 // It returns StatusInvalidArgument when the options keep nothing;
 // StatusEvaluationFailed when the tables are damaged (nothing is changed
@@ -168,10 +170,10 @@ func errKeepsNothing() error {
 }
 
 func newForgetReport(from *engine.ForgetReport) *ForgetReport {
-	gone := from.Gone
+	gone := from.Freed
 	r := &ForgetReport{
-		Versions: gone.Versions, Payloads: int64(len(gone.Payloads)), PayloadBytes: gone.PayloadBytes,
-		Chunks: int64(len(gone.Chunks)), ChunkBytes: gone.ChunkBytes,
+		Versions: gone.Versions, Payloads: gone.Payloads, PayloadBytes: gone.PayloadBytes,
+		Chunks: gone.Chunks, ChunkBytes: gone.ChunkBytes,
 		LeftChunks: from.LeftChunks, LeftBytes: from.LeftBytes, Series: newSeries(from.Series), Overridden: from.Overridden,
 	}
 	for i, path := range from.Deleted {

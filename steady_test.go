@@ -2,12 +2,15 @@ package stardust
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
@@ -100,4 +103,35 @@ func TestSteadyOverwritesKeepTheFileBounded(t *testing.T) {
 		defer guest.Close()
 		l.expectBounded(func() { l.overwrite(guest) })
 	})
+}
+
+func TestTheLogReturnsToItsUsualSize(t *testing.T) {
+	need.AlsoEncrypted(t)
+	const usual = 9 << 20
+	l := newSteadyLoad(t)
+	succeed(t, l.open())
+	logSize := func() int64 {
+		info, err := os.Stat(l.path + "-wal")
+		succeed(t, err)
+		return info.Size()
+	}
+	err := l.db.engine().Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) error {
+		_, err := v.LastRevision() // this read keeps the log from starting over
+		for logSize() <= usual {
+			l.overwrite(l.db)
+		}
+		return err
+	})
+	succeed(t, err)
+	l.overwrite(l.db)
+	if logSize() > usual {
+		t.Errorf("the log has %d bytes", logSize())
+	}
+	killed := newSession(l.path + ".killed")
+	succeed(t, errors.Join(copyFile(l.path, killed.path), copyFile(l.path+"-wal", killed.path+"-wal"), killed.open()))
+	last, err := killed.db.Tree().ReadFile("9")
+	succeed(t, errors.Join(err, checkClean(killed.db), killed.close()))
+	if string(last) != fmt.Sprint(l.writes, 9) {
+		t.Errorf("after a kill the last file has %q", last)
+	}
 }

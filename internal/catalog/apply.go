@@ -199,12 +199,12 @@ func (t *Tx) endAttribute(id int64, f *Fact) error {
 		return err
 	}
 	var old AttributeRow
-	err = t.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = ? AND name = ? AND until IN (0, ?) ORDER BY revision DESC`,
+	err = t.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = ? AND name = ? ORDER BY revision DESC`,
 		func(s *sqlite3.Stmt) (_ bool, err error) {
 			old, err = scanAttribute(s, f.Entity)
 			return false, err
-		}, f.Entity, []byte(kept.Name), forever)
-	if err != nil || old.Revision == 0 {
+		}, f.Entity, []byte(kept.Name))
+	if err != nil || old.Until != forever {
 		return err
 	}
 	ended := old

@@ -9,11 +9,15 @@ import (
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/clock"
 )
 
-// settleTimeout bounds how long Settle waits for reads under way, while nothing can be
-// written.
-const settleTimeout = 500 * time.Millisecond
+// settleTimeout bounds each of the two waits of Settle for reads under way.
+const (
+	settleTimeout = 500 * time.Millisecond
+	settlePoll    = 10 * time.Millisecond
+)
 
 // vacuumPart is the fraction of the pages that must be free for Vacuum to rewrite the
 // rest.
@@ -36,6 +40,15 @@ func (c *Catalog) Shorten(ctx context.Context) error {
 
 func (t *Tx) shorten() error {
 	return t.raise(shortVersion, `DROP INDEX chunk_digest; DROP INDEX payload_digest;`+schemaSince3+setShortVersion)
+}
+
+// UsedPages returns how many pages the tables have that are not free.
+func (c *Catalog) UsedPages(ctx context.Context) (pages int64, err error) {
+	err = c.Read(ctx, Live, func(v *View) (err error) {
+		pages, err = v.conn.number(`SELECT page_count - freelist_count FROM pragma_page_count, pragma_freelist_count`)
+		return err
+	})
+	return pages, err
 }
 
 // Vacuum rewrites the tables without their free pages, when these are many or, with erase,
@@ -104,6 +117,10 @@ func (c *Catalog) NoteForgotten(ctx context.Context) error {
 // its log, and calls fn while nobody can write. It reports false, without having
 // called fn, when a reader keeps the log.
 func (c *Catalog) Settle(ctx context.Context, fn func() error) (done bool, err error) {
+	ended, err := c.awaitOldReads(ctx)
+	if err != nil || !ended {
+		return false, err
+	}
 	got, err := c.writer.borrow(ctx)
 	if err != nil {
 		return false, err
@@ -121,4 +138,27 @@ func (c *Catalog) Settle(ctx context.Context, fn func() error) (done bool, err e
 		return false, translate(err)
 	}
 	return true, fn()
+}
+
+// awaitOldReads reports whether the reads end in time that began before the last commit. Writes go on
+// meanwhile, so a long read, or a reader that is stopped, does not make them wait.
+func (c *Catalog) awaitOldReads(ctx context.Context) (ended bool, _ error) {
+	first := 0 // the frames that the log had at the beginning
+	for range settleTimeout / settlePoll {
+		got, err := c.writer.borrow(ctx)
+		if err != nil {
+			return false, err
+		}
+		frames, copied, err := got.sq.WALCheckpoint("main", sqlite3.CHECKPOINT_PASSIVE)
+		c.writer.giveBack(got)
+		first = cmp.Or(first, frames)
+		if err != nil || copied >= first || frames < first { // Settle reports an error; a shorter log has begun anew
+			return true, nil
+		}
+		err = clock.Sleep(ctx, settlePoll)
+		if err != nil {
+			return false, err
+		}
+	}
+	return false, nil
 }

@@ -108,6 +108,9 @@ type Departed struct {
 	names  map[string]bool
 }
 
+// Has reports whether the departed row of a name is among them.
+func (d Departed) Has(name string) bool { return d.names[name] }
+
 // DepartedOf returns the departed rows of payloads. One that was not removed has none.
 func (v *View) DepartedOf(payloads []int64) (Departed, error) {
 	d := Departed{names: make(map[string]bool)}

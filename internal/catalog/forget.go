@@ -20,7 +20,11 @@ import (
 //  2. Find the versions that no kept revision shows (findVersions). Each was ended by a
 //     transaction between a revision that goes and the next kept one, so only those are read.
 //  3. Find their payloads and chunks that nothing else uses (forget_content.go).
-//  4. Remove the rows (forget_rows.go), and rewrite the transactions that wrote them (forget_log.go).
+//  4. Find the notes that go or get a new end (forget_notes.go).
+//  5. Remove the rows (forget_rows.go), and rewrite the transactions that wrote them (forget_log.go).
+//
+// The first four only read, and some read whole tables. The last reads only the rows around those
+// that go. So a forget can be planned on a snapshot, and made in short commits (forget_steps.go).
 
 // Forgetting lists what is removed when all revisions but some are forgotten: the
 // versions that no kept revision shows, the payloads that only these versions
@@ -31,23 +35,27 @@ type Forgetting struct {
 	PayloadBytes int64
 	Chunks       []Chunk
 	ChunkBytes   int64
-	Transactions int64   // removed entirely
 	Shared       int64   // payloads of purged files that other files keep
 	Spared       []int64 // rows of the payloads that stay only for Exceptions.Spare
 	// Keepers has the payloads that stay and have chunks of purged files, by row, with those chunks.
 	Keepers map[int64]map[int64]bool
 
-	keep     []int64 // ascending
-	dropped  []int64 // the revisions that go, ascending
-	gaps     Gaps    // as they will be; nil if they do not change
+	keep     []int64 // the revisions that stay, ascending
+	dropped  Gaps    // one for each revision that goes, up to the next readable one; ascending
+	gaps     Gaps    // as they will be
 	also     Also
-	versions []VersionID    // that go, ascending
-	affected map[int64]bool // their entities
+	versions []goneVersion // ascending
+	notes    []noteEnd
 	ofPurged map[int64]bool // the payloads of purged files
-	// edited has, for each transaction whose facts may change, the entities concerned.
-	edited map[int64]map[int64]bool
-	// changes has the attribute facts of the entities with many rows, by transaction.
-	changes map[int64]map[int64][]Fact
+	resumes  bool           // it is a step after the first
+	leaves   content        // what a step was to remove, or a later one, but stays
+}
+
+// goneVersion is a version that goes.
+type goneVersion struct {
+	VersionID
+	until   int64 // zero if it is current
+	payload int64 // zero for a directory
 }
 
 // Exceptions change what a forget does with payloads that no kept version references.
@@ -86,27 +94,29 @@ func (f *Forgetting) stays(entity, from, until int64) bool {
 
 // removes reports whether a version is among those that go.
 func (f *Forgetting) removes(id VersionID) bool {
-	_, found := slices.BinarySearchFunc(f.versions, id, func(a, b VersionID) int {
+	_, found := slices.BinarySearchFunc(f.versions, id, func(a goneVersion, b VersionID) int {
 		return cmp.Or(cmp.Compare(a.Entity, b.Entity), cmp.Compare(a.Revision, b.Revision))
 	})
 	return found
 }
 
-// keeps reports whether a kept revision is in the range [from, until).
-func (f *Forgetting) keeps(from, until int64) bool {
-	i, _ := slices.BinarySearch(f.keep, from)
-	return i < len(f.keep) && f.keep[i] < until
+// keeps reports whether a kept revision is in the range [from, until). from is a transaction's id.
+func (f *Forgetting) keeps(from, until int64) bool { return f.gaps.KeptFrom(from) < until }
+
+// changesHistory reports whether more goes than content.
+func (f *Forgetting) changesHistory() bool {
+	return len(f.dropped)+len(f.versions)+len(f.notes) > 0 || f.also.rewrites()
 }
 
-// Forgetting computes what would be removed if only these revisions were kept:
-// ascending, each a transaction's and readable, the last one among them. It fails while rows that
+// Empty reports whether nothing goes.
+func (f *Forgetting) Empty() bool { return !f.changesHistory() && len(f.Payloads)+len(f.Chunks) == 0 }
+
+// Forgetting computes what would be removed if only some revisions were kept, and all after the
+// last of them. They ascend, and each is a transaction's and readable. It fails while rows that
 // say what is in use are damaged.
 func (v *View) Forgetting(keep []int64, except Exceptions, also Also) (*Forgetting, error) {
-	f := &Forgetting{
-		keep: keep, also: also, affected: make(map[int64]bool), ofPurged: make(map[int64]bool),
-		edited: make(map[int64]map[int64]bool), changes: make(map[int64]map[int64][]Fact),
-	}
-	if len(keep) == 0 { // nothing was ever committed
+	f := &Forgetting{keep: keep, also: also, ofPurged: make(map[int64]bool)}
+	if len(keep) == 0 { // nothing had been committed
 		f.keep = []int64{0}
 	}
 	if err := v.findGaps(f); err != nil {
@@ -119,43 +129,45 @@ func (v *View) Forgetting(keep []int64, except Exceptions, also Also) (*Forgetti
 	if err := v.findContent(f, candidates, except); err != nil {
 		return nil, err
 	}
-	return f, nil
+	return f, v.findNotes(f)
 }
 
 // findGaps joins the existing gaps with the transactions that are not kept.
-// When nothing is added, f.gaps stays nil.
 func (v *View) findGaps(f *Forgetting) error {
 	old, err := v.Gaps()
 	if err != nil {
 		return err
 	}
-	starts := slices.Clone(old)
-	err = v.readableHeads(old, func(h *recordHead) {
-		if _, kept := slices.BinarySearch(f.keep, h.id); !kept {
-			starts = append(starts, gap{h.id, h.id, h.at})
-			f.dropped = append(f.dropped, h.id)
+	last := f.keep[len(f.keep)-1]
+	if old.After(last) {
+		return corrupt("revision %d is later than the last one", old[len(old)-1].first)
+	}
+	next := last // the readable revision after the one at hand
+	seen := false
+	err = v.At(last).readableHeads(old, func(h *recordHead) {
+		_, kept := slices.BinarySearch(f.keep, h.id)
+		if !kept {
+			f.dropped = append(f.dropped, gap{h.id, next - 1, h.at})
 		}
+		next, seen = h.id, seen || h.id == last
 	})
-	if err != nil || f.dropped == nil {
+	if err != nil {
 		return err
 	}
-	slices.Sort(f.dropped)
-	slices.SortFunc(starts, func(a, b gap) int { return cmp.Compare(a.first, b.first) })
-	for _, s := range starts {
-		i, _ := slices.BinarySearch(f.keep, s.first)
-		if i == len(f.keep) {
-			return corrupt("revision %d is later than the last one", s.first)
-		}
-		s.last = f.keep[i] - 1
-		if n := len(f.gaps); n == 0 || f.gaps[n-1].last != s.last {
-			f.gaps = append(f.gaps, s)
-		}
+	if last != 0 && !seen {
+		return corrupt("revision %d is to be kept, but is not in the log", last)
 	}
+	slices.Reverse(f.dropped)
+	f.gaps = old.with(f.dropped)
 	return nil
 }
 
-// findVersions finds the versions to remove, their nodes, and the payloads they reference.
+// findVersions finds the versions to remove, and the payloads they reference.
 func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
+	last, err := v.LastRevision()
+	if err != nil {
+		return err
+	}
 	entities, err := v.changedAfterDropped(f)
 	if err != nil {
 		return err
@@ -165,7 +177,7 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 		entities[id.Entity] = true
 	}
 	for _, entity := range slices.Sorted(maps.Keys(entities)) {
-		all, err := v.wholeHistory(entity, f.keep[len(f.keep)-1])
+		all, err := v.wholeHistory(entity, last)
 		if err != nil {
 			return err
 		}
@@ -173,9 +185,7 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 			if f.stays(entity, one.Revision, cmp.Or(one.Until, Live)) {
 				continue
 			}
-			f.versions = append(f.versions, VersionID{entity, one.Revision})
-			f.affected[entity] = true
-			f.edit(entity, one.Revision, one.Until)
+			f.versions = append(f.versions, goneVersion{VersionID{entity, one.Revision}, one.Until, one.Payload})
 			if one.File {
 				payloads[one.Payload] = true
 			}
@@ -193,7 +203,8 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 func (v *View) changedAfterDropped(f *Forgetting) (map[int64]bool, error) {
 	entities := make(map[int64]bool)
 	read := int64(0) // the last transaction that was
-	for _, dropped := range f.dropped {
+	for _, g := range f.dropped {
+		dropped := g.first
 		if dropped < read {
 			continue
 		}

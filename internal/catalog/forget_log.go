@@ -9,26 +9,29 @@ import (
 )
 
 // edit notes that what some transactions say about an entity may change.
-func (f *Forgetting) edit(entity int64, transactions ...int64) {
+func (r *rewriting) edit(entity int64, transactions ...int64) {
 	for _, id := range transactions {
 		if id != 0 && id != forever { // the ends of what is current
-			addTo(f.edited, id, entity)
+			addTo(r.edited, id, entity)
 		}
 	}
 }
 
 // rewriteLog reduces the transactions to the facts that led to a kept version. The
 // node, version and attribute rows are already in their final state.
-func (t *Tx) rewriteLog(f *Forgetting, c *changes) error {
-	for _, id := range sortedSet(slices.AppendSeq(slices.Clone(f.dropped), maps.Keys(f.edited))) {
+func (r *rewriting) rewriteLog(c *changes) error {
+	ids := slices.Collect(maps.Keys(r.edited))
+	for _, g := range r.f.dropped {
+		ids = append(ids, g.first)
+	}
+	for _, id := range sortedSet(ids) {
 		var found *Transaction
-		only := View{t.conn, id}
-		err := only.Transactions(id, func(tr *Transaction) bool {
+		err := r.At(id).Transactions(id, func(tr *Transaction) bool {
 			found = tr
 			return false
 		})
 		if err == nil && found != nil {
-			err = t.rewrite(f, found, c)
+			err = r.rewrite(found, c)
 		}
 		if err != nil {
 			return err
@@ -64,12 +67,13 @@ func (t *Tx) eachTransaction(fn func(*Transaction) error) error {
 }
 
 // rewrite reduces a transaction to the facts that led to kept versions.
-func (t *Tx) rewrite(f *Forgetting, tr *Transaction, c *changes) error {
+func (r *rewriting) rewrite(tr *Transaction, c *changes) error {
 	var facts []Fact
 	var edited []int64
 	for group := range ByEntity(tr.Facts) {
-		if entity := group[0].Entity; f.edited[tr.ID][entity] {
-			left, err := t.factsOf(f, entity, tr.ID)
+		entity := group[0].Entity
+		if r.edited[tr.ID][entity] {
+			left, err := r.factsLeft(group, tr.ID)
 			if err != nil {
 				return err
 			}
@@ -79,15 +83,12 @@ func (t *Tx) rewrite(f *Forgetting, tr *Transaction, c *changes) error {
 		}
 		facts = append(facts, group...)
 	}
-	_, kept := slices.BinarySearch(f.keep, tr.ID)
-	gone := len(facts) == 0 && !kept
-	if gone {
-		f.Transactions++
-	} else if edited == nil {
+	gone := len(facts) == 0 && r.f.gaps.Has(tr.ID)
+	if !gone && edited == nil {
 		return nil
 	}
 	c.records = append(c.records, changedRecord{tr.ID, ShortSum(sha256.Sum256(AppendRecord(nil, tr))), sortedSet(edited)})
-	return t.replaceRecord(&Transaction{ID: tr.ID, Time: tr.Time, Facts: facts}, gone)
+	return r.replaceRecord(&Transaction{ID: tr.ID, Time: tr.Time, Facts: facts}, gone)
 }
 
 func sameFact(a, b Fact) bool { return a.Attribute == b.Attribute && a.Value.Equal(&b.Value) }
@@ -104,15 +105,19 @@ func (t *Tx) replaceRecord(tr *Transaction, gone bool) error {
 	return t.conn.exec(`UPDATE log SET record = ?, crc = ? WHERE id = ?`, record, logSum(tr.ID, record).sum(), tr.ID)
 }
 
-// factsOf returns what a transaction did to an entity, according to the remaining rows.
-func (t *Tx) factsOf(f *Forgetting, entity, transaction int64) ([]Fact, error) {
-	facts, name, err := t.nodeFacts(entity, transaction)
-	if err != nil || name == "" && entity != Root {
+// factsLeft returns what is left of a transaction's facts about one entity, according to the remaining rows.
+func (r *rewriting) factsLeft(group []Fact, transaction int64) ([]Fact, error) {
+	entity := group[0].Entity
+	if entity == Root {
+		return r.noteFacts(group, transaction)
+	}
+	facts, name, err := r.nodeFacts(entity, transaction)
+	if err != nil || name == "" {
 		return nil, err
 	}
-	changes, err := t.attributeFacts(f, entity)
+	changes, err := r.attributeFacts(entity)
 	facts = append(facts, changes[transaction]...)
-	if len(facts) == 0 && entity != Root { // unchanged except for its revision
+	if len(facts) == 0 { // unchanged except for its revision
 		facts = append(facts, String(entity, AttributeName, name))
 	}
 	return facts, err
@@ -121,12 +126,13 @@ func (t *Tx) factsOf(f *Forgetting, entity, transaction int64) ([]Fact, error) {
 // fewRows is how many attribute rows are cheaper to read again than to keep.
 const fewRows = 8
 
-// attributeFacts returns what each transaction did to an entity's attributes.
-func (t *Tx) attributeFacts(f *Forgetting, entity int64) (map[int64][]Fact, error) {
-	if known, ok := f.changes[entity]; ok {
+// attributeFacts returns what each transaction of an entity's span did to its attributes.
+func (r *rewriting) attributeFacts(entity int64) (map[int64][]Fact, error) {
+	known, ok := r.facts[entity]
+	if ok {
 		return known, nil
 	}
-	all, err := t.attributes(entity)
+	all, err := r.attributesIn(entity, r.spans[entity])
 	facts := make(map[int64][]Fact, len(all))
 	for i, a := range all {
 		facts[a.Revision] = append(facts[a.Revision], Raw(entity, a.Name, a.Value))
@@ -135,7 +141,7 @@ func (t *Tx) attributeFacts(f *Forgetting, entity int64) (map[int64][]Fact, erro
 		}
 	}
 	if len(all) > fewRows {
-		f.changes[entity] = facts
+		r.facts[entity] = facts
 	}
 	return facts, err
 }
@@ -144,9 +150,6 @@ func (t *Tx) attributeFacts(f *Forgetting, entity int64) (map[int64][]Fact, erro
 // on, or end it, and the node's name, which is empty when nothing began or
 // ended then.
 func (t *Tx) nodeFacts(entity, transaction int64) (facts []Fact, name string, err error) {
-	if entity == Root {
-		return nil, "", nil
-	}
 	var before, now Version // the last one that began earlier, and the one that begins
 	err = t.conn.query(`SELECT `+versionColumns+versionJoin+`WHERE n.entity = ? AND n.revision <= ? ORDER BY n.revision DESC LIMIT 2`,
 		func(s *sqlite3.Stmt) (bool, error) {

@@ -2,24 +2,26 @@ package catalog
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 
 	"github.com/ncruces/go-sqlite3"
 )
 
-// Forget carries out a Forgetting, in the same transaction, and raises the tables to
-// compressedVersion. The remaining history reads as if nothing else had ever happened:
+// Forget carries out a Forgetting of this transaction, or a step that it has confirmed, and raises the
+// tables to compressedVersion. The remaining history reads as if nothing else had ever happened:
 // a version extends to the next kept one, and a transaction's record has the facts that
 // lead from one to the other.
 func (t *Tx) Forget(f *Forgetting) error {
-	if f.gaps == nil && !f.also.rewrites() && len(f.Payloads)+len(f.Chunks) == 0 {
+	if f.Empty() {
 		return nil
 	}
 	entry, err := t.beginForget()
 	if err != nil {
 		return err
 	}
+	entry.resumes = f.resumes
 	c := &changes{purge: len(f.also.Entities) > 0}
 	for i := range f.Payloads {
 		c.payloads = append(c.payloads, f.Payloads[i].ID)
@@ -37,38 +39,74 @@ func (t *Tx) Forget(f *Forgetting) error {
 }
 
 func (t *Tx) forget(f *Forgetting, c *changes) error {
-	if f.also.rewrites() || f.gaps == nil { // no gap tells of these
+	if f.also.rewrites() || f.dropped == nil { // no gap tells of these
 		if err := t.removeRow(kindUnnamed, 1); err != nil {
 			return err
 		}
 	}
-	if f.gaps == nil && !f.also.rewrites() {
+	if !f.changesHistory() {
 		return t.dropRows(f)
 	}
 	if err := t.SetSetting(settingForgot, "yes"); err != nil {
 		return err
 	}
-	for _, entity := range slices.Sorted(maps.Keys(f.affected)) {
-		var err error
-		if f.also.Entities[entity] {
-			err = t.purge(entity)
+	r := newRewriting(t, f)
+	err := r.forgetNodes()
+	if err != nil {
+		return err
+	}
+	err = r.forgetNotes()
+	if err != nil {
+		return err
+	}
+	err = r.rewriteLog(c)
+	if err != nil {
+		return err
+	}
+	err = t.dropRows(f)
+	if err != nil || f.dropped == nil {
+		return err
+	}
+	return t.SetGaps(f.gaps)
+}
+
+// rewriting is a Forgetting that a Tx is carrying out.
+type rewriting struct {
+	*Tx
+	f *Forgetting
+	// spans has, by entity, the part of its history that changes.
+	spans map[int64]span
+	// edited has, for each transaction whose facts may change, the entities concerned.
+	edited map[int64]map[int64]bool
+	// facts has the attribute facts of the entities with many rows, by transaction.
+	facts map[int64]map[int64][]Fact
+}
+
+// span is the revisions from the beginning of one version to the end of the same or a later one.
+type span struct{ from, until int64 }
+
+func newRewriting(t *Tx, f *Forgetting) *rewriting {
+	r := &rewriting{Tx: t, f: f, spans: make(map[int64]span), edited: make(map[int64]map[int64]bool), facts: make(map[int64]map[int64][]Fact)}
+	for _, v := range f.versions {
+		r.spans[v.Entity] = span{cmp.Or(r.spans[v.Entity].from, v.Revision), v.until}
+		r.edit(v.Entity, v.Revision, v.until)
+	}
+	return r
+}
+
+// forgetNodes removes the versions that go, with their attributes.
+func (r *rewriting) forgetNodes() (err error) {
+	for _, entity := range slices.Sorted(maps.Keys(r.spans)) {
+		if r.f.also.Entities[entity] {
+			err = r.purge(entity)
 		} else {
-			err = t.forgetVersions(f, entity)
+			err = r.forgetVersions(entity)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if err := t.forgetNotes(f); err != nil {
-		return err
-	}
-	if err := t.rewriteLog(f, c); err != nil {
-		return err
-	}
-	if err := t.dropRows(f); err != nil || f.gaps == nil {
-		return err
-	}
-	return t.SetGaps(f.gaps)
+	return nil
 }
 
 // purge removes every row of an entity.
@@ -93,11 +131,20 @@ func (t *Tx) SetGaps(gaps Gaps) error {
 	if err := t.makeCompressed(); err != nil {
 		return err
 	}
-	if err := t.conn.exec(`DELETE FROM forgotten`); err != nil {
+	old, err := t.Gaps()
+	if errors.Is(err, ErrCorrupt) { // all are written anew
+		old, err = nil, t.conn.exec(`DELETE FROM forgotten`)
+	}
+	if err != nil {
 		return err
 	}
-	for i := range gaps {
-		g := &gaps[i]
+	for _, g := range old.without(gaps) {
+		err := t.conn.exec(`DELETE FROM forgotten WHERE first = ?`, g.first)
+		if err != nil {
+			return err
+		}
+	}
+	for _, g := range gaps.without(old) {
 		err := t.conn.exec(`INSERT INTO forgotten(first, last, time, crc) VALUES(?, ?, ?, ?)`,
 			g.first, g.last, g.time.UnixNano(), g.sum().sum())
 		if err != nil {
@@ -105,6 +152,14 @@ func (t *Tx) SetGaps(gaps Gaps) error {
 		}
 	}
 	return nil
+}
+
+// without returns the ranges that are not among some others, which are in order.
+func (g Gaps) without(others Gaps) Gaps {
+	return slices.DeleteFunc(slices.Clone(g), func(one gap) bool {
+		i, found := slices.BinarySearchFunc(others, one.first, func(g gap, first int64) int { return cmp.Compare(g.first, first) })
+		return found && others[i].last == one.last && others[i].time.Equal(one.time)
+	})
 }
 
 // dropRows removes the forgotten payloads and chunks.
@@ -125,55 +180,49 @@ func (t *Tx) dropRows(f *Forgetting) error {
 }
 
 // forgetVersions removes a node's forgotten versions and extends each kept version to
-// the next.
-func (t *Tx) forgetVersions(f *Forgetting, entity int64) error {
-	var all []Version
-	err := t.conn.query(`SELECT `+versionColumns+versionJoin+`WHERE n.entity = ? ORDER BY n.revision`,
+// the next. It reads the versions of the node's span, and the one before them.
+func (r *rewriting) forgetVersions(entity int64) error {
+	within := r.spans[entity]
+	var all []Version // the last one first
+	err := r.conn.query(`SELECT `+versionColumns+versionJoin+`WHERE n.entity = ? AND n.revision < ? ORDER BY n.revision DESC`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			var old Version
 			err := scanVersion(s, &old)
 			all = append(all, old)
-			return true, err
-		}, entity)
-	if err != nil || len(all) == 0 {
-		return err
-	}
-	now, live, err := t.Node(entity)
+			return old.Revision >= within.from, err
+		}, entity, within.until)
 	if err != nil {
 		return err
 	}
-	end, removed := all[len(all)-1].Until, !live // where the next kept version begins
-	if live {
-		end = now.Revision
+	if len(all) == 0 || all[0].Until != within.until {
+		return corrupt("node %d lacks the version that ends at %d", entity, within.until)
 	}
-	var starts []int64 // of the kept versions, descending
-	if live {
-		starts = append(starts, end)
-	}
-	for _, old := range slices.Backward(all) {
-		if !f.stays(entity, old.Revision, old.Until) {
-			err = t.conn.exec(`DELETE FROM version WHERE entity = ? AND revision = ?`, entity, old.Revision)
-		} else {
-			if old.Until != end || old.Removed != removed {
-				err = t.moveEnd(&old, end, removed)
-			}
+	end, removed := within.until, all[0].Removed // where the next kept version begins
+	starts := []int64{end}                       // of the kept versions, descending
+	for _, old := range all {
+		switch {
+		case !r.f.removes(VersionID{entity, old.Revision}):
+			err = r.moveEnd(&old, end, removed)
 			end, removed = old.Revision, false
 			starts = append(starts, end)
+		case r.f.stays(entity, old.Revision, old.Until):
+			err = corrupt("version %d of node %d has changed since the forget was planned", old.Revision, entity)
+		default:
+			err = r.conn.exec(`DELETE FROM version WHERE entity = ? AND revision = ?`, entity, old.Revision)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	slices.Reverse(starts)
-	shown := len(starts)
-	if !live && len(starts) > 0 {
-		starts = append(starts, all[len(all)-1].Until)
-	}
-	return t.forgetAttributes(entity, starts, shown)
+	return r.forgetAttributes(entity, starts, all[0].Removed)
 }
 
 // moveEnd changes the revision at which a version ends.
 func (t *Tx) moveEnd(v *Version, until int64, removed bool) error {
+	if v.Until == until && v.Removed == removed {
+		return nil
+	}
 	v.Until, v.Removed = until, removed
 	flag := int64(0)
 	if removed {
@@ -183,46 +232,58 @@ func (t *Tx) moveEnd(v *Version, until int64, removed bool) error {
 		v.Until, flag, v.sum().sum(), v.Entity, v.Revision)
 }
 
-// attributes returns an entity's past and present attribute rows, in order within each
-// name.
-func (t *Tx) attributes(entity int64) (all []AttributeRow, err error) {
-	err = t.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = ? ORDER BY name, revision`,
-		func(s *sqlite3.Stmt) (bool, error) {
+// attributesIn returns the rows of an entity's attributes that begin, end or hold within a span, by
+// name and then by revision. It takes no longer if they have had many other values.
+func (v *View) attributesIn(entity int64, within span) (all []AttributeRow, _ error) {
+	for name := ""; ; name += "\x00" {
+		found := false
+		err := v.conn.query(`SELECT name FROM attribute WHERE entity = ? AND name >= ? ORDER BY name LIMIT 1`, func(s *sqlite3.Stmt) (bool, error) {
+			name, found = string(s.ColumnRawBlob(0)), true
+			return false, nil
+		}, entity, []byte(name))
+		if err != nil || !found {
+			return all, err
+		}
+		before := len(all)
+		err = v.conn.query(attributesOfEntity+`AND name = ? AND revision <= ? ORDER BY revision DESC`, func(s *sqlite3.Stmt) (bool, error) {
 			a, err := scanAttribute(s, entity)
-			all = append(all, a)
-			return true, err
-		}, entity)
-	return all, err
+			if a.Until >= within.from {
+				all = append(all, a)
+			}
+			return a.Revision >= within.from, err
+		}, entity, []byte(name), within.until)
+		if err != nil {
+			return nil, err
+		}
+		slices.Reverse(all[before:])
+	}
 }
 
 // forgetAttributes does to a node's attributes what was done to its versions: they
-// begin and end with a kept version. Starts are where these begin, and where the last
-// one ends if the node was removed; so many of them begin a version.
-func (t *Tx) forgetAttributes(entity int64, starts []int64, versions int) error {
-	all, err := t.attributes(entity)
+// begin and end with a kept version. Starts are where these begin. The last of them is
+// the end of the span, where the node may have been removed instead.
+func (r *rewriting) forgetAttributes(entity int64, starts []int64, removed bool) error {
+	within := r.spans[entity]
+	all, err := r.attributesIn(entity, within)
 	if err != nil {
 		return err
 	}
 	stays := func(revision int64) int64 {
-		i, _ := slices.BinarySearch(starts, revision)
-		if i == len(starts) {
+		if revision < within.from || revision > within.until {
 			return revision
 		}
+		i, _ := slices.BinarySearch(starts, revision)
 		return starts[i]
 	}
 	for _, a := range slices.Backward(all) { // the last first, so that no two have one revision
-		if i, _ := slices.BinarySearch(starts, a.Revision); i >= versions || starts[i] >= a.Until { // no kept version has it
-			if err := t.dropAttribute(entity, &a); err != nil {
-				return err
-			}
-			continue
-		}
 		moved := a
-		moved.Revision = stays(a.Revision)
-		if a.Until != forever {
-			moved.Until = stays(a.Until)
+		moved.Revision, moved.Until = stays(a.Revision), stays(a.Until)
+		if removed && moved.Revision == within.until || moved.Revision >= a.Until { // no kept version has it
+			err = r.dropAttribute(entity, &a)
+		} else {
+			err = r.moveAttribute(entity, &a, &moved)
 		}
-		if err := t.moveAttribute(entity, &a, &moved); err != nil {
+		if err != nil {
 			return err
 		}
 	}

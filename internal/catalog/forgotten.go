@@ -215,27 +215,36 @@ func (g Gaps) KeptFrom(revision int64) int64 {
 	return revision
 }
 
+// with returns the ranges in order, joined with others.
+func (g Gaps) with(others Gaps) (joined Gaps) {
+	all := slices.Concat(g, others)
+	slices.SortFunc(all, func(a, b gap) int { return cmp.Compare(a.first, b.first) })
+	for _, one := range all {
+		n := len(joined)
+		if n == 0 || joined[n-1].last+1 < one.first {
+			joined = append(joined, one)
+		} else {
+			joined[n-1].last = max(joined[n-1].last, one.last)
+		}
+	}
+	return joined
+}
+
 // After reports whether a revision later than an id was forgotten.
 func (g Gaps) After(id int64) bool { return len(g) > 0 && g[len(g)-1].last > id }
 
 // Fit returns the ranges in order, each ending at one of the existing
 // transactions, whose ids ascend. Ranges after the last one are left out.
 func (g Gaps) Fit(transactions []int64) Gaps {
-	sorted := slices.SortedFunc(slices.Values(g), func(a, b gap) int { return cmp.Compare(a.first, b.first) })
 	var fit Gaps
-	for _, one := range sorted {
+	for _, one := range g {
 		i, _ := slices.BinarySearch(transactions, one.last+1)
-		if i == len(transactions) {
-			break
-		}
-		one.last = transactions[i] - 1
-		if n := len(fit); n == 0 || fit[n-1].last+1 < one.first {
+		if i < len(transactions) {
+			one.last = transactions[i] - 1
 			fit = append(fit, one)
-		} else {
-			fit[n-1].last = max(fit[n-1].last, one.last)
 		}
 	}
-	return fit
+	return fit.with(nil)
 }
 
 // RevisionAt returns the revision with the latest time that is not after a given one, by the

@@ -38,6 +38,7 @@ type journalEntry struct {
 	gaps        int64 // see gapsSum
 	through     int64 // the changes to later transactions are not listed
 	changes     []byte
+	resumes     bool // it is of a forget's later step; this is not stored
 }
 
 func (e *journalEntry) sum() *rowsum {
@@ -212,7 +213,7 @@ func (t *Tx) beginForget() (*journalEntry, error) {
 	return e, err
 }
 
-// endForget adds the entry, and drops the oldest ones.
+// endForget adds the entry. It drops the oldest ones, but none of the steps of a forget that is under way.
 func (t *Tx) endForget(e *journalEntry, c *changes) (err error) {
 	if e.gaps, err = t.gapsSum(); err != nil {
 		return err
@@ -221,7 +222,8 @@ func (t *Tx) endForget(e *journalEntry, c *changes) (err error) {
 	if err := t.putJournal(e); err != nil {
 		return err
 	}
-	if err := t.noteJournaled(); err != nil {
+	err = t.noteJournaled()
+	if err != nil || e.resumes {
 		return err
 	}
 	const rowBytes = 64

@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/ncruces/go-sqlite3"
@@ -39,16 +38,22 @@ func VersionOfNote(name string) (id VersionID, ok bool) {
 }
 
 // Note returns the row of a note that the view shows. Its Value is nil if there is none.
-func (v *View) Note(name string) (row AttributeRow, err error) {
+func (v *View) Note(name string) (AttributeRow, error) {
 	at := min(v.at, forever-1)
+	row, err := v.lastNote(name, at)
+	if row.Until <= at {
+		row = AttributeRow{}
+	}
+	return row, err
+}
+
+// lastNote returns the last row of a stored name that begins at or before a revision, or the zero row.
+func (v *View) lastNote(name string, revision int64) (row AttributeRow, err error) {
 	err = v.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = 0 AND name = ? AND revision <= ? ORDER BY revision DESC LIMIT 1`,
-		func(s *sqlite3.Stmt) (bool, error) {
-			a, err := scanAttribute(s, Root)
-			if a.Until > at {
-				row = a
-			}
+		func(s *sqlite3.Stmt) (_ bool, err error) {
+			row, err = scanAttribute(s, Root)
 			return false, err
-		}, []byte(name), at)
+		}, []byte(name), revision)
 	return row, err
 }
 
@@ -77,50 +82,4 @@ func (v *View) NoteNames(prefix string) (names []string, err error) {
 		names = append(names, next)
 		from = next + "\x00"
 	}
-}
-
-// forgetNotes removes the notes that no kept revision shows, and those about versions that go. Each
-// kept note extends to the next kept one, if no other value came in between.
-func (t *Tx) forgetNotes(f *Forgetting) error {
-	all, err := t.attributes(Root)
-	if err != nil {
-		return err
-	}
-	var next AttributeRow // the next kept note
-	for _, a := range slices.Backward(all) {
-		id, ofVersion := VersionOfNote(a.Name)
-		if !f.keeps(a.Revision, a.Until) || ofVersion && f.removes(id) {
-			f.edit(Root, a.Revision, a.Until)
-			if err := t.dropAttribute(Root, &a); err != nil {
-				return err
-			}
-			continue
-		}
-		kept := a
-		if next.Name == a.Name && !f.keeps(a.Until, next.Revision) {
-			kept.Until = next.Revision
-		}
-		if err := t.changeNote(f, &a, &kept); err != nil {
-			return err
-		}
-		next = kept
-	}
-	return nil
-}
-
-// changeNote gives a note its new end, and its new value if it has one.
-func (t *Tx) changeNote(f *Forgetting, old, kept *AttributeRow) error {
-	if kept.Until != old.Until {
-		f.edit(Root, old.Until, kept.Until)
-	}
-	value, changes := f.also.Notes[NoteID{old.Name, old.Revision}]
-	if !changes {
-		return t.moveAttribute(Root, old, kept)
-	}
-	f.edit(Root, old.Revision)
-	if err := t.dropAttribute(Root, old); err != nil {
-		return err
-	}
-	kept.Value = value
-	return t.putAttribute(Root, kept)
 }

@@ -23,6 +23,12 @@ func (t *Tx) SetTemporary(d digest.Digest, temporary bool) error {
 	return t.RemoveSetting(name)
 }
 
+// IsTemporary reports whether a payload is marked as temporary.
+func (v *View) IsTemporary(d digest.Digest) (bool, error) {
+	value, err := v.Setting(temporaryName(d))
+	return value != "", err
+}
+
 // Temporaries returns the digests that are marked as temporary.
 func (v *View) Temporaries() (all []digest.Digest, err error) {
 	err = v.Settings(settingTemporary, func(name, _ string) error {

@@ -136,7 +136,7 @@ func (l *sideLog) writeSealed(f *os.File, p []byte, off int64) (n int, err error
 
 // Truncate implements vfs.File.
 func (l *sideLog) Truncate(size int64) error {
-	l.pending = l.pending[:0] // of a transaction that was rolled back, if anything
+	l.pending = l.pending[:0] // of a transaction that was rolled back, if anything: a commit is written at once
 	f, err := l.open(false)
 	if f == nil || err != nil {
 		return err

@@ -40,6 +40,7 @@ func Pragmas() []string {
 		`PRAGMA trusted_schema = OFF`,
 		`PRAGMA temp_store = MEMORY`,
 		`PRAGMA mmap_size = 0`,
+		`PRAGMA journal_size_limit = 8240032`, // 2,000 frames: twice the usual log, to which it returns after a long read
 	}
 }
 

@@ -15,6 +15,16 @@ import (
 // compactStep bounds how many holes are made while writes wait.
 const compactStep = 256
 
+// briefPages is the size of the largest tables that a compaction which nobody watches rewrites. Writes wait
+// meanwhile. Larger tables keep their free pages, and use them again.
+const briefPages = 256
+
+// compactOptions say how much a compaction does.
+type compactOptions struct {
+	quick      bool // it does not erase
+	unattended bool // it does nothing for which writes would wait long
+}
+
 // CompactProgress says how many bytes of free space were examined.
 type CompactProgress struct{ Bytes, TotalBytes int64 }
 
@@ -34,10 +44,14 @@ type CompactReport struct {
 // Unless it is quick, it also erases what is left of forgotten content and rows. Progress
 // may be nil.
 func (e *Engine) Compact(ctx context.Context, quick bool, progress func(CompactProgress)) (CompactReport, error) {
+	return e.compact(ctx, compactOptions{quick: quick}, progress)
+}
+
+func (e *Engine) compact(ctx context.Context, o compactOptions, progress func(CompactProgress)) (CompactReport, error) {
 	if e.guest != nil {
-		return e.guest.compact(ctx, quick, progress)
+		return e.guest.compact(ctx, o, progress)
 	}
-	c := compaction{engine: e, erase: !quick, progress: progress, punched: make(map[container.Extent]bool)}
+	c := compaction{engine: e, erase: !o.quick, unattended: o.unattended, progress: progress, punched: make(map[container.Extent]bool)}
 	err := e.withRoom(func() error { return c.run(ctx) })
 	return c.report, err
 }
@@ -72,14 +86,16 @@ func (e *Engine) withRoom(write func() error) error {
 
 // compaction is one compaction under way.
 type compaction struct {
-	engine   *Engine
-	erase    bool
-	progress func(CompactProgress)
-	report   CompactReport
-	punched  map[container.Extent]bool
-	examined int64    // bytes of these
-	withheld bool     // forgotten records are still in use
-	unread   []string // the departed rows that nobody needs
+	engine     *Engine
+	erase      bool
+	unattended bool
+	progress   func(CompactProgress)
+	report     CompactReport
+	punched    map[container.Extent]bool
+	examined   int64    // bytes of these
+	withheld   bool     // forgotten records are still in use
+	departed   []string // the names of those rows
+	unread     []string // the ones that nobody needs
 }
 
 func (c *compaction) run(ctx context.Context) (err error) {
@@ -92,7 +108,7 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	}
 	c.report.Holes = true
 	// Rewriting the tables takes room, so a full disk first gets back what takes none.
-	_, err = c.engine.Catalog.Settle(ctx, c.reuse)
+	_, err = c.whenSettled(ctx, c.reuse)
 	if err = cmp.Or(err, c.giveBack(ctx)); err != nil { // both run
 		return err
 	}
@@ -103,17 +119,15 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err = c.engine.Catalog.Shorten(ctx); err != nil {
 		return err
 	}
-	if err = c.engine.Catalog.Recount(ctx); err != nil {
-		return err
-	}
 	forgotRows, err := c.engine.Catalog.HoldsForgotten(ctx)
 	if err != nil {
 		return err
 	}
-	if c.report.Tables, err = c.engine.Catalog.Vacuum(ctx, c.erase); err != nil {
+	err = c.rewriteTables(ctx)
+	if err != nil {
 		return err
 	}
-	settled, err := c.engine.Catalog.Settle(ctx, c.settle)
+	settled, err := c.whenSettled(ctx, c.settle)
 	if err != nil {
 		return err
 	}
@@ -122,7 +136,7 @@ func (c *compaction) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	c.withheld = c.withheld || c.unread != nil // their reader ended too late for this compaction
+	c.withheld = c.withheld || len(c.unread) > 0 // their reader ended too late for this compaction
 	c.report.Waiting = !settled || c.withheld
 	c.report.Blocked = !settled && f.Heap.HasRetired()
 	c.report.Unerased = c.withheld || c.report.Blocked || !settled && forgotRows
@@ -137,31 +151,51 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	return err
 }
 
+// rewriteTables counts the totals again, and rewrites the tables if that is worth it.
+func (c *compaction) rewriteTables(ctx context.Context) error {
+	tables := c.engine.Catalog
+	pages, err := tables.UsedPages(ctx)
+	if err != nil || c.unattended && pages > briefPages {
+		return err
+	}
+	err = tables.Recount(ctx)
+	if err != nil {
+		return err
+	}
+	c.report.Tables, err = tables.Vacuum(ctx, c.erase)
+	return err
+}
+
+// whenSettled is Catalog.Settle for reuse and settle. It lists the departed rows first, while writes go on.
+func (c *compaction) whenSettled(ctx context.Context, fn func() error) (settled bool, err error) {
+	err = c.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		c.departed, err = v.DepartedExcept(catalog.Departed{})
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+	return c.engine.Catalog.Settle(ctx, fn)
+}
+
 // reuse runs when all of the tables are in the file and no write is in progress. From
 // here on, a file copy that began earlier is detectable, so the free space may change.
 func (c *compaction) reuse() error {
-	var needed catalog.Departed
-	err := c.engine.Catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) (err error) {
-		needed, err = c.engine.stillRead(v)
+	return c.engine.Catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
+		needed, err := c.engine.stillRead(v)
 		if err == nil {
-			c.unread, err = v.DepartedExcept(needed)
+			c.unread = slices.DeleteFunc(c.departed, needed.Has)
+			c.withheld = c.engine.Payloads.Reuse(needed.Chunks)
 		}
 		return err
 	})
-	if err == nil {
-		c.withheld = c.engine.Payloads.Reuse(needed.Chunks)
-	}
-	return err
 }
 
 // dropUnread drops the departed rows whose records reuse has freed.
 func (c *compaction) dropUnread(ctx context.Context) error {
 	names := c.unread
 	c.unread = nil
-	if names == nil {
-		return nil
-	}
-	return c.engine.Catalog.Write(ctx, func(tx *catalog.Tx) error { return tx.DropDeparted(names) })
+	return c.engine.dropDeparted(ctx, names)
 }
 
 // settle is reuse, and also frees the pages that the tables no longer need.

@@ -1,6 +1,9 @@
 package engine
 
 import (
+	"context"
+	"slices"
+
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/heap"
@@ -54,6 +57,37 @@ func (e *Engine) dropInherited(tx *catalog.Tx) error {
 		return err
 	}
 	return tx.DropDepartedExcept(needed)
+}
+
+// dropInheritedAhead does the work of dropInherited in short commits.
+func (e *Engine) dropInheritedAhead(ctx context.Context) error {
+	if e.hasDeparted.Load() {
+		return nil
+	}
+	var names []string
+	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+		needed, err := e.stillRead(v)
+		if err == nil {
+			names, err = v.DepartedExcept(needed)
+		}
+		return err
+	})
+	if err != nil || e.hasDeparted.Swap(true) { // some of the names may be this writer's own by now
+		return err
+	}
+	return e.withRoom(func() error { return e.dropDeparted(ctx, names) })
+}
+
+// dropDeparted removes departed rows, a few in each commit.
+func (e *Engine) dropDeparted(ctx context.Context, names []string) error {
+	const rowsAtOnce = 2000
+	for some := range slices.Chunk(names, rowsAtOnce) {
+		err := e.Catalog.Write(ctx, func(tx *catalog.Tx) error { return tx.DropDeparted(some) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // withholdInherited keeps a new writer from reusing the records that readers still need.

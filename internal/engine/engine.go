@@ -37,6 +37,9 @@ type Engine struct {
 	Payloads *payload.Store
 	Queue    *commit.Queue // nil when read-only
 
+	// Pace is that of its forgets. Tests change it before they make one.
+	Pace Pace
+
 	options  Options
 	checking chan struct{} // holds a token while a check is under way
 
@@ -44,8 +47,9 @@ type Engine struct {
 	predecessor *Engine // nil unless it has taken over from a guest of this process, and shares the next two with that
 	inUse       *inUse
 	needs       *needs
-	compacted   atomic.Bool // Expire has nothing to give back
-	hasDeparted atomic.Bool // some departed rows may be this writer's own
+	forgets     atomic.Int64 // counts the commits of forgets
+	compacted   atomic.Bool  // Expire has nothing to give back
+	hasDeparted atomic.Bool  // some departed rows may be this writer's own
 }
 
 // Open starts the database in a container that was opened tentatively. It takes the
@@ -64,7 +68,7 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 	}
 	e := &Engine{
 		File: f, Catalog: tables, Payloads: payload.New(tables, f.Heap, o.MemoryBudget, o.Logger),
-		options: o, checking: make(chan struct{}, 1), inUse: new(inUse), needs: new(needs),
+		Pace: Pace{StepRows: stepRows}, options: o, checking: make(chan struct{}, 1), inUse: new(inUse), needs: new(needs),
 	}
 	e.Payloads.SetPins(func(row int64, change int) { c.CountPin(container.PinOpen, row, change) })
 	if err := e.start(context.Background()); err != nil {

@@ -1,11 +1,13 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/retain"
 )
 
 // Activity changes whenever something may have expired.
@@ -27,8 +29,9 @@ func (e *Engine) Activity(ctx context.Context) (a Activity, err error) {
 type Expiry struct {
 	// Choice is nil if it could not look at the history.
 	*Choice
-	// Gone is nil unless it forgot something.
-	Gone *catalog.Forgetting
+	// Forgotten has the revisions that went, and Freed what went with them.
+	Forgotten []retain.Commit
+	Freed     Freed
 	// InUse says that something stays only while it is in use.
 	InUse bool
 	// Blocked says that a reader in another process keeps forgotten content from being reused.
@@ -51,7 +54,7 @@ func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (x Expiry, err err
 		return x, err
 	}
 	// Also after a failure: on a full disk, this makes the room that forgetting needs.
-	report, failed := e.Compact(ctx, true, nil)
+	report, failed := e.compact(ctx, compactOptions{quick: true, unattended: true}, nil)
 	e.compacted.Store(failed == nil && !report.Waiting)
 	x.InUse = x.InUse || report.Waiting
 	x.Blocked = report.Blocked
@@ -79,10 +82,24 @@ func (x *Expiry) forget(ctx context.Context, e *Engine, o ForgetOptions) error {
 		return nil
 	}
 	report, err := e.Forget(ctx, o)
-	if err != nil {
+	if report.Choice == nil {
 		return err
 	}
-	x.Choice, x.Gone = report.Choice, report.Gone
-	x.InUse = x.Held > 0 || len(x.Gone.Spared) > 0
-	return nil
+	x.Choice, x.Freed = report.Choice, report.Freed
+	x.InUse = x.Held > 0 || x.Freed.Spared > 0
+	if errors.Is(err, catalog.ErrOutdated) { // the next pass goes on
+		x.InUse, err = true, nil
+	}
+	return cmp.Or(err, e.Catalog.Read(context.WithoutCancel(ctx), catalog.Live, x.findForgotten))
+}
+
+// findForgotten asks the tables, since a pass may have ended before its last step.
+func (x *Expiry) findForgotten(v *catalog.View) error {
+	gaps, err := v.Gaps()
+	for i, commit := range x.Commits {
+		if x.Reasons[i] == nil && gaps.Has(commit.ID) {
+			x.Forgotten = append(x.Forgotten, commit)
+		}
+	}
+	return err
 }

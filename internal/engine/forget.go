@@ -8,7 +8,6 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/retain"
 	"github.com/stardustdb/stardust/internal/tree"
@@ -57,8 +56,7 @@ type ForgetOptions struct {
 type ForgetReport struct {
 	// Choice has all revisions that were readable before.
 	*Choice
-	// Gone is the data removed along with the forgotten revisions.
-	Gone *catalog.Forgetting
+	Freed
 	// Purge is nil unless paths were purged. Remnants is what then stays of their content.
 	Purge    *tree.Purge
 	Remnants []Remnant
@@ -68,8 +66,26 @@ type ForgetReport struct {
 	LeftChunks, LeftBytes int64
 }
 
-// Forget drops, in one commit, the revisions that package retain does not keep. A dry run only
-// reports them.
+// Freed counts what was removed along with the forgotten revisions; see [catalog.Forgetting].
+type Freed struct {
+	Versions, Payloads, PayloadBytes, Chunks, ChunkBytes int64
+	Shared, Spared                                       int64
+}
+
+func freedBy(f *catalog.Forgetting) Freed {
+	return Freed{f.Versions, int64(len(f.Payloads)), f.PayloadBytes, int64(len(f.Chunks)), f.ChunkBytes, f.Shared, int64(len(f.Spared))}
+}
+
+func (f Freed) plus(more Freed) Freed {
+	return Freed{
+		Versions: f.Versions + more.Versions, Payloads: f.Payloads + more.Payloads, PayloadBytes: f.PayloadBytes + more.PayloadBytes,
+		Chunks: f.Chunks + more.Chunks, ChunkBytes: f.ChunkBytes + more.ChunkBytes, Shared: f.Shared + more.Shared, Spared: f.Spared + more.Spared,
+	}
+}
+
+// Forget drops the revisions that package retain does not keep. A dry run only reports them.
+// It may take several commits (forget_steps.go), so after an error some may be gone. The report's
+// Freed then counts at least a part of what went.
 func (e *Engine) Forget(ctx context.Context, o ForgetOptions) (*ForgetReport, error) {
 	f := forgetting{engine: e, options: o}
 	if o.DryRun {
@@ -82,11 +98,18 @@ func (e *Engine) Forget(ctx context.Context, o ForgetOptions) (*ForgetReport, er
 	return &f.report, err
 }
 
+// mayTakeSteps reports whether others may commit between the plan and its end. A purge must see the
+// latest state to take all of a path. The other two override pins, which the steps respect.
+func (o *ForgetOptions) mayTakeSteps() bool {
+	return o.Purge == nil && o.Revisions == nil && !o.Detach && o.DetachFrom == ""
+}
+
 // forgetting is one forget under way.
 type forgetting struct {
 	engine  *Engine
 	options ForgetOptions
 	report  ForgetReport
+	gone    *catalog.Forgetting
 	keep    []int64 // the revisions that stay
 	also    catalog.Also
 	unnamed bool
@@ -109,7 +132,19 @@ func (f *forgetting) run(ctx context.Context) error {
 	if err := f.awaitGrace(ctx); err != nil {
 		return err
 	}
-	defer e.Container.Pin(container.PinForget, 0)()
+	if e.guest != nil {
+		f.options.Grace = max(f.options.Grace, Grace)
+	}
+	if f.options.mayTakeSteps() {
+		return f.runInSteps(ctx)
+	}
+	return f.runAtOnce(ctx)
+}
+
+// runAtOnce plans within the one commit, while all other writes wait.
+func (f *forgetting) runAtOnce(ctx context.Context) error {
+	e := f.engine
+	defer e.announceForget()()
 	if e.guest != nil {
 		return f.runAsGuest(ctx)
 	}
@@ -134,12 +169,12 @@ func (f *forgetting) plan(p *commit.Plan) error {
 
 // remove removes the rows of what is gone.
 func (f *forgetting) remove(tx *catalog.Tx) error {
-	gone := f.report.Gone
+	gone := f.gone
 	if err := f.engine.Depart(tx, gone.Payloads, gone.Chunks); err != nil {
 		return err
 	}
 	tx.OnCommit(func() {
-		if gone.Transactions+gone.Versions > 0 {
+		if !gone.Empty() {
 			f.engine.compacted.Store(false)
 		}
 	})
@@ -160,7 +195,30 @@ func (f *forgetting) remove(tx *catalog.Tx) error {
 }
 
 // look determines what to remove, and reports it.
-func (f *forgetting) look(v *catalog.View) (err error) {
+func (f *forgetting) look(v *catalog.View) error {
+	r := &f.report
+	err := f.decide(v)
+	if err == nil {
+		err = f.findGone(v)
+	}
+	if err != nil {
+		return err
+	}
+	r.Freed = freedBy(f.gone)
+	if f.options.unattended {
+		return nil
+	}
+	r.Remnants, err = findRemnants(v, f.gone, f.keep)
+	if err != nil {
+		return err
+	}
+	totals, err := v.Totals()
+	r.LeftChunks, r.LeftBytes = totals.Chunks-r.Chunks, totals.Stored-r.ChunkBytes
+	return err
+}
+
+// decide determines what to take from the history.
+func (f *forgetting) decide(v *catalog.View) (err error) {
 	f.report = ForgetReport{}
 	r := &f.report
 	if r.Choice, err = f.engine.choose(v, &f.options); err != nil {
@@ -184,53 +242,66 @@ func (f *forgetting) look(v *catalog.View) (err error) {
 			return err
 		}
 	}
-	if err := f.findGone(v); err != nil || f.options.unattended {
-		return err
+	if !f.options.unattended {
+		r.Deleted, err = r.findDeleted(v, f.also.Entities)
 	}
-	if r.Remnants, err = findRemnants(v, r.Gone, f.keep); err != nil {
-		return err
-	}
-	r.Deleted, err = r.findDeleted(v, f.also.Entities)
-	if err != nil {
-		return err
-	}
-	totals, err := v.Totals()
-	r.LeftChunks, r.LeftBytes = totals.Chunks-int64(len(r.Gone.Chunks)), totals.Stored-r.Gone.ChunkBytes
 	return err
 }
 
 // findGone finds what goes when only some revisions are kept. That includes the temporary payloads
 // that no scratch holds. Payloads in use are spared.
 func (f *forgetting) findGone(v *catalog.View) error {
-	held, waiting, err := f.engine.awaited(v)
+	spared, err := f.engine.findSpared(v, nil)
 	if err != nil {
 		return err
 	}
-	maps.Copy(waiting, f.spared)
-	lastCopied, copying, err := f.engine.lastPinnedPayload()
-	if err != nil {
-		return err
-	}
-	except := catalog.Exceptions{Unnamed: f.unnamed, Loose: f.unnamed && !copying, Spare: func(row int64) bool {
-		_, isHeld := held[row]
-		_, waits := waiting[row]
-		return isHeld || waits || row <= lastCopied
-	}}
+	maps.Copy(spared.waiting, f.spared)
+	except := catalog.Exceptions{Unnamed: f.unnamed, Loose: f.unnamed && !spared.copying, Spare: spared.has}
 	if except.Release, err = f.release(v); err != nil {
 		return err
 	}
-	if f.report.Gone, err = v.Forgetting(f.keep, except, f.also); err != nil {
+	f.gone, err = v.Forgetting(f.keep, except, f.also)
+	if err != nil {
 		return err
 	}
-	for _, row := range f.report.Gone.Spared {
-		if _, waits := waiting[row]; waits {
+	return f.markSpared(v, f.gone.Spared, spared)
+}
+
+// sparedPayloads are those that must stay although nothing names them.
+type sparedPayloads struct {
+	held, waiting map[int64]digest.Digest // by row; see awaited
+	copying       bool
+	lastCopied    int64
+}
+
+// findSpared finds them. If among is not nil, it may leave out those that are not in it.
+func (e *Engine) findSpared(v *catalog.View, among map[digest.Digest]bool) (s sparedPayloads, err error) {
+	s.held, s.waiting, err = e.awaited(v, among)
+	if err != nil {
+		return s, err
+	}
+	s.lastCopied, s.copying, err = e.lastPinnedPayload()
+	return s, err
+}
+
+func (s sparedPayloads) has(row int64) bool {
+	_, isHeld := s.held[row]
+	_, waits := s.waiting[row]
+	return isHeld || waits || row <= s.lastCopied
+}
+
+// markSpared has spared payloads go once their scratch or their reader has ended.
+func (f *forgetting) markSpared(v *catalog.View, rows []int64, spared sparedPayloads) error {
+	for _, row := range rows {
+		_, waits := spared.waiting[row]
+		if waits {
 			continue
 		}
 		p, _, err := v.FindPayload(row)
 		if err != nil {
 			return err
 		}
-		f.temporary[p.Digest] = true // it goes once its scratch or its reader has ended
+		f.temporary[p.Digest] = true
 	}
 	return nil
 }

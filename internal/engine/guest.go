@@ -197,16 +197,16 @@ func (g *guest) takeTurn(ctx context.Context, to *peer, patience time.Duration, 
 	return m.Number, nil
 }
 
-func (g *guest) compact(ctx context.Context, quick bool, progress func(CompactProgress)) (report CompactReport, err error) {
+func (g *guest) compact(ctx context.Context, o compactOptions, progress func(CompactProgress)) (report CompactReport, err error) {
 	err = g.link.use(ctx, func(to *peer) (err error) {
-		report, err = askToCompact(ctx, to, quick, progress)
+		report, err = askToCompact(ctx, to, o, progress)
 		return err
 	})
 	return report, err
 }
 
-func askToCompact(ctx context.Context, to *peer, quick bool, progress func(CompactProgress)) (CompactReport, error) {
-	call, err := to.call(ctx, &message{Op: opCompact, Quick: quick})
+func askToCompact(ctx context.Context, to *peer, o compactOptions, progress func(CompactProgress)) (CompactReport, error) {
+	call, err := to.call(ctx, &message{Op: opCompact, Quick: o.quick, Unattended: o.unattended})
 	if err != nil {
 		return CompactReport{}, err
 	}
@@ -221,6 +221,25 @@ func askToCompact(ctx context.Context, to *peer, quick bool, progress func(Compa
 			progress(*m.Progress)
 		}
 	}
+}
+
+// carryOut has the holder carry out a decision. Its error is errOldHolder if that cannot.
+func (g *guest) carryOut(ctx context.Context, d *decision) (result carriedOut, err error) {
+	if g.engine.Queue.Held() {
+		return result, commit.ErrHeld
+	}
+	g.engine.compacted.Store(false)
+	err = g.link.use(ctx, func(to *peer) error {
+		if !to.hello.TakesDecisions {
+			return errOldHolder
+		}
+		answer, err := to.ask(ctx, &message{Op: opForget, Decision: d})
+		if err == nil {
+			result = answer.Forgot
+		}
+		return err
+	})
+	return result, err
 }
 
 // awaitGrace waits out the Grace that the clients of a guest's holder get. The forget then keeps no more than was
@@ -248,7 +267,6 @@ func (f *forgetting) runAsGuest(ctx context.Context) error {
 	e, g := f.engine, f.engine.guest
 	g.forgets.Add(1)
 	defer g.forgets.Add(-1)
-	f.options.Grace = max(f.options.Grace, Grace)
 	_, err := e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) error {
 		f.spared, f.options.pins = g.turn.Payloads, nil
 		for _, revision := range g.turn.Revisions {

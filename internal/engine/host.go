@@ -121,13 +121,15 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 		<-ctx.Done()
 		return
 	case opCompact:
-		answer.Compacted, err = e.Compact(ctx, m.Quick, func(p CompactProgress) { call.Send(&message{Progress: &p}) })
+		answer.Compacted, err = e.compact(ctx, compactOptions{m.Quick, m.Unattended}, func(p CompactProgress) { call.Send(&message{Progress: &p}) })
 	case opTurn:
 		answer.Number, err = v.lend(ctx, call, m)
 	case opApply:
 		answer.Result, err = v.apply(ctx, m)
 	case opNeeds:
 		err = e.storeNeeds(ctx, m.Reason, m.Needs)
+	case opForget:
+		answer.Forgot, err = e.carryOut(ctx, m.Decision)
 	case opReserve:
 		e.KeepReserve()
 		return
@@ -136,7 +138,7 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 			v.excuse()
 		}
 		e.inUse.await(m.Awaited, e.options.Now())
-		answer.Shared, answer.TakesEdits = e.options.Shared, true
+		answer.Shared, answer.TakesEdits, answer.TakesDecisions = e.options.Shared, true, true
 	default:
 		err = fmt.Errorf("operation %d is unknown", m.Op)
 	}
@@ -234,7 +236,7 @@ func (e *Engine) describeUse(ctx context.Context, t *turn) error {
 		t.Revisions = append(t.Revisions, r.First, r.Last)
 	}
 	return e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		held, waiting, err := e.awaited(v)
+		held, waiting, err := e.awaited(v, nil)
 		if err != nil {
 			return err
 		}

@@ -158,8 +158,8 @@ func (e *Engine) scratched(v *catalog.View) (map[digest.Digest]bool, error) {
 }
 
 // awaited returns the rows of the payloads that a scratch holds, and of those that wait for
-// a name.
-func (e *Engine) awaited(v *catalog.View) (held, waiting map[int64]digest.Digest, err error) {
+// a name. If among is not nil, it looks only at the payloads in it.
+func (e *Engine) awaited(v *catalog.View, among map[digest.Digest]bool) (held, waiting map[int64]digest.Digest, err error) {
 	u := e.inUse
 	scratched, err := e.scratched(v)
 	if err != nil {
@@ -171,6 +171,10 @@ func (e *Engine) awaited(v *catalog.View) (held, waiting map[int64]digest.Digest
 		since = nil
 	}
 	u.mu.Unlock()
+	if among != nil {
+		maps.DeleteFunc(scratched, func(d digest.Digest, _ bool) bool { return !among[d] })
+		maps.DeleteFunc(since, func(d digest.Digest, _ int64) bool { return !among[d] })
+	}
 	held, waiting = make(map[int64]digest.Digest), make(map[int64]digest.Digest)
 	for d := range scratched {
 		if p, found, err := v.Payload(d); err != nil {

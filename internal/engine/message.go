@@ -23,7 +23,7 @@ const (
 	opComplete                      // Draft, Outline
 	opAbandon                       // Draft; not answered
 	opPin                           // Number, a revision; lasts until it is canceled. Only guests of release 812e4774 send it
-	opCompact                       // Quick; answered with Progress, and last with Compacted
+	opCompact                       // Quick, Unattended; answered with Progress, and last with Compacted
 	// opTurn has Patience and Forgets. It is answered with Turn; the guest sends Write, which is nil if it
 	// has nothing; the last answer has Number, the revision.
 	opTurn
@@ -35,22 +35,26 @@ const (
 	opChunk   // Draft, Digest; answered with Data
 	opNeeds   // Reason, Needs
 	opReserve // not answered
+	// opForget has Decision, and is answered with Forgot. Only a holder that says TakesDecisions knows it.
+	opForget
 )
 
 // message is what a guest and its holder send each other.
 type message struct {
-	Op       operation
-	Draft    uint64
-	Digest   digest.Digest
-	Data     []byte
-	Outline  *payload.Outline
-	Number   int64
-	Quick    bool
-	Patience time.Duration
-	Forgets  bool
+	Op         operation
+	Draft      uint64
+	Digest     digest.Digest
+	Data       []byte
+	Outline    *payload.Outline
+	Number     int64
+	Quick      bool
+	Unattended bool
+	Patience   time.Duration
+	Forgets    bool
 	// Shared says of a holder that it expects a guest to take over when it ends, and of a guest that it will.
-	Shared     bool
-	TakesEdits bool
+	Shared         bool
+	TakesEdits     bool
+	TakesDecisions bool
 	// Awaited has the payloads that the guest has published, and may yet name; see inUse.fresh.
 	Awaited map[digest.Digest]int64
 	Reason  string
@@ -58,6 +62,9 @@ type message struct {
 
 	Change *guestChange
 	Result *commit.Result
+
+	Decision *decision
+	Forgot   carriedOut
 
 	Turn      *turn
 	Write     *guestWrite

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -72,16 +73,22 @@ func (e *Engine) PinAll(ctx context.Context) (unpin func(), err error) {
 	return unpin, err
 }
 
-// awaitForgets waits for the forgets that may have looked at the pins already.
+// announceForget makes new readers wait until end is called. Call it before a forget's commit looks at the pins.
+func (e *Engine) announceForget() (end func()) {
+	return e.Container.Pin(container.PinForget, e.forgets.Add(1))
+}
+
+// awaitForgets waits for the commits of forgets that may have looked at the pins already. Later ones see the caller's pin.
 func (e *Engine) awaitForgets(ctx context.Context) error {
-	for range forgetPolls {
-		// It fails only on a medium without locks, where nobody writes.
-		if forgets, _ := e.Container.Pins(container.PinForget); forgets == nil {
-			break
-		}
+	awaited, _ := e.Container.Pins(container.PinForget) // it fails only on a medium without locks, where nobody writes
+	for polls := 0; len(awaited) > 0 && polls < forgetPolls; polls++ {
 		if err := clock.Sleep(ctx, forgetPoll); err != nil {
 			return err
 		}
+		now, _ := e.Container.Pins(container.PinForget)
+		awaited = slices.DeleteFunc(awaited, func(was container.PinRange) bool {
+			return !slices.ContainsFunc(now, func(is container.PinRange) bool { return is.First <= was.Last && was.First <= is.Last })
+		})
 	}
 	return nil
 }

@@ -1,0 +1,181 @@
+package catalog
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+)
+
+// A forget of many revisions must not hold up other writes. So it is planned on a snapshot, and
+// carried out in steps. Each step is one short commit, and others commit in between.
+//
+// Invariants:
+//
+//   - Each step is a whole forget of some revisions, the oldest first. A forget that stops after
+//     any step leaves a valid history, and no content that a later forget would overlook.
+//   - A step removes only what the plan lists. Whole tables vouch for that.
+//   - Of that, it leaves the content that has been used since the plan. Both the log and the
+//     indexes are asked, so one stale page cannot hide a use.
+//   - No step follows a forget that is not its own.
+//
+// Steps:
+//
+//  1. Give each row to the step in which the last revision that shows it goes (Plan).
+//  2. Between two commits, read what others have added since the last look (Steps.CatchUp).
+//  3. In the commit, read the rest of that, and take out what is in use (Steps.Confirm).
+//  4. Make the step (Tx.Forget), and note that it is done (Steps.Done).
+
+// ErrOutdated says that a plan cannot be carried on. A new one may be made.
+var ErrOutdated = errors.New("the database has changed since the forget was planned")
+
+// ForgetMark changes with every forget. It may be compared.
+type ForgetMark struct {
+	Count int64
+	ID    ForgetID
+}
+
+// ForgetMark returns the present one.
+func (v *View) ForgetMark() (ForgetMark, error) {
+	last, _, err := v.lastForget()
+	return ForgetMark{last.last, last.id}, err
+}
+
+// Steps is what is left to do of a forget. One goroutine at a time may use it.
+type Steps struct {
+	left    []*Forgetting
+	dropped Gaps       // of all these
+	mark    ForgetMark // after the last step
+	content content    // of the plan
+	since   uses       // of that content
+}
+
+// Plan divides a Forgetting of this view into steps of about so many rows. A step may have more,
+// because one revision and one payload are never divided. Nor does a step begin with a revision that
+// is joined to the one before. There is always a first step, which has all of Also.
+func (v *View) Plan(f *Forgetting, rows int, joined func(revision int64) bool) (*Steps, error) {
+	s := &Steps{dropped: f.dropped, content: contentOf(f)}
+	var err error
+	s.mark, err = v.ForgetMark()
+	if err != nil {
+		return nil, err
+	}
+	at, err := v.Position()
+	if err != nil {
+		return nil, err
+	}
+	s.since = newUses(at.Transaction, at.Payload)
+	d, err := v.findDue(f)
+	if err != nil {
+		return nil, err
+	}
+	s.left = d.divide(rows, joined)
+	return s, nil
+}
+
+// Left returns the number of steps that are not done.
+func (s *Steps) Left() int { return len(s.left) }
+
+// Drops reports whether a revision that is still to go is in a range, or is the one that its first id stands for.
+func (s *Steps) Drops(first, last int64) bool {
+	i, _ := slices.BinarySearchFunc(s.dropped, first, func(g gap, id int64) int { return cmp.Compare(g.last, id) })
+	return i < len(s.dropped) && s.dropped[i].first <= last
+}
+
+// Done notes that the step which Confirm has returned is committed, with the mark that it left.
+func (s *Steps) Done(step *Forgetting, mark ForgetMark) {
+	s.since.add(step.leaves)
+	s.left, s.dropped, s.mark = s.left[1:], s.dropped[len(step.dropped):], mark
+}
+
+// due says for each row of a Forgetting in which slot it goes. The first slots are the revisions
+// that go. Each payload and chunk that belongs to no revision has a slot of its own after them.
+type due struct {
+	f                *Forgetting
+	payloads, chunks map[int64]int // by row
+	weights          []int         // in rows, by slot
+}
+
+// of returns the slot of a row that ends at a revision: that of the last revision to go before it.
+func (d *due) of(until int64) int {
+	n, _ := slices.BinarySearchFunc(d.f.dropped, until, func(g gap, id int64) int { return cmp.Compare(g.first, id) })
+	return max(n-1, 0)
+}
+
+// add counts a row of content in its slot, which is a new one unless it has one.
+func (d *due) add(slots map[int64]int, row int64) {
+	_, has := slots[row]
+	if !has {
+		slots[row] = len(d.weights)
+		d.weights = append(d.weights, 0)
+	}
+	d.weights[slots[row]]++
+}
+
+func (v *View) findDue(f *Forgetting) (*due, error) {
+	d := &due{f: f, payloads: make(map[int64]int), chunks: make(map[int64]int), weights: make([]int, max(len(f.dropped), 1))}
+	passed := 0
+	for i, g := range f.dropped {
+		// A step reads the kept versions between those that go, which costs less than removing them.
+		const keptInRow = 8
+		kept, _ := slices.BinarySearch(f.keep, g.first)
+		d.weights[i] = 1 + (kept-passed)/keptInRow
+		passed = kept
+	}
+	for _, version := range f.versions {
+		slot := d.of(version.until)
+		d.weights[slot]++
+		d.payloads[version.payload] = max(d.payloads[version.payload], slot)
+	}
+	for _, note := range f.notes {
+		d.weights[d.of(note.until)]++
+	}
+	for i := range f.Payloads {
+		p := &f.Payloads[i]
+		d.add(d.payloads, p.ID)
+		err := v.eachEntry(p, func(chunk int64) { d.chunks[chunk] = max(d.chunks[chunk], d.payloads[p.ID]) })
+		if err != nil {
+			return nil, err
+		}
+	}
+	for i := range f.Chunks {
+		d.add(d.chunks, f.Chunks[i].ID)
+	}
+	return d, nil
+}
+
+// divide joins the slots into steps.
+func (d *due) divide(rows int, joined func(revision int64) bool) []*Forgetting {
+	f := d.f
+	steps := []*Forgetting{{also: f.also}}
+	stepOf := make([]*Forgetting, len(d.weights))
+	weight := 0
+	for slot, more := range d.weights {
+		isRevision := slot < len(f.dropped)
+		if weight > 0 && more > rows-weight && !(isRevision && joined(f.dropped[slot].first)) {
+			steps, weight = append(steps, &Forgetting{resumes: true}), 0
+		}
+		step := steps[len(steps)-1]
+		stepOf[slot] = step
+		weight += more
+		if isRevision {
+			step.dropped = append(step.dropped, f.dropped[slot])
+		}
+	}
+	for _, version := range f.versions {
+		step := stepOf[d.of(version.until)]
+		step.versions = append(step.versions, version)
+	}
+	for _, note := range f.notes {
+		step := stepOf[d.of(note.until)]
+		step.notes = append(step.notes, note)
+	}
+	for _, p := range f.Payloads {
+		step := stepOf[d.payloads[p.ID]]
+		step.Payloads = append(step.Payloads, p)
+	}
+	for _, c := range f.Chunks {
+		step := stepOf[d.chunks[c.ID]]
+		step.Chunks = append(step.Chunks, c)
+	}
+	return steps
+}
