@@ -141,7 +141,7 @@ func (w *world) gcOptions() GCOptions {
 	if w.draw(2) == 0 || w.quiet {
 		o.Grace = -1
 	}
-	if w.trims {
+	if w.mayTrim() {
 		o.KeepTombstones = o.Grace
 	}
 	return o

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/need"
@@ -28,11 +29,21 @@ func TestSimulationOfTrimming(t *testing.T) {
 	t.Run("live", func(t *testing.T) { simulateAll(t, first, count, true) })
 }
 
+// mayTrim reports whether a GC that starts now deletes tombstones. With an even seed the log first gets a
+// base without that, so that some processes have found the trim missing.
+func (w *world) mayTrim() bool {
+	return w.trims && (w.seed%2 == 1 || w.oracle.trusted().Number > 0)
+}
+
 // leaveBehind lets a new member and some GCs move the log on, while all other processes stand still.
 func (w *world) leaveBehind() {
 	alone := func(p *process) {
 		p.rate = 0
 		w.hurry(p, mostCalls)
+	}
+	keep := time.Duration(0)
+	if w.mayTrim() {
+		keep = -1
 	}
 	m := new(member)
 	m.use(w.empty())
@@ -42,7 +53,7 @@ func (w *world) leaveBehind() {
 		w.writeTo(m)
 		alone(w.push(m))
 		o := w.gcOptions()
-		o.Grace, o.KeepTombstones, o.sizes = -1, -1, []int64{3}
+		o.Grace, o.KeepTombstones, o.sizes = -1, keep, []int64{3}
 		alone(w.collect(o))
 	}
 }
