@@ -119,6 +119,13 @@ class Calls(Case):
         env = {**os.environ, "TMPDIR": directory, "PYTHONPATH": os.path.dirname(os.path.dirname(stardust.__file__))}
         return subprocess.run([sys.executable, "-c", "import stardust; " + program], cwd=directory, env=env, check=True, capture_output=True)
 
+    def test_a_program_that_ends_with_messages_in_the_log_prints_nothing(self):
+        program = (
+            "import os, time; stardust._log._POLL = 1000; os.kept = stardust.Database('other', maintain=True); "
+            "os.kept.set_retention(keep_last=2); time.sleep(0.5)"
+        )
+        self.assertEqual(self.run_program(program).stderr, b"")
+
     def test_a_wait_sees_another_process(self):
         db = self.open(shared=True)
         first = db.write_text("/in/a", "text")["revision"]

@@ -10,6 +10,7 @@ import logging
 import threading
 import time
 from contextlib import suppress
+from sys import is_finalizing
 
 from ._calls import done
 from ._errors import Error
@@ -49,7 +50,8 @@ class _Follower:
     def leave(self, handle: int) -> None:
         """Logs the last messages of a database that is about to be closed."""
         self._handles.discard(handle)
-        _fetch(handle)
+        if not is_finalizing():  # the modules that a fetch needs may be gone by then
+            _fetch(handle)
 
     def _run(self) -> None:
         while True:
