@@ -57,7 +57,7 @@ func bugsOfExpiry() []bug {
 	return []bug{
 		{
 			"batches are deleted", ofPushes, "internal/batchlog/tombstone.go",
-			"_, err := l.store.Put(ctx, Path(t.Number), objectstore.Bytes(t.Encode(l.identity)), nil)", "err := l.store.Delete(ctx, Path(t.Number))",
+			"_, err := l.store.Put(ctx, Path(t.Number), objectstore.Bytes(t.Encode(l.identity)), nil)", "err := objectstore.Store.Delete(l.store, ctx, Path(t.Number))",
 		},
 		{"any tombstone counts as that of the batch sent", ofPushes, appending, "expired.Sum == batch.Sum(sent)", "expired.Number == n"},
 		{"tombstones come before the base", ofPushes, collecting, "{c.commitPlan,", "{c.sweep, c.commitPlan,"},
