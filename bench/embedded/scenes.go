@@ -27,7 +27,7 @@ type scene struct {
 
 func scenes() []scene {
 	return []scene{
-		{"no upkeep", false, func(s *stage) { s.warm().beside(func() { time.Sleep(time.Second) }) }},
+		{"no upkeep", false, func(s *stage) { s.warm().beside(func() { pause(time.Second) }) }},
 		{"a pass expires ten minutes of a day's 50,000 versions", true, expires(10 * time.Minute)},
 		{"a pass expires all 50,000", true, expires(day + time.Minute)},
 		{"`Forget` of 1,000 versions", false, forgets},
@@ -84,11 +84,11 @@ func (s *stage) beside(job func()) {
 			o := overwrites(series, 1, "/probe", 1)[0]
 			took := timed(func() { s.put(o) })
 			longest = max(longest, took)
-			time.Sleep(5*time.Millisecond - took)
+			pause(5*time.Millisecond - took)
 		}
 	})
 	s.figures[takes] = milliseconds(timed(job))
-	time.Sleep(30 * time.Millisecond) // the next put may pay for a checkpoint
+	pause(30 * time.Millisecond) // the next put may pay for a checkpoint
 	done.Store(true)
 	probe.Wait()
 	s.figures[longestPut] = milliseconds(longest)
@@ -208,6 +208,8 @@ func inCrowd(callers int, objects []*object, use func(*object)) {
 	}
 	all.Wait()
 }
+
+func pause(d time.Duration) { time.Sleep(d) } //nolint:forbidigo // sets the pace of a load
 
 func timed(job func()) time.Duration {
 	began := time.Now()

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"runtime/pprof"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -40,8 +41,8 @@ func (u *upkeep) run(only string) {
 	defer os.RemoveAll(u.dir)
 	u.ended = make(map[string]time.Time)
 	put := u.measure(scene{"an ordinary put", false, ordinaryPuts})
-	costs := fmt.Sprintf("| an ordinary put | %s |\n", put.both(takes))
-	var sizes string
+	var costs, sizes strings.Builder
+	fmt.Fprintf(&costs, "| an ordinary put | %s |\n", put.both(takes))
 	fmt.Printf("| the longest small put meanwhile, among %s files | Stardust, ms | SQLite, ms | Stardust, in ordinary puts |\n", figure(float64(u.files)))
 	fmt.Println("| --- | --- | --- | --- |")
 	for _, s := range scenes() {
@@ -54,19 +55,19 @@ func (u *upkeep) run(only string) {
 			fmt.Printf("| %s | %s | %s |\n", s.name, r.both(longestPut), figure(inPuts))
 		}
 		if s.name != "no upkeep" {
-			costs += fmt.Sprintf("| %s | %s |\n", s.name, r.both(takes))
+			fmt.Fprintf(&costs, "| %s | %s |\n", s.name, r.both(takes))
 		}
 		for _, what := range []string{fileLength, diskUse, logSize} {
 			for _, row := range []string{what + " at the start", what + " at the end"} {
 				if r.both(row) != "- | -" {
-					sizes += fmt.Sprintf("| %s | %s |\n", row, r.both(row))
+					fmt.Fprintf(&sizes, "| %s | %s |\n", row, r.both(row))
 				}
 			}
 		}
 	}
-	fmt.Printf("\n| ms for the job | Stardust | SQLite |\n| --- | --- | --- |\n%s", costs)
-	if sizes != "" {
-		fmt.Printf("\n| MB, with `Maintain` and 50,000 overwrites | Stardust | SQLite |\n| --- | --- | --- |\n%s", sizes)
+	fmt.Printf("\n| ms for the job | Stardust | SQLite |\n| --- | --- | --- |\n%s", costs.String())
+	if sizes.Len() > 0 {
+		fmt.Printf("\n| MB, with `Maintain` and 50,000 overwrites | Stardust | SQLite |\n| --- | --- | --- |\n%s", sizes.String())
 	}
 }
 
