@@ -32,9 +32,9 @@ from ._errors import invalid
 from ._file import Upload
 from ._library import DIRECTORY, EXCLUSIVE, RECURSIVE, c
 from ._opening import Handle, Opening, close_database, reopening, seconds
-from ._snapshot import Snapshot, View, is_path
+from ._snapshot import Snapshot, is_path
 from ._stream import Stream
-from ._transaction import Transaction, atomically, entered
+from ._transaction import Transaction, Writable, atomically, entered
 from ._types import Attributes, Bytes, Erased, Key, News, Node, Path, Place, Report, Request, Revision, Tag, Version
 from ._waits import Waits
 from ._watch import Cancel, OnProblem, OnProgress, Watch
@@ -57,7 +57,7 @@ class Hold(Owner):
         c.hold_release(handle)
 
 
-class Database(View):
+class Database(Writable):
     """An open database, which is made if it is missing. Any thread may use it.
 
     options are those of stardust_db_open in stardust.h, and the keywords add to them. With a
@@ -134,7 +134,6 @@ class Database(View):
                     self._note_writer()
 
     def _writer(self) -> int:
-        """Returns the handle for a call that may write."""
         handle = self._live()
         if not self._reads_only or self._opening.options.get("readOnly"):
             return handle

@@ -14,16 +14,14 @@ import re
 import sys
 import warnings
 from collections import UserString
-from typing import IO, TYPE_CHECKING, Any, Callable, cast
+from typing import IO, Any, Callable, cast
 
 from ._calls import expected, new_handle, tree_path
-from ._errors import DataDroppedWarning, invalid
+from ._errors import DataDroppedWarning, invalid, read_only
 from ._library import APPEND, EXCLUSIVE, SHARED
 from ._stream import Stream
 from ._types import Path
-
-if TYPE_CHECKING:
-    from ._view import Reader
+from ._view import Reader
 
 _BUFFER = 128 << 10  # bytes; a call of the library costs as much as copying some thousands
 _FLAGS = {"r": 0, "w": 0, "x": EXCLUSIVE, "a": APPEND | SHARED}
@@ -209,8 +207,15 @@ class Text(io.TextIOWrapper):
         """Leaves the file's end to the buffer, which has all that was written."""
 
 
+class Opener(Reader):
+    """What open_file needs. One that can be written to overrides _create_file."""
+
+    def _create_file(self, name: bytes, flags: int, revision: int) -> Upload:
+        raise read_only("a snapshot cannot be written to")
+
+
 def open_file(
-    view: Reader, path: Path, mode: str, buffering: int, encoding: str | None, errors: str | None, newline: str | None,
+    view: Opener, path: Path, mode: str, buffering: int, encoding: str | None, errors: str | None, newline: str | None,
     after_close: Callable[[], None] | None = None, expected_revision: int = 0,
 ) -> IO[Any]:
     """Opens a file as the built-in open does. after_close is called when the file has ended, in whatever way."""
@@ -261,7 +266,7 @@ def _reader(view: Reader, path: Path) -> _File:
     return reader
 
 
-def _upload(view: Reader, path: Path, letter: str, revision: int) -> Upload:
+def _upload(view: Opener, path: Path, letter: str, revision: int) -> Upload:
     with tree_path(path) as name:
         upload = view._create_file(name, _FLAGS[letter], expected(revision))
     upload.name = _Name(os.fsdecode(path))

@@ -5,20 +5,16 @@ from __future__ import annotations
 import os
 import threading
 from contextlib import nullcontext
-from typing import IO, TYPE_CHECKING, Any, BinaryIO, Callable, ContextManager, Iterator, Literal, Mapping, NoReturn, TextIO, cast, overload
+from typing import IO, Any, BinaryIO, Callable, ContextManager, Iterator, Literal, Mapping, NoReturn, TextIO, cast, overload
 
 from ._calls import ELSEWHERE, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of
 from ._errors import Error, invalid
-from ._file import open_file
+from ._file import Opener, open_file
 from ._library import c
 from ._opening import reopening
 from ._stream import Stream
 from ._types import Attributes, Node, Path, Place, Report, Request
-from ._view import Reader
 from ._watch import Cancel, OnProblem, OnProgress, Watch
-
-if TYPE_CHECKING:
-    from ._database import Database
 
 _PAGE = 1000  # nodes of a listing that one call fetches
 
@@ -26,7 +22,7 @@ _TextMode = Literal["r", "rt", "w", "wt", "x", "xt", "a", "at", "r+", "w+", "x+"
 _BinaryMode = Literal["rb", "wb", "xb", "ab", "r+b", "w+b", "x+b", "a+b", "rb+", "wb+", "xb+", "ab+"]
 
 
-class View(Reader):
+class View(Opener):
     """What a database and a snapshot of it have in common."""
 
     _callbacks: threading.local  # depth counts the callbacks of the database that a thread is in
@@ -153,7 +149,7 @@ class Snapshot(View):
 
     _prefix = "snapshot_"
 
-    def __init__(self, handle: int, database: Database) -> None:
+    def __init__(self, handle: int, database: View) -> None:
         self._handle = handle
         self._database, self._callbacks = database, database._callbacks
         self._number = number(c.snapshot_revision, handle)

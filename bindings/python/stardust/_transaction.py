@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+import weakref
 from contextlib import contextmanager
 from contextvars import ContextVar
 from ctypes import byref, c_int64, c_uint64
@@ -11,16 +12,15 @@ from typing import IO, TYPE_CHECKING, Any, Callable, Iterator, Mapping, TypeVar,
 
 from ._calls import as_bytes, done, expected, number, patch_document, text, tree_path
 from ._errors import Error, invalid
-from ._file import Upload, open_file
+from ._file import Opener, Upload, open_file
 from ._library import DIRECTORY, EXCLUSIVE, IF_EXISTS, RECURSIVE, c
+from ._opening import Opening
+from ._snapshot import View
 from ._types import Attributes, Bytes, Node, Path
-from ._view import Reader
 from ._waits import Waits
 
 if TYPE_CHECKING:
     from typing_extensions import Self
-
-    from ._database import Database
 
 _RETRY_TIMEOUT = 30  # seconds
 
@@ -30,7 +30,18 @@ _T = TypeVar("_T")
 entered: ContextVar[tuple[Transaction, ...]] = ContextVar("entered", default=())
 
 
-class Transaction(Reader):
+class Writable(View):
+    """What a transaction needs of its database."""
+
+    _opening: Opening
+    _uploads: weakref.WeakSet[Upload]
+
+    def _writer(self) -> int:
+        """Returns the handle for a call that may write."""
+        raise NotImplementedError
+
+
+class Transaction(Opener):
     """Edits that the end of a with statement commits as one revision. An exception drops them all.
 
     They take effect at the commit, in their order, and each sees those before it. So the commit
@@ -44,7 +55,7 @@ class Transaction(Reader):
     _prefix = "batch_"
     revision = 0  # after the commit; 0 if nothing changed
 
-    def __init__(self, database: Database, deadline: float | None = None) -> None:
+    def __init__(self, database: Writable, deadline: float | None = None) -> None:
         self._database = database
         self._deadline = deadline  # by time.monotonic
         self._failure: BaseException | None = None
@@ -205,7 +216,7 @@ class Transaction(Reader):
             done(c.batch_require_free(self._handle, name))
 
 
-def atomically(database: Database, function: Callable[[Transaction], _T], timeout: float | None) -> _T:
+def atomically(database: Writable, function: Callable[[Transaction], _T], timeout: float | None) -> _T:
     """Is Database.atomically. The library says how long to pause."""
     deadline = time.monotonic() + (_RETRY_TIMEOUT if timeout is None else timeout)
     last: Error | None = None

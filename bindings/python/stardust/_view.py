@@ -8,15 +8,12 @@ import os
 import posixpath
 import sys
 from contextlib import nullcontext
-from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, cast
+from typing import Any, Callable, ContextManager, Iterator, cast
 
 from ._calls import Owner, done, integer, text, tree_path
-from ._errors import Error, invalid, read_only
+from ._errors import Error, invalid
 from ._library import CVersion, c
 from ._types import Node, Path, Stat
-
-if TYPE_CHECKING:
-    from ._file import Upload
 
 _SMALL = 128 << 10  # bytes of a file that one call reads
 
@@ -40,9 +37,6 @@ class Reader(Owner):
 
     def _function(self, name: str) -> Callable[..., int]:
         return cast(Callable[..., int], getattr(c, self._prefix + name))
-
-    def _create_file(self, name: bytes, flags: int, revision: int) -> Upload:
-        raise read_only("a snapshot cannot be written to")
 
     def _at_one_revision(self) -> ContextManager[Reader]:
         """Lends a reader of the same files that no other writer changes."""
