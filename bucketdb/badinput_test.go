@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
@@ -82,8 +82,8 @@ func (b *badBucket) remove(path objectstore.Path) {
 }
 
 // edit changes a batch and fixes up its checksum.
-func (b *badBucket) edit(n int64, change func(*batch.Batch)) {
-	l, err := batch.Decode(b.read(batchlog.Path(n)))
+func (b *badBucket) edit(n int64, change func(*bucketformat.Batch)) {
+	l, err := bucketformat.Decode(b.read(batchlog.Path(n)))
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -158,7 +158,7 @@ func TestBadInputIsNamed(t *testing.T) {
 			return "stardust.json"
 		}, ErrNewer, "upgrade to read it", all},
 		"stardust.json of another database": {func(b *badBucket) string {
-			b.write(bucket.GenesisPath, batch.Genesis{Identity: batch.Identity{1}}.Encode())
+			b.write(bucket.GenesisPath, bucketformat.Genesis{Identity: bucketformat.Identity{1}}.Encode())
 			return "belongs to the database"
 		}, ErrDamaged, "", []string{"push", "clone", "fsck", "gc"}},
 		"a foreign log": {func(b *badBucket) string {
@@ -179,15 +179,15 @@ func TestBadInputIsNamed(t *testing.T) {
 			return string(batchlog.Path(b.head()))
 		}, ErrDamaged, "from a copy", all},
 		"an edited batch": {func(b *badBucket) string {
-			b.edit(b.head()-1, func(l *batch.Batch) { l.Writer[0]++ })
+			b.edit(b.head()-1, func(l *bucketformat.Batch) { l.Writer[0]++ })
 			return string(batchlog.Path(b.head()))
 		}, ErrDamaged, "from a copy", []string{"pull", "clone", "fsck", "gc"}},
 		"an edited digest": {func(b *badBucket) string {
-			b.edit(b.head(), func(l *batch.Batch) { l.Rows.Chunks[0].Digest[0]++ })
+			b.edit(b.head(), func(l *bucketformat.Batch) { l.Rows.Chunks[0].Digest[0]++ })
 			return bucket.PackPrefix
 		}, ErrDamaged, "from a copy", []string{"pull", "clone", "fsck"}},
 		"an edited tip": {func(b *badBucket) string {
-			b.edit(b.head(), func(l *batch.Batch) { l.Tip.Chunk = digest.Of([]byte("x")) })
+			b.edit(b.head(), func(l *bucketformat.Batch) { l.Tip.Chunk = digest.Of([]byte("x")) })
 			return "have diverged"
 		}, ErrDiverged, "push to another place", []string{"push"}},
 		"a batch in the middle deleted": {func(b *badBucket) string {

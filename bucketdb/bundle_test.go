@@ -12,7 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
@@ -120,7 +120,7 @@ func TestTheLogDoesInsteadOfABundle(t *testing.T) {
 	flipped[len(flipped)/2] ^= 1
 	newer := slices.Clone(whole)
 	newer[3]++
-	u, err := batch.DecodeBundle(whole)
+	u, err := bucketformat.DecodeBundle(whole)
 	if err != nil {
 		t.Fatal(err)
 	}

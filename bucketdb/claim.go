@@ -7,7 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/silence"
 )
@@ -77,7 +77,7 @@ func (l *live) claim(apply commit.ApplyFunc) {
 	}
 }
 
-func (l *live) appendEmpty(ctx context.Context, b *batch.Batch) error {
+func (l *live) appendEmpty(ctx context.Context, b *bucketformat.Batch) error {
 	if lost := l.witness.lost.Load(); lost != nil {
 		return *lost
 	}

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/replica"
 )
@@ -124,8 +124,8 @@ func (d *difference) complete(u *update, more bool) error {
 }
 
 // stateOf returns a file's rows up to a position, which has its count of forgets. db is a view.
-func stateOf(ctx context.Context, db database, at replica.Position) (*batch.State, error) {
-	s, err := batch.ReadState(ctx, db, at)
+func stateOf(ctx context.Context, db database, at replica.Position) (*bucketformat.State, error) {
+	s, err := bucketformat.ReadState(ctx, db, at)
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -134,7 +134,7 @@ func TestDamagedContentInTheLogIsNamed(t *testing.T) {
 	}
 
 	path := batchlog.Span{First: 1, Last: 4}.Path()
-	bundle, err := batch.DecodeBundle(good[path])
+	bundle, err := bucketformat.DecodeBundle(good[path])
 	if err != nil {
 		t.Fatal(err)
 	}

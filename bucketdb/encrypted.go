@@ -14,7 +14,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/objectstore"
@@ -26,7 +26,7 @@ import (
 // and ages of the objects. It may be used concurrently, and needs no closing.
 type EncryptedStore struct {
 	store   objectstore.Store
-	genesis batch.Genesis // as stored, or as it will be once the database is created
+	genesis bucketformat.Genesis // as stored, or as it will be once the database is created
 	key     seal.Key
 	slots   []seal.Slot // the slots that unlocked the key, or will
 	fresh   bool        // it had not begun
@@ -125,7 +125,7 @@ func asOriginOf(ctx context.Context, db *stardust.DB, store objectstore.Store) *
 	if encrypted, ok := store.(*EncryptedStore); ok {
 		store = encrypted.store
 	}
-	g := batch.Genesis{Identity: origin.Identity, Key: keys.Key.Name(origin.Identity)}
+	g := bucketformat.Genesis{Identity: origin.Identity, Key: keys.Key.Name(origin.Identity)}
 	return &EncryptedStore{store: store, genesis: g, key: keys.Key, slots: keys.Slots, objects: crypt.New(store, keys.Key.Objects(g.Identity))}
 }
 
@@ -168,12 +168,12 @@ func (s *EncryptedStore) getGenesis(ctx context.Context, path objectstore.Path) 
 	switch {
 	case bytes.Equal(data, s.genesis.Encode()):
 	case s.bySpare || path == bucket.SpareGenesisPath:
-		_, err := batch.DecodeGenesis(data)
+		_, err := bucketformat.DecodeGenesis(data)
 		return nil, batchlog.DecodeError(s.store, path, cmp.Or(err, errors.New("its copy differs")))
 	default:
 		return nil, s.failed(objectstore.OpGet, bucket.GenesisPath, fmt.Errorf("%w: another database has since been created here; open it with its own key", ErrOtherDatabase))
 	}
-	data = batch.Genesis{Identity: s.genesis.Identity}.Encode()
+	data = bucketformat.Genesis{Identity: s.genesis.Identity}.Encode()
 	meta.Size = int64(len(data))
 	return &objectstore.GetResult{Meta: meta, End: meta.Size, Body: io.NopCloser(bytes.NewReader(data))}, nil
 }

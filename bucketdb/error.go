@@ -7,7 +7,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -35,7 +35,7 @@ var (
 	// Deprecated: a file that has forgotten is pushed and pulled like any other.
 	ErrForgotten = errors.New("a part of the file's history was forgotten")
 	// ErrNewer: a newer version wrote the database.
-	ErrNewer = batch.ErrNewer
+	ErrNewer = bucketformat.ErrNewer
 	// ErrUnknown: whether a batch was written is not known. The next push finds
 	// out, and does nothing twice.
 	ErrUnknown = batchlog.ErrUnknown

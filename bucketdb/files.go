@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -99,7 +99,7 @@ func (c *copier) attempt(ctx context.Context, source replica.Position) (err erro
 	if !reload {
 		return s.send(ctx, c.local, c.beginCommit)
 	}
-	var state *batch.State
+	var state *bucketformat.State
 	err = c.from.view(ctx, func(from database) error {
 		goal, err := goalOf(ctx, from, c.options.At, replica.Position{})
 		if err == nil {
@@ -148,7 +148,7 @@ func (c *copier) noteSource(ctx context.Context) error {
 }
 
 // bring implements bringFunc.
-func (c *copier) bring(ctx context.Context, chunks []batch.Chunk, to draft) error {
+func (c *copier) bring(ctx context.Context, chunks []bucketformat.Chunk, to draft) error {
 	for _, chunk := range chunks {
 		err := readKept(ctx, c.from, chunk.Chunk, func(data []byte) error { return to.Add(ctx, chunk.Chunk, data) })
 		if err != nil {

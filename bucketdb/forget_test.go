@@ -17,7 +17,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -332,7 +332,7 @@ func TestAPurgedPathLeavesTheBucket(t *testing.T) {
 	}
 	for path, data := range objectsOf(t, store, "") {
 		if frame := bytes.Index(data, []byte("\x28\xb5\x2f\xfd")); frame >= 0 && !strings.HasPrefix(string(path), bucket.PackPrefix) {
-			r, _ := batch.OpenFrame(bytes.NewReader(data[frame:]))
+			r, _ := bucketformat.OpenFrame(bytes.NewReader(data[frame:]))
 			data, _ = io.ReadAll(r)
 		}
 		for _, secret := range [][]byte{[]byte(name), small, large, []byte("last")} {

@@ -12,7 +12,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/collect"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -171,19 +171,19 @@ func runGC(ctx context.Context, store objectstore.Store, o *GCOptions, report *G
 
 // packsOfLost returns the packs that replicas with lost commits read from, each with the error to refuse with.
 // Where a bucket has none of them, and commits of its own, it is likely another copy, and GC harms nothing.
-func packsOfLost(ctx context.Context, store objectstore.Store, cache *Cache) (map[batch.Name]error, error) {
+func packsOfLost(ctx context.Context, store objectstore.Store, cache *Cache) (map[bucketformat.Name]error, error) {
 	lost, err := cache.lost(ctx, store)
 	if err != nil {
 		return nil, err
 	}
-	packs := make(map[batch.Name]error)
+	packs := make(map[bucketformat.Name]error)
 	for _, replica := range lost {
 		refusal := replica.lostError()
 		if replica.ahead {
 			return nil, refusal
 		}
 		err := withContent(ctx, store, replicaIn(replica.dir), func(db *stardust.DB) error {
-			return lazy.EachPack(ctx, db.Replica(), func(name batch.Name) { packs[name] = refusal })
+			return lazy.EachPack(ctx, db.Replica(), func(name bucketformat.Name) { packs[name] = refusal })
 		})
 		if err != nil {
 			return nil, err

@@ -17,7 +17,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -48,7 +48,7 @@ func copyOf(t *testing.T, store objectstore.Store) objectstore.Store {
 }
 
 // forge appends a batch, as anybody with a writer's rights can.
-func forge(t *testing.T, store objectstore.Store, change func(*bucket.Bucket, *bucket.State, *batch.Batch)) objectstore.Path {
+func forge(t *testing.T, store objectstore.Store, change func(*bucket.Bucket, *bucket.State, *bucketformat.Batch)) objectstore.Path {
 	t.Helper()
 	b, err := bucket.Open(t.Context(), store)
 	if err != nil {
@@ -72,8 +72,8 @@ func forge(t *testing.T, store objectstore.Store, change func(*bucket.Bucket, *b
 
 func TestGCDeletesNothingOnTheWordOfForgedObjects(t *testing.T) {
 	_, sound := forgotten(t)
-	emptyBase := func(n int64) func(*bucket.Bucket, *bucket.State, *batch.Batch) {
-		return func(b *bucket.Bucket, s *bucket.State, next *batch.Batch) {
+	emptyBase := func(n int64) func(*bucket.Bucket, *bucket.State, *bucketformat.Batch) {
+		return func(b *bucket.Bucket, s *bucket.State, next *bucketformat.Batch) {
 			for c := range s.AllChunks() {
 				c.Forgotten = true
 				s.SetChunk(c)
@@ -84,7 +84,7 @@ func TestGCDeletesNothingOnTheWordOfForgedObjects(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			next.Base = batch.Base{Number: n, Snapshot: snapshot.Sum}
+			next.Base = bucketformat.Base{Number: n, Snapshot: snapshot.Sum}
 		}
 	}
 	for name, spoil := range map[string]func(objectstore.Store) objectstore.Path{
@@ -94,8 +94,8 @@ func TestGCDeletesNothingOnTheWordOfForgedObjects(t *testing.T) {
 		},
 		"another snapshot for the last base": func(s objectstore.Store) objectstore.Path { forge(t, s, emptyBase(3)); return "00000000000000" },
 		"a retired pack that is needed": func(s objectstore.Store) objectstore.Path {
-			return forge(t, s, func(_ *bucket.Bucket, s *bucket.State, next *batch.Batch) {
-				next.Retired = []batch.Name{slices.Collect(s.AllChunks())[0].Pack}
+			return forge(t, s, func(_ *bucket.Bucket, s *bucket.State, next *bucketformat.Batch) {
+				next.Retired = []bucketformat.Name{slices.Collect(s.AllChunks())[0].Pack}
 			})
 		},
 		"a tombstone after the base": func(s objectstore.Store) objectstore.Path {
@@ -107,7 +107,7 @@ func TestGCDeletesNothingOnTheWordOfForgedObjects(t *testing.T) {
 		},
 		"a tombstone at the end": func(s objectstore.Store) objectstore.Path {
 			b, _ := bucket.Open(t.Context(), s)
-			overwrite(t, s, batchlog.Path(9), (&batch.Tombstone{Number: 9}).Encode(b.Identity))
+			overwrite(t, s, batchlog.Path(9), (&bucketformat.Tombstone{Number: 9}).Encode(b.Identity))
 			return batchlog.Path(9)
 		},
 		"a damaged tombstone of the base": func(s objectstore.Store) objectstore.Path { flip(t, s, batchlog.Path(3)); return batchlog.Path(3) },
@@ -142,15 +142,15 @@ func TestAWriterCannotHaveGCDestroyAtOnce(t *testing.T) {
 	}
 	collectAll(t, store)
 	now = now.Add(48 * time.Hour)
-	forge(t, store, func(b *bucket.Bucket, s *bucket.State, next *batch.Batch) {
+	forge(t, store, func(b *bucket.Bucket, s *bucket.State, next *bucketformat.Batch) {
 		name, _ := b.NewWriter(time.Now, rand.Reader).NewPackName(next.Horizon)
 		overwrite(t, store, bucket.PackPath(name), make([]byte, 50_000))
-		next.Packs = []batch.PackRef{{Name: name, Size: 50_000}}
+		next.Packs = []bucketformat.PackRef{{Name: name, Size: 50_000}}
 		for _, p := range s.PackUses() {
 			next.Retired = append(next.Retired, p.Name)
 		}
 		for c := range s.AllChunks() {
-			next.Moves = append(next.Moves, batch.Move{Row: c.Row, Place: batch.Place{Offset: 4, Stored: c.Size}})
+			next.Moves = append(next.Moves, bucketformat.Move{Row: c.Row, Place: bucketformat.Place{Offset: 4, Stored: c.Size}})
 		}
 	})
 	before := objectsOf(t, store, bucket.PackPrefix)

@@ -12,7 +12,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -206,16 +206,16 @@ func TestGCDeletesNothingWhenItDoesNotKnow(t *testing.T) {
 // lost batch.
 func TestAPackBehindTheHorizonIsRefused(t *testing.T) {
 	ahead := uint64(4_000_000_000_000)
-	name := batch.Name(ulid.MustNew(ahead, strings.NewReader("0123456789")))
+	name := bucketformat.Name(ulid.MustNew(ahead, strings.NewReader("0123456789")))
 	for what, test := range map[string]struct {
-		last, next batch.Batch
+		last, next bucketformat.Batch
 		want       string
 	}{
-		"before it": {batch.Batch{Horizon: int64(ahead)}, batch.Batch{Horizon: int64(ahead), Packs: []batch.PackRef{{Name: name, Size: 1}}}, "before the horizon"},
-		"back":      {batch.Batch{Horizon: int64(ahead)}, batch.Batch{Horizon: int64(ahead) - 1}, "moves the horizon backward"},
-		"before":    {batch.Batch{Horizon: int64(ahead) - 1}, batch.Batch{Horizon: int64(ahead), Packs: []batch.PackRef{{Name: name, Size: 1}}}, ""},
+		"before it": {bucketformat.Batch{Horizon: int64(ahead)}, bucketformat.Batch{Horizon: int64(ahead), Packs: []bucketformat.PackRef{{Name: name, Size: 1}}}, "before the horizon"},
+		"back":      {bucketformat.Batch{Horizon: int64(ahead)}, bucketformat.Batch{Horizon: int64(ahead) - 1}, "moves the horizon backward"},
+		"before":    {bucketformat.Batch{Horizon: int64(ahead) - 1}, bucketformat.Batch{Horizon: int64(ahead), Packs: []bucketformat.PackRef{{Name: name, Size: 1}}}, ""},
 	} {
-		err := bucket.New(newStore(), batch.Identity{}).Follows(&batchlog.Batch{Batch: &test.last}, &batchlog.Batch{Batch: &test.next})
+		err := bucket.New(newStore(), bucketformat.Identity{}).Follows(&batchlog.Batch{Batch: &test.last}, &batchlog.Batch{Batch: &test.next})
 		if test.want == "" && err != nil || test.want != "" && (!errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), test.want)) {
 			t.Errorf("%s: %v", what, err)
 		}

@@ -13,20 +13,22 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
 // keyPath returns the path of one of a database's key slots. Two databases created at
 // the same time have different key names, so they don't collide.
-func keyPath(of batch.KeyName, number byte) objectstore.Path {
+func keyPath(of bucketformat.KeyName, number byte) objectstore.Path {
 	return objectstore.Path(fmt.Sprintf("%s%s/%03d", bucket.KeyPrefix, of, number))
 }
 
 // removedKeyPrefix returns where the fingerprints of a database's removed slots are, as the
 // names of empty objects. They keep a file that still has such a slot from pushing it again.
-func removedKeyPrefix(of batch.KeyName) string { return bucket.KeyPrefix + of.String() + "-removed/" }
+func removedKeyPrefix(of bucketformat.KeyName) string {
+	return bucket.KeyPrefix + of.String() + "-removed/"
+}
 
 // keyring is what a bucket has under keys/.
 type keyring struct {
@@ -83,7 +85,7 @@ func (s *EncryptedStore) listKeys(ctx context.Context) (*keyring, error) {
 		if err != nil {
 			return nil, err
 		}
-		switch slot, err := batch.DecodeKey(data); {
+		switch slot, err := bucketformat.DecodeKey(data); {
 		case err != nil:
 			ring.problems = append(ring.problems, batchlog.DecodeError(s.store, meta.Path, err))
 		case meta.Path != keyPath(s.genesis.Key, slot.Number):
@@ -109,7 +111,7 @@ func (s *EncryptedStore) writeKeys(ctx context.Context) error {
 // writeKey writes one more key slot. If its number is taken, it gets the next one.
 func (s *EncryptedStore) writeKey(ctx context.Context, slot *seal.Slot) error {
 	for {
-		path, data := keyPath(s.genesis.Key, slot.Number), batch.EncodeKey(slot)
+		path, data := keyPath(s.genesis.Key, slot.Number), bucketformat.EncodeKey(slot)
 		_, err := s.store.Put(ctx, path, objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create})
 		if err == nil {
 			return nil

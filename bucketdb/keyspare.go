@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -19,14 +19,16 @@ import (
 // Without a key slot nothing of an encrypted database can be read, so each slot has a spare, named by
 // its fingerprint. A slot counts as lost if only its spare is there and no removal is recorded.
 
-func spareKeyPrefix(of batch.KeyName) string { return bucket.KeyPrefix + of.String() + "-spare/" }
+func spareKeyPrefix(of bucketformat.KeyName) string {
+	return bucket.KeyPrefix + of.String() + "-spare/"
+}
 
 func (s *EncryptedStore) spareKeyPath(fingerprint string) objectstore.Path {
 	return objectstore.Path(spareKeyPrefix(s.genesis.Key) + fingerprint)
 }
 
 func (s *EncryptedStore) writeSpareKey(ctx context.Context, slot *seal.Slot) error {
-	err := bucket.Create(ctx, s.store, s.spareKeyPath(slot.Fingerprint()), objectstore.Bytes(batch.EncodeKey(slot)))
+	err := bucket.Create(ctx, s.store, s.spareKeyPath(slot.Fingerprint()), objectstore.Bytes(bucketformat.EncodeKey(slot)))
 	if errors.Is(err, objectstore.ErrAlreadyExists) {
 		return nil
 	}
@@ -47,7 +49,7 @@ func (s *EncryptedStore) readSpareKey(ctx context.Context, fingerprint string) (
 	if err != nil && !errors.Is(err, objectstore.ErrNotFound) {
 		return seal.Slot{}, err
 	}
-	slot, err := batch.DecodeKey(data)
+	slot, err := bucketformat.DecodeKey(data)
 	if err != nil || slot.Fingerprint() != fingerprint {
 		return slot, damage.Errorf("%q in %s is not the key of its name; check --repair mends that", path, s.store)
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/need"
@@ -72,7 +72,7 @@ func addHugeCommit(t *testing.T, db *stardust.DB, entity int64) int64 {
 	to.Transaction++
 	huge := &catalog.Transaction{ID: to.Transaction, Time: time.Now()}
 	value := catalog.Value{Kind: catalog.JSON, Bytes: []byte(`"` + strings.Repeat("x", 1<<20-2) + `"`)}
-	for i := range batch.MaxSize / len(value.Bytes) {
+	for i := range bucketformat.MaxSize / len(value.Bytes) {
 		huge.Facts = append(huge.Facts, catalog.Fact{Entity: entity, Attribute: fmt.Sprintf("a%02d", i), Value: value})
 	}
 	rows := replica.Rows{Records: []replica.Record{{ID: huge.ID, Bytes: catalog.AppendRecord(nil, huge)}}}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -36,7 +36,7 @@ type oracle struct {
 	// spare is the last batch of which a spare was written, or zero.
 	spare int64
 	// trim is the range of the log in which anything may lie, or nothing.
-	trim batch.Trim
+	trim bucketformat.Trim
 
 	labels map[string]int64 // the revisions of what was written
 	asks   map[string]*ask  // writes to live databases
@@ -44,7 +44,7 @@ type oracle struct {
 
 // loggedBatch is a batch as it was written.
 type loggedBatch struct {
-	*batch.Batch
+	*bucketformat.Batch
 	path objectstore.Path
 	data []byte
 	time time.Time // the store's
@@ -79,7 +79,7 @@ func (o *oracle) head() *memoryTables { return o.states[len(o.batches)] }
 // last returns the last batch, or the zero value.
 func (o *oracle) last() loggedBatch {
 	if len(o.batches) == 0 {
-		return loggedBatch{Batch: new(batch.Batch)}
+		return loggedBatch{Batch: new(bucketformat.Batch)}
 	}
 	return o.batches[len(o.batches)-1]
 }
@@ -88,7 +88,7 @@ func (o *oracle) last() loggedBatch {
 func (w *world) batch(data []byte) {
 	o := &w.oracle
 	last, before := o.last(), o.head()
-	b, err := batch.Decode(data)
+	b, err := bucketformat.Decode(data)
 	if err != nil {
 		w.fail("batch %d: %v", last.Number+1, err)
 	}
@@ -98,7 +98,7 @@ func (w *world) batch(data []byte) {
 	}
 	var previous digest.Digest
 	if last.Number > 0 {
-		previous = batch.Sum(last.data)
+		previous = bucketformat.Sum(last.data)
 	}
 	if b.Number != last.Number+1 || b.Previous != previous || b.Before != o.db.at || b.Identity != w.identity {
 		w.fail("rule: batch %d does not follow the one before", b.Number)
@@ -117,7 +117,7 @@ func (w *world) batch(data []byte) {
 }
 
 // abandon drops the chunks of a push that did not finish.
-func (w *world) abandon(b *batch.Batch) {
+func (w *world) abandon(b *bucketformat.Batch) {
 	o := &w.oracle
 	for row, c := range o.rows {
 		if row > b.Before.Chunk {
@@ -131,7 +131,7 @@ func (w *world) abandon(b *batch.Batch) {
 }
 
 // places checks that the chunks that a batch adds or moves are where it says they are.
-func (w *world) places(b *batch.Batch, horizon int64) {
+func (w *world) places(b *bucketformat.Batch, horizon int64) {
 	o := &w.oracle
 	packs := make([][]byte, len(b.Packs))
 	for i, ref := range b.Packs {
@@ -150,7 +150,7 @@ func (w *world) places(b *batch.Batch, horizon int64) {
 			w.fail("needed: batch %d names %s of %d bytes, and there are %d", b.Number, path, ref.Size, len(packs[i]))
 		}
 	}
-	place := func(c *loggedChunk, at batch.Place) {
+	place := func(c *loggedChunk, at bucketformat.Place) {
 		data, err := w.compressor.Open(nil, packs[at.Pack][at.Offset:at.Offset+at.Stored], at.Codec, c.Size)
 		if err != nil || digest.Of(data) != c.Digest {
 			w.fail("needed: batch %d: chunk %d is not where it says: %v", b.Number, c.Row, err)
@@ -176,7 +176,7 @@ func (w *world) places(b *batch.Batch, horizon int64) {
 }
 
 // rows applies the rows of a batch, or those of its snapshot.
-func (w *world) rows(b *batch.Batch) {
+func (w *world) rows(b *bucketformat.Batch) {
 	o, rows := &w.oracle, &b.Rows
 	if b.Snapshot != (digest.Digest{}) {
 		s := w.stateOf(b.Number, b.Snapshot)
@@ -194,7 +194,7 @@ func (w *world) rows(b *batch.Batch) {
 	}
 	record, chunk, payload, _ := o.db.At(context.Background(), b.After)
 	forget, _ := o.db.ForgetID(context.Background(), b.After.Forgets)
-	if b.Tip != (batch.Tip{Record: batch.RecordSum(record), Chunk: chunk, Payload: payload, Forget: forget}) {
+	if b.Tip != (bucketformat.Tip{Record: bucketformat.RecordSum(record), Chunk: chunk, Payload: payload, Forget: forget}) {
 		w.fail("rule: batch %d says otherwise what its last rows are", b.Number)
 	}
 	for _, c := range o.rows {
@@ -234,9 +234,9 @@ func (w *world) descends(n int64, before, now *memoryTables) {
 }
 
 // snapshotOf returns the state in a snapshot.
-func (w *world) snapshotOf(s bucket.Snapshot) *batch.State {
+func (w *world) snapshotOf(s bucket.Snapshot) *bucketformat.State {
 	object := w.oracle.objects[s.Path()]
-	state, err := batch.DecodeState(io.NewSectionReader(bytes.NewReader(object), 0, int64(len(object))), w.identity, s.Number, s.Sum)
+	state, err := bucketformat.DecodeState(io.NewSectionReader(bytes.NewReader(object), 0, int64(len(object))), w.identity, s.Number, s.Sum)
 	if err != nil {
 		w.fail("needed: the log names %s: %v", s.Path(), err)
 	}
@@ -247,7 +247,7 @@ func (w *world) stateOf(n int64, sum digest.Digest) *memoryTables {
 	return w.tablesOf(w.snapshotOf(bucket.Snapshot{Number: n, Sum: sum}))
 }
 
-func (w *world) tablesOf(s *batch.State) *memoryTables {
+func (w *world) tablesOf(s *bucketformat.State) *memoryTables {
 	t := &memoryTables{at: s.Position, gaps: s.Gaps}
 	var errs [3]error
 	t.chunks, errs[0] = s.Chunks(context.Background(), 0, math.MaxInt64, math.MaxInt)
@@ -260,7 +260,7 @@ func (w *world) tablesOf(s *batch.State) *memoryTables {
 }
 
 // snapshotIsRight compares the rows and places of a base's snapshot, or of a spare, with the log.
-func (w *world) snapshotIsRight(snapshot bucket.Snapshot) *batch.State {
+func (w *world) snapshotIsRight(snapshot bucket.Snapshot) *bucketformat.State {
 	o, s, n := &w.oracle, w.snapshotOf(snapshot), snapshot.Number
 	if !w.tablesOf(s).equal(o.states[n]) {
 		w.fail("snapshot: %s is not what the log has", snapshot.Path())
@@ -283,7 +283,7 @@ func (w *world) snapshotIsRight(snapshot bucket.Snapshot) *batch.State {
 }
 
 // base checks a new base against the log.
-func (w *world) base(base batch.Base) {
+func (w *world) base(base bucketformat.Base) {
 	o := &w.oracle
 	if base.Number > o.old {
 		w.fail("grace: batch %d is the base, and only those up to %d are old enough", base.Number, o.old)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -70,7 +70,9 @@ func (w *world) age() {
 	}
 }
 
-func (o *oracle) isTombstone(path objectstore.Path) bool { return batch.IsTombstone(o.objects[path]) }
+func (o *oracle) isTombstone(path objectstore.Path) bool {
+	return bucketformat.IsTombstone(o.objects[path])
+}
 
 // holds reports whether a pack, or the batch that it lies in, is there.
 func (o *oracle) holds(path objectstore.Path) bool {
@@ -79,8 +81,8 @@ func (o *oracle) holds(path objectstore.Path) bool {
 
 // tombstone checks what has taken the place of a batch.
 func (w *world) tombstone(b loggedBatch, data []byte) {
-	t, err := batch.DecodeTombstone(data, w.identity)
-	if err != nil || *t != *b.Tombstone(batch.Sum(b.data)) {
+	t, err := bucketformat.DecodeTombstone(data, w.identity)
+	if err != nil || *t != *b.Tombstone(bucketformat.Sum(b.data)) {
 		w.fail("log: batch %d was deleted, or replaced with other than its tombstone: %v", b.Number, err)
 	}
 	w.count("tombstones", 1)
@@ -90,7 +92,7 @@ func (w *world) tombstone(b loggedBatch, data []byte) {
 func (w *world) copyIsRight(path objectstore.Path, data []byte) {
 	o := &w.oracle
 	if s, ok := batchlog.SpanOf(path); ok {
-		u, err := batch.DecodeBundle(data)
+		u, err := bucketformat.DecodeBundle(data)
 		if err != nil || u.First != s.First || !slices.EqualFunc(u.Batches, o.batches[s.First-1:s.Last], func(a []byte, b loggedBatch) bool { return bytes.Equal(a, b.data) }) {
 			w.fail("bundle: %s is not what the log has: %v", path, err)
 		}
@@ -104,13 +106,13 @@ func (w *world) copyIsRight(path objectstore.Path, data []byte) {
 }
 
 // trusted returns the newest base whose own batch is a tombstone, or the zero value.
-func (o *oracle) trusted() batch.Base {
+func (o *oracle) trusted() bucketformat.Base {
 	for _, b := range slices.Backward(o.batches) {
 		if b.Base.Number == 0 || o.isTombstone(batchlog.Path(b.Base.Number)) {
 			return b.Base
 		}
 	}
-	return batch.Base{}
+	return bucketformat.Base{}
 }
 
 // hasSpare reports whether batch n has a spare, which batch zero needs not.
@@ -136,7 +138,7 @@ func (w *world) neededIsThere() {
 	if !o.hasSpare(o.spare) || o.spare < trusted.Number {
 		w.fail("spare: that of batch %d is gone, or is older than base %d", o.spare, trusted.Number)
 	}
-	for _, base := range []batch.Base{trusted, o.last().Base} {
+	for _, base := range []bucketformat.Base{trusted, o.last().Base} {
 		if base.Number > 0 {
 			need(statePath(base.Number, base.Snapshot), "base", base.Number)
 		}
@@ -196,11 +198,11 @@ func (w *world) onlyNeededIsLeft() {
 
 // uncompressed returns the rows in a snapshot of batch n, which the log need not name.
 func (w *world) uncompressed(snapshot []byte, n int64) []byte {
-	packs, err := batch.DecodePackList(snapshot, w.identity, n)
+	packs, err := bucketformat.DecodePackList(snapshot, w.identity, n)
 	if err != nil {
 		w.fail("snapshot: %v", err)
 	}
-	frame, err := batch.OpenFrame(bytes.NewReader(snapshot[batch.PackListSize(int64(len(packs))):]))
+	frame, err := bucketformat.OpenFrame(bytes.NewReader(snapshot[bucketformat.PackListSize(int64(len(packs))):]))
 	if err != nil {
 		w.fail("snapshot: %v", err)
 	}

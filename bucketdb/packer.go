@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 )
@@ -16,9 +16,9 @@ import (
 // packer is the step of a push: it puts chunks into packs, sends those, and writes their batch.
 type packer struct {
 	*pusher
-	batch      *batch.Batch
-	compressor *batch.Compressor // nil until there is a chunk
-	pack       batch.Pack
+	batch      *bucketformat.Batch
+	compressor *bucketformat.Compressor // nil until there is a chunk
+	pack       bucketformat.Pack
 	uploads    *errgroup.Group
 	uploading  context.Context //nolint:containedctx // of uploads; it ends with the first that fails
 }
@@ -35,7 +35,7 @@ func (p *pusher) beginBatch(ctx context.Context, from replica.Position) (step, e
 
 func (k *packer) add(_ context.Context, c replica.Chunk, data []byte) (err error) {
 	if k.compressor == nil {
-		if k.compressor, err = batch.NewCompressor(); err != nil {
+		if k.compressor, err = bucketformat.NewCompressor(); err != nil {
 			return err
 		}
 	}
@@ -67,10 +67,10 @@ func (k *packer) upload() error {
 }
 
 // finishPack adds the pack to the batch under a name, and returns its bytes.
-func (k *packer) finishPack(name batch.Name) []byte {
+func (k *packer) finishPack(name bucketformat.Name) []byte {
 	data := k.pack.Finish()
-	k.pack = batch.Pack{}
-	k.batch.Packs = append(k.batch.Packs, batch.PackRef{Name: name, Size: int64(len(data))})
+	k.pack = bucketformat.Pack{}
+	k.batch.Packs = append(k.batch.Packs, bucketformat.PackRef{Name: name, Size: int64(len(data))})
 	k.report.Stored += int64(len(data))
 	return data
 }
@@ -79,7 +79,7 @@ func (k *packer) commit(ctx context.Context, u *update) error {
 	b := k.batch
 	// A little content lies in the batch's own object, and takes one request to write and to read.
 	if size := k.pack.Len(); len(b.Packs) == 0 && 0 < size && size <= k.options.inBatch {
-		b.Pack = k.finishPack(batch.LogName(b.Number))
+		b.Pack = k.finishPack(bucketformat.LogName(b.Number))
 	}
 	if err := cmp.Or(k.upload(), k.uploads.Wait()); err != nil {
 		return err
@@ -111,7 +111,7 @@ func (k *packer) commit(ctx context.Context, u *update) error {
 }
 
 // stateAt returns the file's rows up to a position, or errOvertaken if it has forgotten since.
-func (p *pusher) stateAt(ctx context.Context, at replica.Position) (s *batch.State, err error) {
+func (p *pusher) stateAt(ctx context.Context, at replica.Position) (s *bucketformat.State, err error) {
 	err = p.db.view(ctx, func(db database) (err error) {
 		if err := checkForgets(ctx, db, at); err != nil {
 			return err
@@ -130,7 +130,7 @@ func (k *packer) close() error {
 }
 
 // append writes the next batch of the log.
-func (p *pusher) append(ctx context.Context, b *batch.Batch) (err error) {
+func (p *pusher) append(ctx context.Context, b *bucketformat.Batch) (err error) {
 	if p.witness == nil {
 		err = p.log.Append(ctx, b)
 	} else {
@@ -150,7 +150,7 @@ func (p *pusher) append(ctx context.Context, b *batch.Batch) (err error) {
 }
 
 // putState writes the snapshot of batch n that a batch is about to name.
-func putState(ctx context.Context, b *bucket.Bucket, s *batch.State, n int64) (bucket.Snapshot, error) {
+func putState(ctx context.Context, b *bucket.Bucket, s *bucketformat.State, n int64) (bucket.Snapshot, error) {
 	encoded, err := b.Encode(ctx, s, bucket.Named, n)
 	if err != nil {
 		return bucket.Snapshot{}, err

@@ -12,7 +12,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -204,7 +204,7 @@ func (p *puller) download(ctx context.Context, requests bucket.Requests, take bu
 		chunks += len(r.Chunks)
 	}
 	p.tally.expect(int64(chunks))
-	return p.bucket.Download(ctx, requests, p.options.Workers, func(c *batch.Chunk, stored, data []byte) error {
+	return p.bucket.Download(ctx, requests, p.options.Workers, func(c *bucketformat.Chunk, stored, data []byte) error {
 		err := take(c, stored, data)
 		if err == nil {
 			p.tally.chunk(c.Size, c.Stored)
@@ -215,7 +215,7 @@ func (p *puller) download(ctx context.Context, requests bucket.Requests, take bu
 
 // fetch brings the bytes of chunks to a draft.
 func (p *puller) fetch(ctx context.Context, requests bucket.Requests, to draft) error {
-	return p.download(ctx, requests, func(c *batch.Chunk, _, data []byte) error { return to.Add(ctx, c.Chunk, data) })
+	return p.download(ctx, requests, func(c *bucketformat.Chunk, _, data []byte) error { return to.Add(ctx, c.Chunk, data) })
 }
 
 // apply commits a draft, which takes the file to a position.

@@ -8,7 +8,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -42,7 +42,7 @@ func (p *puller) reloadRevision(ctx context.Context, head *batchlog.Batch) error
 	if at == p.local.Transaction {
 		return nil
 	}
-	from := func(base batch.Base) error {
+	from := func(base bucketformat.Base) error {
 		s, err := p.bucket.LoadUpTo(ctx, base, head, at)
 		if err == nil {
 			err = checkKept(s.Gaps, at)
@@ -72,7 +72,7 @@ func (p *puller) reloadRevision(ctx context.Context, head *batchlog.Batch) error
 
 // fetchState gives the file a state of the log, whose places are those after the head.
 func (p *puller) fetchState(ctx context.Context, s *bucket.State) error {
-	err := p.takeState(ctx, s.State, func(ctx context.Context, chunks []batch.Chunk, to draft) error {
+	err := p.takeState(ctx, s.State, func(ctx context.Context, chunks []bucketformat.Chunk, to draft) error {
 		return p.fetch(ctx, bucket.RequestsFor(chunks, s.Packs), to)
 	})
 	if err == nil {
@@ -82,10 +82,10 @@ func (p *puller) fetchState(ctx context.Context, s *bucket.State) error {
 }
 
 // bringFunc adds the bytes of chunks to a draft. It may reorder them.
-type bringFunc func(ctx context.Context, chunks []batch.Chunk, to draft) error
+type bringFunc func(ctx context.Context, chunks []bucketformat.Chunk, to draft) error
 
 // takeState is replaceRows, and counts that in the report.
-func (p *puller) takeState(ctx context.Context, s *batch.State, bring bringFunc) error {
+func (p *puller) takeState(ctx context.Context, s *bucketformat.State, bring bringFunc) error {
 	from := p.local
 	p.tally.expect(s.Position.Chunk - from.Chunk)
 	if err := p.replaceRows(ctx, s, bring); err != nil {
@@ -96,7 +96,7 @@ func (p *puller) takeState(ctx context.Context, s *batch.State, bring bringFunc)
 }
 
 // replaceRows makes the file's rows those of a state.
-func (p *puller) replaceRows(ctx context.Context, s *batch.State, bring bringFunc) error {
+func (p *puller) replaceRows(ctx context.Context, s *bucketformat.State, bring bringFunc) error {
 	back, err := p.compareContent(ctx, s)
 	if err != nil {
 		return err
@@ -123,7 +123,7 @@ func (p *puller) replaceRows(ctx context.Context, s *batch.State, bring bringFun
 
 // compareContent returns the state's content up to the file's position that the file lacks, with
 // the removal of what only the file has.
-func (p *puller) compareContent(ctx context.Context, s *batch.State) (*replica.Rows, error) {
+func (p *puller) compareContent(ctx context.Context, s *bucketformat.State) (*replica.Rows, error) {
 	removal := &replica.Removal{ID: s.Forget, All: true, Gaps: s.Gaps}
 	back := &replica.Rows{Removal: removal}
 	ownChunks, theirChunks := replica.ChunksOf(ctx, p.db, 0, p.local.Chunk), replica.ChunksOf(ctx, s, 0, p.local.Chunk)
@@ -150,7 +150,7 @@ func (p *puller) compareContent(ctx context.Context, s *batch.State) (*replica.R
 }
 
 // undoes reports whether the file gets back something that it has forgotten.
-func (p *puller) undoes(ctx context.Context, s *batch.State, back *replica.Rows) (undone bool, err error) {
+func (p *puller) undoes(ctx context.Context, s *bucketformat.State, back *replica.Rows) (undone bool, err error) {
 	if p.local.Forgets == 0 || len(back.Payloads) > 0 {
 		return p.local.Forgets > 0, nil
 	}
@@ -167,9 +167,9 @@ func (p *puller) undoes(ctx context.Context, s *batch.State, back *replica.Rows)
 
 // bringChunks commits the state's new chunks in steps. It adds those of the last step to a draft,
 // with the earlier ones that come back.
-func (p *puller) bringChunks(ctx context.Context, s *batch.State, back []replica.Chunk, bring bringFunc, last draft) error {
-	withPlaces := func(chunks []replica.Chunk) []batch.Chunk {
-		placed := make([]batch.Chunk, len(chunks))
+func (p *puller) bringChunks(ctx context.Context, s *bucketformat.State, back []replica.Chunk, bring bringFunc, last draft) error {
+	withPlaces := func(chunks []replica.Chunk) []bucketformat.Chunk {
+		placed := make([]bucketformat.Chunk, len(chunks))
 		for i, c := range chunks {
 			placed[i], _ = s.Chunk(c.Row)
 		}
@@ -205,7 +205,7 @@ func (p *puller) bringChunks(ctx context.Context, s *batch.State, back []replica
 
 // pagesOf returns the rows of a state that a file at a position lacks: those that come back, the
 // later content, and all transactions.
-func pagesOf(ctx context.Context, s *batch.State, at replica.Position, back *replica.Rows) *replica.Pages {
+func pagesOf(ctx context.Context, s *bucketformat.State, at replica.Position, back *replica.Rows) *replica.Pages {
 	each := func(fn func(*replica.Rows) error) error {
 		pages := statePages{state: s, sent: at, fn: fn}
 		return pages.all(ctx, back)
@@ -219,7 +219,7 @@ func pagesOf(ctx context.Context, s *batch.State, at replica.Position, back *rep
 
 // statePages hands the rows of a state to a function.
 type statePages struct {
-	state *batch.State
+	state *bucketformat.State
 	sent  replica.Position // of the content
 	fn    func(*replica.Rows) error
 }

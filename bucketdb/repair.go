@@ -14,7 +14,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -161,16 +161,16 @@ func (r *repairer) mendGenesis(ctx context.Context) error {
 
 // resend sends the chunks of a state that are lost, or have no place, as far as a file has them.
 // It notes their new places in the state.
-func (r *repairer) resend(ctx context.Context, s *batch.State, from database) error {
-	compressor, err := batch.NewCompressor()
+func (r *repairer) resend(ctx context.Context, s *bucketformat.State, from database) error {
+	compressor, err := bucketformat.NewCompressor()
 	if err != nil {
 		return err
 	}
 	defer compressor.Close()
-	var pack batch.Pack
-	var moves []batch.Move
+	var pack bucketformat.Pack
+	var moves []bucketformat.Move
 	for c := range s.AllChunks() {
-		if c.Forgotten || c.Pack != (batch.Name{}) && !r.check.Spoiled[c.Pack] {
+		if c.Forgotten || c.Pack != (bucketformat.Name{}) && !r.check.Spoiled[c.Pack] {
 			continue
 		}
 		own, err := from.Chunks(ctx, c.Row-1, c.Row, 1)
@@ -181,7 +181,7 @@ func (r *repairer) resend(ctx context.Context, s *batch.State, from database) er
 			continue
 		}
 		err = readKept(ctx, from, c.Chunk, func(data []byte) error {
-			moves = append(moves, batch.Move{Row: c.Row, Place: pack.Add(c.Digest, data, compressor)})
+			moves = append(moves, bucketformat.Move{Row: c.Row, Place: pack.Add(c.Digest, data, compressor)})
 			return nil
 		})
 		switch {
@@ -196,7 +196,7 @@ func (r *repairer) resend(ctx context.Context, s *batch.State, from database) er
 			if err := r.move(ctx, s, &pack, moves); err != nil {
 				return err
 			}
-			pack, moves = batch.Pack{}, nil
+			pack, moves = bucketformat.Pack{}, nil
 		}
 	}
 	return r.move(ctx, s, &pack, moves)
@@ -204,7 +204,7 @@ func (r *repairer) resend(ctx context.Context, s *batch.State, from database) er
 
 // move writes a pack and the batch that moves chunks there, which retires the packs that are left
 // with nothing that is kept.
-func (r *repairer) move(ctx context.Context, s *batch.State, pack *batch.Pack, moves []batch.Move) error {
+func (r *repairer) move(ctx context.Context, s *bucketformat.State, pack *bucketformat.Pack, moves []bucketformat.Move) error {
 	if len(moves) == 0 {
 		return nil
 	}
@@ -216,13 +216,13 @@ func (r *repairer) move(ctx context.Context, s *batch.State, pack *batch.Pack, m
 	if err != nil {
 		return err
 	}
-	emptied := make(map[batch.Name]bool)
+	emptied := make(map[bucketformat.Name]bool)
 	for _, m := range moves {
 		c, _ := s.Chunk(m.Row)
 		emptied[c.Pack] = true
 	}
-	delete(emptied, batch.Name{})
-	b.Packs, b.Moves = []batch.PackRef{{Name: name, Size: int64(len(data))}}, moves
+	delete(emptied, bucketformat.Name{})
+	b.Packs, b.Moves = []bucketformat.PackRef{{Name: name, Size: int64(len(data))}}, moves
 	if err := s.ApplyMoves(b); err != nil {
 		return err
 	}
@@ -231,7 +231,7 @@ func (r *repairer) move(ctx context.Context, s *batch.State, pack *batch.Pack, m
 			delete(emptied, c.Pack)
 		}
 	}
-	b.Retired = slices.SortedFunc(maps.Keys(emptied), batch.Name.Compare)
+	b.Retired = slices.SortedFunc(maps.Keys(emptied), bucketformat.Name.Compare)
 	return r.append(ctx, b)
 }
 
@@ -251,7 +251,7 @@ func (r *repairer) rebase(ctx context.Context, others ...database) error {
 		}
 	}
 	for c := range s.AllChunks() {
-		if c.Pack == (batch.Name{}) {
+		if c.Pack == (bucketformat.Name{}) {
 			return damage.Errorf("chunk %v is neither in %s nor in the file", c.Digest, r.log.Store)
 		}
 	}
@@ -268,7 +268,7 @@ func (r *repairer) rebase(ctx context.Context, others ...database) error {
 		return err
 	}
 	b := r.log.Next()
-	b.Base = batch.Base{Number: snapshot.Number, Snapshot: snapshot.Sum, Packs: int64(len(s.Packs)), Swept: b.Base.Swept}
+	b.Base = bucketformat.Base{Number: snapshot.Number, Snapshot: snapshot.Sum, Packs: int64(len(s.Packs)), Swept: b.Base.Swept}
 	if err := r.append(ctx, b); err != nil {
 		return err
 	}
@@ -282,7 +282,7 @@ func (r *repairer) rebase(ctx context.Context, others ...database) error {
 }
 
 // pushFile pushes the file, and returns its state with the places that are sound and will stay.
-func (r *repairer) pushFile(ctx context.Context) (s *batch.State, err error) {
+func (r *repairer) pushFile(ctx context.Context) (s *bucketformat.State, err error) {
 	if r.goal, err = r.db.Position(ctx); err != nil {
 		return nil, err
 	}

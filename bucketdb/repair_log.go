@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 )
 
@@ -95,7 +95,7 @@ func (r *repairer) passBrokenEnd(ctx context.Context) error {
 	}
 	last, err := r.log.Log.Get(ctx, c.LastNumber)
 	switch {
-	case errors.Is(err, ErrDamaged), errors.Is(err, batch.ErrNewer):
+	case errors.Is(err, ErrDamaged), errors.Is(err, bucketformat.ErrNewer):
 		next.Previous = digest.Of(nil) // no reader compares it with the tombstone of a lost batch
 	case err != nil:
 		return err

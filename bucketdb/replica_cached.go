@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -58,7 +58,7 @@ func (r *Replica) takeTurn(ctx context.Context, store objectstore.Store) error {
 		return err
 	}
 	origin, _, err := r.Replica().Origin(ctx)
-	if err == nil && cache.hasLost(ctx, store, batch.Identity(origin.Identity).String()) {
+	if err == nil && cache.hasLost(ctx, store, bucketformat.Identity(origin.Identity).String()) {
 		r.options.Warning(ErrLostCommits)
 	}
 	return err

@@ -8,7 +8,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -74,7 +74,7 @@ func (p *puller) salvage(ctx context.Context, store objectstore.Store, path stri
 		if err := p.db.SetOrigin(ctx, origin); err != nil {
 			return err
 		}
-		err := p.takeState(ctx, s, func(ctx context.Context, chunks []batch.Chunk, to draft) error {
+		err := p.takeState(ctx, s, func(ctx context.Context, chunks []bucketformat.Chunk, to draft) error {
 			requests := bucket.RequestsFor(chunks, s.Packs)
 			for i := range requests {
 				if n, inLog := requests[i].Pack.Name.LogNumber(); inLog {

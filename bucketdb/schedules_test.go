@@ -14,7 +14,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -43,7 +43,7 @@ type simulation struct {
 // ack is what a push that succeeded promised.
 type ack struct {
 	at  replica.Position
-	tip batch.Tip
+	tip bucketformat.Tip
 }
 
 var errKilled = errors.New("the process is killed")
@@ -187,12 +187,12 @@ func (s *simulation) there(at replica.Position) {
 	}
 }
 
-func (s *simulation) tip(db *stardust.DB, at replica.Position) batch.Tip {
+func (s *simulation) tip(db *stardust.DB, at replica.Position) bucketformat.Tip {
 	record, chunk, payload, err := db.Replica().At(s.t.Context(), at)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return batch.Tip{Record: batch.RecordSum(record), Chunk: chunk, Payload: payload}
+	return bucketformat.Tip{Record: bucketformat.RecordSum(record), Chunk: chunk, Payload: payload}
 }
 
 // outcome records how a push or pull ended. A diverged replica is discarded, as its owner

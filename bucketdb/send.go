@@ -6,7 +6,7 @@ import (
 	"errors"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -49,9 +49,9 @@ type update struct {
 	to   replica.Position
 	rows replica.Rows
 	// tip is that of to. It is nil if the step has only chunks, and more are to come.
-	tip *batch.Tip
+	tip *bucketformat.Tip
 	// state, if not nil, takes the place of all rows, once the step's chunks are added.
-	state *batch.State
+	state *bucketformat.State
 }
 
 // setGoal finds out what to send to a receiver at a position. local is the file's.

@@ -9,12 +9,12 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/need"
 )
 
 // simulate runs the schedule of a seed.
-func simulate(t *testing.T, seed int, compressor *batch.Compressor, live, keep bool) (w *world) {
+func simulate(t *testing.T, seed int, compressor *bucketformat.Compressor, live, keep bool) (w *world) {
 	synctest.Test(t, func(t *testing.T) {
 		w = newWorld(t, seed, compressor, live)
 		t.Cleanup(w.killAll)
@@ -55,7 +55,7 @@ func TestSimulation(t *testing.T) {
 // simulateAll runs the schedules of some seeds, and logs what they have reached.
 func simulateAll(t *testing.T, first, count int, live bool) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // or GC takes a third of the time
-	compressor, err := batch.NewCompressor()
+	compressor, err := bucketformat.NewCompressor()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func simulateAll(t *testing.T, first, count int, live bool) {
 func TestASeedRepeats(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
-	compressor, err := batch.NewCompressor()
+	compressor, err := bucketformat.NewCompressor()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -36,7 +36,7 @@ type world struct {
 	raw      objectstore.Store
 	inner    objectstore.Store // raw, decrypted
 	key      *seal.Key         // nil unless the store is encrypted
-	identity batch.Identity
+	identity bucketformat.Identity
 
 	mu      sync.Mutex // guards what runs between two choices
 	waiting []*call
@@ -51,7 +51,7 @@ type world struct {
 	members       []*member
 	processes     []*process
 	oracle        oracle
-	compressor    *batch.Compressor
+	compressor    *bucketformat.Compressor
 	now           time.Time // the store's
 	last          int       // the latest process
 	steps, writes int
@@ -80,7 +80,7 @@ func (l *late) id() int {
 	return l.p.id
 }
 
-func newWorld(t *testing.T, seed int, compressor *batch.Compressor, live bool) *world {
+func newWorld(t *testing.T, seed int, compressor *bucketformat.Compressor, live bool) *world {
 	var key [32]byte
 	key[0], key[1], key[2] = byte(seed), byte(seed>>8), byte(seed>>16)
 	w := &world{
@@ -96,7 +96,7 @@ func newWorld(t *testing.T, seed int, compressor *batch.Compressor, live bool) *
 	w.inner, w.oracle = w.decrypted(w.raw), newOracle()
 	w.rate, w.forgets = w.random.Float64()*0.3, w.draw(8) > 0
 	w.trims = seed > trimmingSeeds
-	genesis := objectstore.Bytes(batch.Genesis{Identity: w.identity}.Encode())
+	genesis := objectstore.Bytes(bucketformat.Genesis{Identity: w.identity}.Encode())
 	if _, err := w.inner.Put(context.Background(), bucket.GenesisPath, genesis, nil); err != nil {
 		w.fail("%v", err)
 	}
@@ -117,7 +117,7 @@ func (w *world) decrypted(store objectstore.Store) objectstore.Store {
 	if w.key == nil {
 		return store
 	}
-	genesis := batch.Genesis{Identity: w.identity, Key: w.key.Name(w.identity)}
+	genesis := bucketformat.Genesis{Identity: w.identity, Key: w.key.Name(w.identity)}
 	return &EncryptedStore{store: store, genesis: genesis, key: *w.key, objects: crypt.New(store, w.key.Objects(w.identity))}
 }
 

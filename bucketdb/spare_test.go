@@ -18,7 +18,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/seal"
@@ -273,7 +273,7 @@ func TestARemovedKeyLeavesNoSpare(t *testing.T) {
 	}
 	slots := 0
 	for _, data := range objectsOf(t, raw, bucket.KeyPrefix) {
-		if slot, err := batch.DecodeKey(data); err == nil && slot.Number == 1 {
+		if slot, err := bucketformat.DecodeKey(data); err == nil && slot.Number == 1 {
 			t.Error("the removed key is still stored")
 		} else if err == nil {
 			slots++

@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -212,7 +212,7 @@ func TestARepairMendsATrimThatIsLostOrDamaged(t *testing.T) {
 		"damaged": func(s *service) { flip(s.t, s.store, batchlog.TrimPath) },
 		"beyond the log": func(s *service) {
 			old, _ := s.log().ReadTrim(s.t.Context())
-			_ = s.log().GrowTrim(s.t.Context(), old, batch.Trim{After: old.After, UpTo: 1000}) // likewise
+			_ = s.log().GrowTrim(s.t.Context(), old, bucketformat.Trim{After: old.After, UpTo: 1000}) // likewise
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

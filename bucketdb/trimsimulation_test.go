@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/need"
 )
 
@@ -61,7 +61,7 @@ func (w *world) leaveBehind() {
 // trimGrows checks a new trim.
 func (w *world) trimGrows(data []byte) {
 	o := &w.oracle
-	trim, err := batch.DecodeTrim(data, w.identity)
+	trim, err := bucketformat.DecodeTrim(data, w.identity)
 	if err != nil || o.trim.After != 0 && trim.After != o.trim.After || trim.UpTo < o.trim.UpTo {
 		w.fail("trim: %+v follows %+v: %v", trim, o.trim, err)
 	}
@@ -78,7 +78,7 @@ func (w *world) inTrim(data []byte) {
 	switch {
 	case len(data) == 0:
 		w.count("tombstones deleted", 1)
-	case !batch.IsTombstone(data):
+	case !bucketformat.IsTombstone(data):
 		w.count("strays", 1)
 	}
 }

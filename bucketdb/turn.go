@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/commit"
 )
@@ -22,17 +22,17 @@ const longestTrip = time.Second
 // All writers derive this from the same log, so they need not communicate. It only
 // decides who waits for whom, and how long; the store is what prevents overwrites.
 type turns struct {
-	order []batch.Nonce // writers that seem to write continuously
+	order []bucketformat.Nonce // writers that seem to write continuously
 	// passed lists the writers that let their turn pass. Nobody waits for them until
 	// they have written twice.
-	passed []batch.Nonce
+	passed []bucketformat.Nonce
 }
 
 // mostPassed bounds the length of turns.passed.
 const mostPassed = 64
 
 // wrote takes note of a batch's writer.
-func (t *turns) wrote(w batch.Nonce) {
+func (t *turns) wrote(w bucketformat.Nonce) {
 	if i := slices.Index(t.order, w); i >= 0 {
 		t.passed = append(t.passed, t.order[:i]...)
 		t.passed = t.passed[max(0, len(t.passed)-mostPassed):]
@@ -45,7 +45,7 @@ func (t *turns) wrote(w batch.Nonce) {
 }
 
 // before returns how many others a writer lets go first.
-func (t *turns) before(w batch.Nonce) int { return max(0, slices.Index(t.order, w)) }
+func (t *turns) before(w bucketformat.Nonce) int { return max(0, slices.Index(t.order, w)) }
 
 // Turn implements commit.Upstream: it waits while others should go first, and follows
 // what they write meanwhile.

@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -125,7 +125,7 @@ func (e *doubtError) Unwrap() error { return e.cause }
 // It asks first, so that a refusal leaves nothing behind. With beside it asks during the write, which saves
 // a round trip. The batch may then lie behind a gap. The caller must keep it in the file, since only a file
 // with all batches can mend the log; it is in the *doubtError.
-func (w *witness) append(ctx context.Context, log *bucket.Writer, next *batch.Batch, beside bool) error {
+func (w *witness) append(ctx context.Context, log *bucket.Writer, next *bucketformat.Batch, beside bool) error {
 	last := log.Last
 	if !beside {
 		if err := w.confirm(ctx, log.Bucket, last); err != nil {

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/retry"
@@ -28,7 +28,7 @@ func (l *Log) Append(ctx context.Context, n int64, data []byte, again RetryFunc)
 	for attempt := 0; ; attempt++ {
 		result, err := l.store.Put(ctx, Path(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create})
 		if err == nil {
-			l.written.Store(&writtenBatch{batch.Sum(data), result.ETag})
+			l.written.Store(&writtenBatch{bucketformat.Sum(data), result.ETag})
 			return true, nil
 		}
 		late = late || objectstore.MayTakeEffect(err) || errors.Is(err, retry.ErrAmbiguous)
@@ -51,14 +51,14 @@ func (l *Log) Append(ctx context.Context, n int64, data []byte, again RetryFunc)
 
 // same reports whether the object of batch n is, or was, the one that was sent.
 func (l *Log) same(n int64, there, sent []byte) (bool, error) {
-	if !batch.IsTombstone(there) {
+	if !bucketformat.IsTombstone(there) {
 		return bytes.Equal(there, sent), nil
 	}
 	expired, err := l.decodeTombstone(n, there)
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", ErrUnknown, err)
 	}
-	return expired.Sum == batch.Sum(sent), nil
+	return expired.Sum == bucketformat.Sum(sent), nil
 }
 
 // refused reports whether a store turned a write away for a reason that may keep it from

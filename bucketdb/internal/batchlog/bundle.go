@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -72,7 +72,7 @@ func (l *Log) readBundle(ctx context.Context, s *Span) ([]*Batch, error) {
 	if err := group.Wait(); err != nil {
 		return nil, err
 	}
-	if batch.IsTombstone(last) {
+	if bucketformat.IsTombstone(last) {
 		return nil, &ExpiredError{s.Last}
 	}
 	u, err := l.decodeBundle(s, data)
@@ -102,7 +102,7 @@ func (l *Log) readBundle(ctx context.Context, s *Span) ([]*Batch, error) {
 
 // GetBundle reads a bundle as it is stored, without comparing it with the log. One that
 // does not match its name is damage.Err.
-func (l *Log) GetBundle(ctx context.Context, s Span) (*batch.Bundle, error) {
+func (l *Log) GetBundle(ctx context.Context, s Span) (*bucketformat.Bundle, error) {
 	data, err := l.read(ctx, s.Path(), nil)
 	if err != nil {
 		return nil, err
@@ -111,8 +111,8 @@ func (l *Log) GetBundle(ctx context.Context, s Span) (*batch.Bundle, error) {
 }
 
 // decodeBundle decodes a bundle, which must match its name.
-func (l *Log) decodeBundle(s *Span, data []byte) (*batch.Bundle, error) {
-	u, err := batch.DecodeBundle(data)
+func (l *Log) decodeBundle(s *Span, data []byte) (*bucketformat.Bundle, error) {
+	u, err := bucketformat.DecodeBundle(data)
 	switch {
 	case err != nil:
 		return nil, DecodeError(l.store, s.Path(), err)
@@ -163,7 +163,7 @@ func (l *Log) WriteBundles(ctx context.Context, base, since, head int64) error {
 }
 
 func (l *Log) writeBundle(ctx context.Context, s Span) error {
-	u := batch.Bundle{Identity: l.identity, First: s.First}
+	u := bucketformat.Bundle{Identity: l.identity, First: s.First}
 	size := 0
 	var sum digest.Digest
 	batches := l.Range(ctx, s.First, s.Last)
@@ -180,7 +180,7 @@ func (l *Log) writeBundle(ctx context.Context, s Span) error {
 		if len(u.Batches) > 0 && got.Previous != sum {
 			return damage.Objectf("%q in %s does not follow the batch before it: one of the two was replaced", Path(got.Number), l.store)
 		}
-		if size += len(got.Data) + 10; size > batch.MaxBundle {
+		if size += len(got.Data) + 10; size > bucketformat.MaxBundle {
 			return nil
 		}
 		sum = got.Sum

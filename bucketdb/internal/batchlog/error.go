@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -18,13 +18,13 @@ var ErrFallback = errors.New("the log is read instead")
 // CanFallBack reports whether the log can be read in place of a bundle that
 // failed with err.
 func CanFallBack(err error) bool {
-	return errors.Is(err, ErrFallback) || errors.Is(err, batch.ErrNewer)
+	return errors.Is(err, ErrFallback) || errors.Is(err, bucketformat.ErrNewer)
 }
 
 // DecodeError returns the error for an object that package batch could not decode:
 // damage.Err, unless a newer version wrote it.
 func DecodeError(store objectstore.Store, path objectstore.Path, err error) error {
-	if errors.Is(err, batch.ErrNewer) {
+	if errors.Is(err, bucketformat.ErrNewer) {
 		return fmt.Errorf("%q in %s: %w", path, store, err)
 	}
 	return damage.Objectf("%q in %s: %w", path, store, err)

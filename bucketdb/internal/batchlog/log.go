@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -19,7 +19,7 @@ type Log struct {
 	BundleSizes []int64
 
 	store    objectstore.Store
-	identity batch.Identity
+	identity bucketformat.Identity
 	problem  func(error)
 	written  atomic.Pointer[writtenBatch] // the last that Append wrote, or nil
 	trim     trimming
@@ -33,28 +33,28 @@ type writtenBatch struct {
 
 // New returns the log of the database with an identity. It makes no request. problem is
 // called, perhaps concurrently, for each bundle in whose place the log is read.
-func New(store objectstore.Store, identity batch.Identity, problem func(error)) *Log {
+func New(store objectstore.Store, identity bucketformat.Identity, problem func(error)) *Log {
 	return &Log{BundleSizes: []int64{1024, 16384}, store: store, identity: identity, problem: problem}
 }
 
 // Batch is a batch as the log holds it.
 type Batch struct {
-	*batch.Batch
+	*bucketformat.Batch
 	Data []byte        // the whole object
 	Sum  digest.Digest // what the next batch has as Previous
 	// Expired is set if only a tombstone is left. The batch then has its Number and After.
-	Expired *batch.Tombstone
+	Expired *bucketformat.Tombstone
 	// Trimmed says that the tombstone is gone too. Expired then repeats the last one before the trim.
 	Trimmed bool
 }
 
 // NewBatch returns the Batch of b, whose object is data.
-func NewBatch(b *batch.Batch, data []byte) *Batch {
-	return &Batch{Batch: b, Data: data, Sum: batch.Sum(data)}
+func NewBatch(b *bucketformat.Batch, data []byte) *Batch {
+	return &Batch{Batch: b, Data: data, Sum: bucketformat.Sum(data)}
 }
 
 // Summary returns what a tombstone keeps of the batch.
-func (b *Batch) Summary() *batch.Tombstone {
+func (b *Batch) Summary() *bucketformat.Tombstone {
 	if b.Expired != nil {
 		return b.Expired
 	}
@@ -126,10 +126,10 @@ func (l *Log) mustGet(ctx context.Context, n int64, near <-chan struct{}) (*Batc
 }
 
 func (l *Log) decode(n int64, data []byte) (*Batch, error) {
-	if batch.IsTombstone(data) {
+	if bucketformat.IsTombstone(data) {
 		return l.decodeTombstone(n, data)
 	}
-	got, err := batch.Decode(data)
+	got, err := bucketformat.Decode(data)
 	switch {
 	case err != nil:
 		return nil, DecodeError(l.store, Path(n), err)
@@ -158,7 +158,7 @@ func (l *Log) read(ctx context.Context, path objectstore.Path, near <-chan struc
 		}
 	}
 	defer result.Body.Close()
-	if result.Meta.Size > batch.MaxSize {
+	if result.Meta.Size > bucketformat.MaxSize {
 		return nil, damage.Objectf("%q in %s has %d bytes, more than a batch can have", path, l.store, result.Meta.Size)
 	}
 	data := make([]byte, result.Meta.Size)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -25,13 +25,13 @@ type testLog struct {
 func newLog(t *testing.T, n int64) *testLog {
 	t.Helper()
 	l := &testLog{t: t, problems: make(chan error, 100)}
-	l.Log = New(memory.New(nil), batch.Identity{1}, func(err error) { l.problems <- err })
+	l.Log = New(memory.New(nil), bucketformat.Identity{1}, func(err error) { l.problems <- err })
 	l.BundleSizes = []int64{4, 16}
 	var previous digest.Digest
 	for i := range n {
-		data := (&batch.Batch{Identity: l.identity, Number: i + 1, Previous: previous, Time: time.Unix(1, 0)}).Encode()
+		data := (&bucketformat.Batch{Identity: l.identity, Number: i + 1, Previous: previous, Time: time.Unix(1, 0)}).Encode()
 		l.write(Path(i+1), data)
-		previous = batch.Sum(data)
+		previous = bucketformat.Sum(data)
 	}
 	return l
 }
@@ -64,8 +64,8 @@ func TestOnlyTheBatchOfANameIsReadFromIt(t *testing.T) {
 		t.Errorf("MustGet past the end: %v", err)
 	}
 	for name, data := range map[string][]byte{
-		"another number":   (&batch.Batch{Identity: l.identity, Number: 1, Time: time.Unix(1, 0)}).Encode(),
-		"another database": (&batch.Batch{Identity: batch.Identity{2}, Number: 2, Time: time.Unix(1, 0)}).Encode(),
+		"another number":   (&bucketformat.Batch{Identity: l.identity, Number: 1, Time: time.Unix(1, 0)}).Encode(),
+		"another database": (&bucketformat.Batch{Identity: bucketformat.Identity{2}, Number: 2, Time: time.Unix(1, 0)}).Encode(),
 		"no batch":         []byte("hello"),
 	} {
 		l.write(Path(2), data)

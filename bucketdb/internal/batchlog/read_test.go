@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -82,7 +82,7 @@ func TestFewLargeBatchesAreReadAhead(t *testing.T) {
 		const batches, rows = 8, largeBatch / 30
 		l, size := newLog(t, 0), 0
 		for n := range int64(batches) {
-			b := &batch.Batch{Identity: l.identity, Number: n + 1, Previous: digest.Digest{byte(n)}, Time: time.Unix(1, 0), After: replica.Position{Payload: rows}}
+			b := &bucketformat.Batch{Identity: l.identity, Number: n + 1, Previous: digest.Digest{byte(n)}, Time: time.Unix(1, 0), After: replica.Position{Payload: rows}}
 			for row := range int64(rows) {
 				b.Rows.Payloads = append(b.Rows.Payloads, replica.Payload{Row: row + 1, Digest: sha256.Sum256(nil)})
 			}

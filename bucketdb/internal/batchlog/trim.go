@@ -22,16 +22,16 @@ import (
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// TrimPath is the object that has the log's [batch.Trim]. Most logs have none.
+// TrimPath is the object that has the log's [bucketformat.Trim]. Most logs have none.
 const TrimPath objectstore.Path = "trim"
 
 // trimming is what a Log knows of its trim.
 type trimming struct {
-	seen atomic.Pointer[batch.Trim] // when it was last read; nil if there was none
+	seen atomic.Pointer[bucketformat.Trim] // when it was last read; nil if there was none
 	// untrimmed is a base that the log had before the trim was found missing.
 	untrimmed atomic.Int64
 	ignored   atomic.Bool
@@ -39,7 +39,7 @@ type trimming struct {
 
 // StoredTrim is a trim as it was read.
 type StoredTrim struct {
-	batch.Trim
+	bucketformat.Trim
 	version objectstore.UpdateVersion
 }
 
@@ -56,7 +56,7 @@ func (l *Log) ReadTrim(ctx context.Context) (*StoredTrim, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := batch.DecodeTrim(data, l.identity)
+	t, err := bucketformat.DecodeTrim(data, l.identity)
 	if err != nil {
 		return nil, DecodeError(l.store, TrimPath, err)
 	}
@@ -65,10 +65,10 @@ func (l *Log) ReadTrim(ctx context.Context) (*StoredTrim, error) {
 }
 
 // SeenTrim returns the trim as it was last read, or the zero value. It may have grown since.
-func (l *Log) SeenTrim() batch.Trim {
+func (l *Log) SeenTrim() bucketformat.Trim {
 	seen := l.trim.seen.Load()
 	if seen == nil {
-		return batch.Trim{}
+		return bucketformat.Trim{}
 	}
 	return *seen
 }
@@ -81,7 +81,7 @@ func (l *Log) IgnoreTrim() {
 
 // AnnounceTrim creates the trim's object, with no range yet, unless it exists.
 func (l *Log) AnnounceTrim(ctx context.Context) error {
-	_, err := l.store.Put(ctx, TrimPath, objectstore.Bytes(batch.Trim{}.Encode(l.identity)), &objectstore.PutOptions{Mode: objectstore.Create})
+	_, err := l.store.Put(ctx, TrimPath, objectstore.Bytes(bucketformat.Trim{}.Encode(l.identity)), &objectstore.PutOptions{Mode: objectstore.Create})
 	if errors.Is(err, objectstore.ErrAlreadyExists) {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (l *Log) AnnounceTrim(ctx context.Context) error {
 
 // GrowTrim replaces a trim with a larger one. It returns objectstore.ErrPrecondition if that has
 // changed since it was read, so a late request cannot shrink it.
-func (l *Log) GrowTrim(ctx context.Context, from *StoredTrim, to batch.Trim) error {
+func (l *Log) GrowTrim(ctx context.Context, from *StoredTrim, to bucketformat.Trim) error {
 	options := &objectstore.PutOptions{Mode: objectstore.Update, UpdateVersion: from.version}
 	_, err := l.store.Put(ctx, TrimPath, objectstore.Bytes(to.Encode(l.identity)), options)
 	return err
@@ -152,7 +152,7 @@ func (l *Log) standIn(ctx context.Context, n int64) (*Batch, error) {
 	}
 	t := *before.Summary()
 	t.Number = n
-	return &Batch{Batch: &batch.Batch{Number: n, After: t.After}, Expired: &t, Trimmed: true}, nil
+	return &Batch{Batch: &bucketformat.Batch{Number: n, After: t.After}, Expired: &t, Trimmed: true}, nil
 }
 
 // EndsInTrim returns the damage of a log that has no batch after its trim.

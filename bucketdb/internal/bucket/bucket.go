@@ -19,7 +19,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -33,7 +33,7 @@ var (
 // Bucket is the database under a prefix of a store. Its methods may be called concurrently.
 type Bucket struct {
 	Store    objectstore.Store
-	Identity batch.Identity
+	Identity bucketformat.Identity
 	Log      *batchlog.Log
 	// Again decides whether a request that failed is repeated; nil means never.
 	Again batchlog.RetryFunc
@@ -46,7 +46,7 @@ type Bucket struct {
 }
 
 // New returns the bucket with an identity. It makes no request.
-func New(store objectstore.Store, identity batch.Identity) *Bucket {
+func New(store objectstore.Store, identity bucketformat.Identity) *Bucket {
 	b := &Bucket{Store: store, Identity: identity}
 	b.Log = batchlog.New(store, identity, b.Tell)
 	return b

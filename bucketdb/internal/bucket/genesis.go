@@ -8,7 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/internal/status"
 	"github.com/stardustdb/stardust/objectstore"
@@ -16,15 +16,15 @@ import (
 
 // ReadGenesis reads the object that begins the database, or its spare. If that is not there, it
 // returns ErrNoDatabase.
-func ReadGenesis(ctx context.Context, store objectstore.Store, path objectstore.Path) (batch.Genesis, error) {
+func ReadGenesis(ctx context.Context, store objectstore.Store, path objectstore.Path) (bucketformat.Genesis, error) {
 	data, _, err := objectstore.ReadAll(ctx, store, path)
 	if errors.Is(err, objectstore.ErrNotFound) {
-		return batch.Genesis{}, fmt.Errorf("%w: %s has no object %q", ErrNoDatabase, store, path)
+		return bucketformat.Genesis{}, fmt.Errorf("%w: %s has no object %q", ErrNoDatabase, store, path)
 	}
 	if err != nil {
-		return batch.Genesis{}, err
+		return bucketformat.Genesis{}, err
 	}
-	g, err := batch.DecodeGenesis(data)
+	g, err := bucketformat.DecodeGenesis(data)
 	if err != nil {
 		return g, batchlog.DecodeError(store, path, err)
 	}
@@ -41,7 +41,7 @@ func Open(ctx context.Context, store objectstore.Store) (*Bucket, error) {
 }
 
 // OpenAs is Open for a caller that has the first object.
-func OpenAs(store objectstore.Store, g batch.Genesis) (*Bucket, error) {
+func OpenAs(store objectstore.Store, g bucketformat.Genesis) (*Bucket, error) {
 	if g.Encrypted() {
 		return nil, &status.Error{
 			Status: status.InvalidArgument, Code: status.CodeKeyRequired,
@@ -82,7 +82,7 @@ func OpenOrCreate(ctx context.Context, store objectstore.Store) (*Bucket, error)
 	} else if err != nil {
 		return nil, err
 	}
-	var g batch.Genesis
+	var g bucketformat.Genesis
 	_, _ = rand.Read(g.Identity[:]) // it never fails
 	err = Create(ctx, store, GenesisPath, objectstore.Bytes(g.Encode()))
 	// Whatever the response, use the stored object: an encrypted store has its own
@@ -100,7 +100,7 @@ func OpenOrCreate(ctx context.Context, store objectstore.Store) (*Bucket, error)
 
 // Genesis returns the first object.
 func (b *Bucket) Genesis() objectstore.Body {
-	return objectstore.Bytes(batch.Genesis{Identity: b.Identity}.Encode())
+	return objectstore.Bytes(bucketformat.Genesis{Identity: b.Identity}.Encode())
 }
 
 // CheckCreateOnly creates an object that exists, which must be refused. A store's settings may
@@ -145,7 +145,7 @@ type Replica interface {
 func (b *Bucket) CheckOrigin(ctx context.Context, file Replica) error {
 	o, found, err := file.Origin(ctx)
 	if err == nil && found && o.Identity != [16]byte{} && o.Identity != b.Identity {
-		err = fmt.Errorf("%w: it replicates %s, from %s, but %s holds %s", ErrOtherDatabase, batch.Identity(o.Identity), o.URL, b.Store, b.Identity)
+		err = fmt.Errorf("%w: it replicates %s, from %s, but %s holds %s", ErrOtherDatabase, bucketformat.Identity(o.Identity), o.URL, b.Store, b.Identity)
 	}
 	return err
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -46,13 +46,15 @@ type Snapshot struct {
 }
 
 // SnapshotOf returns the snapshot that a base names.
-func SnapshotOf(base batch.Base) Snapshot { return Snapshot{Number: base.Number, Sum: base.Snapshot} }
+func SnapshotOf(base bucketformat.Base) Snapshot {
+	return Snapshot{Number: base.Number, Sum: base.Snapshot}
+}
 
 // Path returns the snapshot's name.
 func (s Snapshot) Path() objectstore.Path {
 	name := fmt.Sprintf("%s%020d", SnapshotPrefix, s.Number)
 	if s.Kind != Image {
-		name += "-" + hex.EncodeToString(s.Sum[:batch.NameDigest])
+		name += "-" + hex.EncodeToString(s.Sum[:bucketformat.NameDigest])
 	}
 	if s.Kind == Spare {
 		name += spareSuffix
@@ -77,7 +79,7 @@ func ParseSnapshot(path objectstore.Path) (s Snapshot, ok bool) {
 }
 
 // PackPath returns the object in which a pack lies: its own, or that of a batch.
-func PackPath(name batch.Name) objectstore.Path {
+func PackPath(name bucketformat.Name) objectstore.Path {
 	if n, ok := name.LogNumber(); ok {
 		return batchlog.Path(n)
 	}
@@ -85,12 +87,12 @@ func PackPath(name batch.Name) objectstore.Path {
 }
 
 // PackName returns the name of the pack at a path; ok is false for any other object.
-func PackName(p objectstore.Path) (name batch.Name, ok bool) {
+func PackName(p objectstore.Path) (name bucketformat.Name, ok bool) {
 	text, found := strings.CutPrefix(string(p), PackPrefix)
 	id, err := ulid.ParseStrict(text)
-	name = batch.Name(id)
+	name = bucketformat.Name(id)
 	return name, found && err == nil && PackPath(name) == p
 }
 
 // TimeOf returns the time that is in a name, in milliseconds. Only the horizon depends on it.
-func TimeOf(name batch.Name) int64 { return int64(ulid.ULID(name).Time()) }
+func TimeOf(name bucketformat.Name) int64 { return int64(ulid.ULID(name).Time()) }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -21,7 +21,7 @@ import (
 // ErrTaken says that another batch has the number of the one to be written.
 var ErrTaken = errors.New("somebody else pushed meanwhile")
 
-// ErrTooLarge says that a batch has more than batch.MaxSize bytes. It was not written.
+// ErrTooLarge says that a batch has more than bucketformat.MaxSize bytes. It was not written.
 var ErrTooLarge = errors.New("more than a batch can have")
 
 // Writer appends to the log, for one goroutine.
@@ -30,7 +30,7 @@ type Writer struct {
 	// Last is the batch that the next one follows, or nil if that is the first.
 	Last *batchlog.Batch
 	// ID is in each of its batches.
-	ID batch.Nonce
+	ID bucketformat.Nonce
 
 	now    func() time.Time
 	random io.Reader
@@ -52,8 +52,8 @@ func (w *Writer) End() replica.Position {
 }
 
 // Next returns the batch after the last, without any content.
-func (w *Writer) Next() *batch.Batch {
-	next := &batch.Batch{Identity: w.Identity, Number: 1}
+func (w *Writer) Next() *bucketformat.Batch {
+	next := &bucketformat.Batch{Identity: w.Identity, Number: 1}
 	if w.Last != nil {
 		next = w.Last.Next()
 		next.Identity, next.Previous = w.Identity, w.Last.Sum
@@ -65,11 +65,11 @@ func (w *Writer) Next() *batch.Batch {
 
 // Append writes a batch that Next began, which becomes Last. It returns ErrTaken, ErrTooLarge, or the
 // errors of [batchlog.Log.Append].
-func (w *Writer) Append(ctx context.Context, b *batch.Batch) error {
+func (w *Writer) Append(ctx context.Context, b *bucketformat.Batch) error {
 	// The log keeps the format that all releases read until a batch needs more.
 	b.Expiring = b.Expiring || b.Removes() || b.Base.Number > 0 || len(b.Moves)+len(b.Retired) > 0
 	data := b.Encode()
-	if len(data) > batch.MaxSize {
+	if len(data) > bucketformat.MaxSize {
 		return fmt.Errorf("batch %d has %d bytes, %w", b.Number, len(data), ErrTooLarge)
 	}
 	if w.Log.SeenTrim().Covers(b.Number) {
@@ -106,17 +106,17 @@ func (w *Writer) checkUntrimmed(ctx context.Context, n int64) error {
 }
 
 // NewPackName returns a name after a horizon, whatever the time is: no batch may introduce another.
-func (w *Writer) NewPackName(horizon int64) (batch.Name, error) {
+func (w *Writer) NewPackName(horizon int64) (bucketformat.Name, error) {
 	name, err := ulid.New(max(ulid.Timestamp(w.now()), uint64(horizon)+1), w.random)
 	if err != nil {
 		err = fmt.Errorf("name a pack: %w", err)
 	}
-	return batch.Name(name), err
+	return bucketformat.Name(name), err
 }
 
 // PutPack writes a pack. Its name is random, so any object with that name is ours, and the pack
 // can be sent again.
-func (b *Bucket) PutPack(ctx context.Context, name batch.Name, data []byte) error {
+func (b *Bucket) PutPack(ctx context.Context, name bucketformat.Name, data []byte) error {
 	for attempt := 0; ; attempt++ {
 		err := b.tryPack(ctx, PackPath(name), data)
 		if !objectstore.IsTransient(err) || b.Again == nil || !b.Again(ctx, attempt) {
@@ -162,7 +162,7 @@ func unlessExists(err error) error {
 // Rule 2: every reader of the log calls this for every batch.
 func (b *Bucket) Follows(last, l *batchlog.Batch) error {
 	if last == nil {
-		last = &batchlog.Batch{Batch: new(batch.Batch)}
+		last = &batchlog.Batch{Batch: new(bucketformat.Batch)}
 	}
 	wrong := func(format string, args ...any) error {
 		return damage.Objectf("%q in %s %s", batchlog.Path(l.Number), b.Store, fmt.Sprintf(format, args...))

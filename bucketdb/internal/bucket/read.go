@@ -13,7 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -24,17 +24,17 @@ const Nearby = 256 << 10
 
 // Request is the chunks that one GET reads from a pack.
 type Request struct {
-	Pack   batch.PackRef
-	Chunks []batch.Chunk // in the order in which they lie there
-	Number int64         // of the batch that names the pack, or zero
-	Data   []byte        // of the pack, if it came with its batch
+	Pack   bucketformat.PackRef
+	Chunks []bucketformat.Chunk // in the order in which they lie there
+	Number int64                // of the batch that names the pack, or zero
+	Data   []byte               // of the pack, if it came with its batch
 }
 
 // Requests are the GETs that read some chunks.
 type Requests []Request
 
 // add adds a chunk to the last request if it lies soon after that, and else begins another.
-func (all *Requests) add(c batch.Chunk, packSize int64) *Request {
+func (all *Requests) add(c bucketformat.Chunk, packSize int64) *Request {
 	if n := len(*all); n > 0 {
 		r := &(*all)[n-1]
 		last := &r.Chunks[len(r.Chunks)-1]
@@ -43,7 +43,7 @@ func (all *Requests) add(c batch.Chunk, packSize int64) *Request {
 			return r
 		}
 	}
-	*all = append(*all, Request{Pack: batch.PackRef{Name: c.Pack, Size: packSize}, Chunks: []batch.Chunk{c}})
+	*all = append(*all, Request{Pack: bucketformat.PackRef{Name: c.Pack, Size: packSize}, Chunks: []bucketformat.Chunk{c}})
 	return &(*all)[len(*all)-1]
 }
 
@@ -59,7 +59,7 @@ func (all *Requests) AddBatch(l *batchlog.Batch) {
 }
 
 // RequestsFor returns what reads some chunks, which it sorts, from packs of known sizes.
-func RequestsFor(chunks []batch.Chunk, sizes map[batch.Name]int64) (all Requests) {
+func RequestsFor(chunks []bucketformat.Chunk, sizes map[bucketformat.Name]int64) (all Requests) {
 	sortByPlace(chunks)
 	for _, c := range chunks {
 		all.add(c, sizes[c.Pack])
@@ -70,7 +70,7 @@ func RequestsFor(chunks []batch.Chunk, sizes map[batch.Name]int64) (all Requests
 // TakeFunc takes a chunk's bytes, as they are stored and decoded. They are valid within the call.
 // It compares them with the digest, and returns an error that wraps replica.ErrMismatch if they
 // differ.
-type TakeFunc func(c *batch.Chunk, stored, data []byte) error
+type TakeFunc func(c *bucketformat.Chunk, stored, data []byte) error
 
 // ErrPackLost is matched by the damage of a pack that Download reads, as opposed to that of the log.
 var ErrPackLost = errors.New("a pack is lost")
@@ -85,7 +85,7 @@ func (b *Bucket) Download(ctx context.Context, all Requests, workers int, take T
 	if len(all) == 0 {
 		return nil
 	}
-	compressor, err := batch.NewCompressor()
+	compressor, err := bucketformat.NewCompressor()
 	if err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (b *Bucket) readEnclosed(ctx context.Context, all Requests) error {
 }
 
 // Read runs one request. Chunks that were taken leave it, so it can be run again after an error.
-func (b *Bucket) Read(ctx context.Context, r *Request, compressor *batch.Compressor, take TakeFunc) error {
+func (b *Bucket) Read(ctx context.Context, r *Request, compressor *bucketformat.Compressor, take TakeFunc) error {
 	if int64(len(r.Data)) == r.Pack.Size {
 		err := b.readChunks(r, bytes.NewReader(r.Data[r.Chunks[0].Offset:]), compressor, take)
 		if !errors.Is(err, damage.Err) {
@@ -162,7 +162,7 @@ func (b *Bucket) Read(ctx context.Context, r *Request, compressor *batch.Compres
 
 // MissingPack returns the damage of a pack that is not there. number is the batch that names it, or
 // zero.
-func (b *Bucket) MissingPack(name batch.Name, number int64) error {
+func (b *Bucket) MissingPack(name bucketformat.Name, number int64) error {
 	if number == 0 || name.InLog() {
 		return b.Missing(PackPath(name))
 	}
@@ -170,9 +170,9 @@ func (b *Bucket) MissingPack(name batch.Name, number int64) error {
 }
 
 // CheckPackSize returns damage unless an object of a size can be, or hold, a pack.
-func (b *Bucket) CheckPackSize(p batch.PackRef, size int64) error {
+func (b *Bucket) CheckPackSize(p bucketformat.PackRef, size int64) error {
 	switch {
-	case p.Name.InLog() && size <= max(p.Size, batch.TombstoneSize):
+	case p.Name.InLog() && size <= max(p.Size, bucketformat.TombstoneSize):
 		return damage.Objectf("%q in %s no longer has its pack", PackPath(p.Name), b.Store)
 	case !p.Name.InLog() && size != p.Size:
 		return b.WrongSize(PackPath(p.Name), size, p.Size)
@@ -181,7 +181,7 @@ func (b *Bucket) CheckPackSize(p batch.PackRef, size int64) error {
 }
 
 // readChunks hands over a request's chunks, from a reader that begins at the first.
-func (b *Bucket) readChunks(r *Request, from io.Reader, compressor *batch.Compressor, take TakeFunc) error {
+func (b *Bucket) readChunks(r *Request, from io.Reader, compressor *bucketformat.Compressor, take TakeFunc) error {
 	path, in := PackPath(r.Pack.Name), bufio.NewReader(from)
 	var stored, plain []byte
 	for at := r.Chunks[0].Offset; len(r.Chunks) > 0; r.Chunks = r.Chunks[1:] {
@@ -198,7 +198,7 @@ func (b *Bucket) readChunks(r *Request, from io.Reader, compressor *batch.Compre
 		if err != nil {
 			return b.BadChunk(c, err)
 		}
-		if c.Codec != batch.Raw {
+		if c.Codec != bucketformat.Raw {
 			plain = data
 		}
 		if err := take(c, stored, data); errors.Is(err, replica.ErrMismatch) {
@@ -211,6 +211,6 @@ func (b *Bucket) readChunks(r *Request, from io.Reader, compressor *batch.Compre
 }
 
 // BadChunk returns the damage of a chunk in its pack.
-func (b *Bucket) BadChunk(c *batch.Chunk, cause error) error {
+func (b *Bucket) BadChunk(c *bucketformat.Chunk, cause error) error {
 	return damage.Objectf("%q in %s: chunk %v: %w", PackPath(c.Pack), b.Store, c.Digest, cause)
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/internal/spool"
 	"github.com/stardustdb/stardust/objectstore"
@@ -42,7 +42,7 @@ func (s Snapshot) Proves() int64 {
 // lack commits without a word, and their packs would pass for garbage. head may be nil.
 func (b *Bucket) CheckEnd(ctx context.Context, head *batchlog.Batch, snapshots []Snapshot) error {
 	if head == nil {
-		head = &batchlog.Batch{Batch: new(batch.Batch)}
+		head = &batchlog.Batch{Batch: new(bucketformat.Batch)}
 	}
 	for _, s := range snapshots {
 		if s.Proves() <= head.Number {
@@ -73,22 +73,22 @@ func (b *Bucket) EndsBefore(s Snapshot) error {
 }
 
 func (b *Bucket) spareEnd(ctx context.Context, s Snapshot) (replica.Position, error) {
-	beginning, err := b.beginning(ctx, s, batch.PackListSize(0))
+	beginning, err := b.beginning(ctx, s, bucketformat.PackListSize(0))
 	if err != nil {
 		return replica.Position{}, err
 	}
-	end, err := batch.DecodeSnapshotEnd(beginning, b.Identity, s.Number)
+	end, err := bucketformat.DecodeSnapshotEnd(beginning, b.Identity, s.Number)
 	return end, b.decodeError(s.Path(), err)
 }
 
 // PacksOf reads the list of packs at the beginning of a base's snapshot.
-func (b *Bucket) PacksOf(ctx context.Context, base batch.Base) (map[batch.Name]int64, error) {
+func (b *Bucket) PacksOf(ctx context.Context, base bucketformat.Base) (map[bucketformat.Name]int64, error) {
 	s := SnapshotOf(base)
-	beginning, err := b.beginning(ctx, s, batch.PackListSize(base.Packs))
+	beginning, err := b.beginning(ctx, s, bucketformat.PackListSize(base.Packs))
 	if err != nil {
 		return nil, err
 	}
-	packs, err := batch.DecodePackList(beginning, b.Identity, base.Number)
+	packs, err := bucketformat.DecodePackList(beginning, b.Identity, base.Number)
 	return packs, b.decodeError(s.Path(), err)
 }
 
@@ -120,7 +120,7 @@ func (b *Bucket) readError(path objectstore.Path, err error) error {
 
 // decodeError returns an error of package batch as damage to an object, and others as they are.
 func (b *Bucket) decodeError(path objectstore.Path, err error) error {
-	if errors.Is(err, batch.ErrCorrupt) || errors.Is(err, batch.ErrNewer) {
+	if errors.Is(err, bucketformat.ErrCorrupt) || errors.Is(err, bucketformat.ErrNewer) {
 		return batchlog.DecodeError(b.Store, path, err)
 	}
 	return err
@@ -139,15 +139,15 @@ func (b *Bucket) withSnapshot(ctx context.Context, s Snapshot, decode func(*io.S
 // ReadSnapshot returns the state in a snapshot. Of its last batch only the number and the end are
 // known.
 func (b *Bucket) ReadSnapshot(ctx context.Context, s Snapshot) (*State, error) {
-	var rows *batch.State
+	var rows *bucketformat.State
 	err := b.withSnapshot(ctx, s, func(object *io.SectionReader) (err error) {
-		rows, err = batch.DecodeState(object, b.Identity, s.Number, s.Sum)
+		rows, err = bucketformat.DecodeState(object, b.Identity, s.Number, s.Sum)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &State{State: rows, bucket: b, Last: &batchlog.Batch{Batch: &batch.Batch{Number: s.Number, After: rows.Position}}}, nil
+	return &State{State: rows, bucket: b, Last: &batchlog.Batch{Batch: &bucketformat.Batch{Number: s.Number, After: rows.Position}}}, nil
 }
 
 // Encoded is a snapshot that is ready to be written. The caller closes it.
@@ -157,7 +157,7 @@ type Encoded struct {
 }
 
 // Encode returns the snapshot of the state after batch n.
-func (b *Bucket) Encode(ctx context.Context, s *batch.State, kind SnapshotKind, n int64) (_ *Encoded, err error) {
+func (b *Bucket) Encode(ctx context.Context, s *bucketformat.State, kind SnapshotKind, n int64) (_ *Encoded, err error) {
 	e := &Encoded{Snapshot: Snapshot{Kind: kind, Number: n}}
 	if e.Sum, err = s.WriteSnapshot(ctx, &e.object, b.Identity, n); err != nil {
 		e.Close()
@@ -189,6 +189,6 @@ func (b *Bucket) PutSnapshot(ctx context.Context, e *Encoded) error {
 // VerifySnapshot compares a snapshot with its digest.
 func (b *Bucket) VerifySnapshot(ctx context.Context, s Snapshot) error {
 	return b.withSnapshot(ctx, s, func(object *io.SectionReader) error {
-		return batch.VerifySnapshot(object, s.Sum)
+		return bucketformat.VerifySnapshot(object, s.Sum)
 	})
 }

@@ -5,23 +5,23 @@ import (
 	"io"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
 // State is the state that a log has after some batch.
 type State struct {
-	*batch.State
+	*bucketformat.State
 	Last   *batchlog.Batch // nil before the first
 	bucket *Bucket
 }
 
 // Empty returns the state before the first batch.
-func (b *Bucket) Empty() *State { return &State{State: batch.NewState(), bucket: b} }
+func (b *Bucket) Empty() *State { return &State{State: bucketformat.NewState(), bucket: b} }
 
 // StateAt returns the state that a base stands for.
-func (b *Bucket) StateAt(ctx context.Context, base batch.Base) (*State, error) {
+func (b *Bucket) StateAt(ctx context.Context, base bucketformat.Base) (*State, error) {
 	if base.Number == 0 {
 		return b.Empty(), nil
 	}
@@ -96,7 +96,7 @@ func (b *Bucket) Load(ctx context.Context, head *batchlog.Batch) (*State, error)
 
 // LoadUpTo returns the rows of the first batch from a base on that has a revision, before what was
 // forgotten later, in the places that they have after the head.
-func (b *Bucket) LoadUpTo(ctx context.Context, base batch.Base, head *batchlog.Batch, revision int64) (*State, error) {
+func (b *Bucket) LoadUpTo(ctx context.Context, base bucketformat.Base, head *batchlog.Batch, revision int64) (*State, error) {
 	s, err := b.StateAt(ctx, base)
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (b *Bucket) LoadUpTo(ctx context.Context, base batch.Base, head *batchlog.B
 		}
 		s.Abandon(l.Batch) // their numbers are used again
 		// What was forgotten since is not moved, and stays in a retired pack until that is deleted.
-		return s.blame(l, s.ApplyMoves(&batch.Batch{Packs: l.Packs, Moves: l.Moves}))
+		return s.blame(l, s.ApplyMoves(&bucketformat.Batch{Packs: l.Packs, Moves: l.Moves}))
 	})
 	return s, err
 }
@@ -123,7 +123,7 @@ func (b *Bucket) LoadPlaces(ctx context.Context, head *batchlog.Batch, after int
 		}
 		skipped = first.Number - 1
 		s = b.Empty()
-		s.Last = &batchlog.Batch{Batch: &batch.Batch{Number: skipped, After: first.Before}}
+		s.Last = &batchlog.Batch{Batch: &bucketformat.Batch{Number: skipped, After: first.Before}}
 	}
 	if skipped == 0 || skipped < head.Base.Number {
 		if s, err = b.StateAt(ctx, head.Base); err != nil {
@@ -136,7 +136,7 @@ func (b *Bucket) LoadPlaces(ctx context.Context, head *batchlog.Batch, after int
 
 // TrustedBase returns the newest base whose own batch is a tombstone. Any writer can commit a
 // base, but only GC may overwrite, and it first compares the snapshot with the log.
-func (b *Bucket) TrustedBase(ctx context.Context, head *batchlog.Batch) (batch.Base, error) {
+func (b *Bucket) TrustedBase(ctx context.Context, head *batchlog.Batch) (bucketformat.Base, error) {
 	for l := head; l.Base.Number > 0; {
 		base := l.Base
 		own, err := b.Log.MustGet(ctx, base.Number)
@@ -158,7 +158,7 @@ func (b *Bucket) TrustedBase(ctx context.Context, head *batchlog.Batch) (batch.B
 			return base, err
 		}
 	}
-	return batch.Base{}, nil
+	return bucketformat.Base{}, nil
 }
 
 // View is the log up to one head, for one goroutine. It reads the state at most once.

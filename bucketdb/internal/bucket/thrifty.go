@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 )
 
 // longestRequest is the size in bytes from which a range is divided, so that several connections share it.
@@ -12,7 +12,7 @@ const longestRequest = 16 << 20
 
 // ThriftyRequests is [RequestsFor] for a reader that may need only a little of each pack. It saves
 // requests by reading across the narrowest gaps, until those add up to as much as the chunks.
-func ThriftyRequests(chunks []batch.Chunk, sizes map[batch.Name]int64) (all Requests) {
+func ThriftyRequests(chunks []bucketformat.Chunk, sizes map[bucketformat.Name]int64) (all Requests) {
 	sortByPlace(chunks)
 	gaps := make([]int64, len(chunks)) // before each chunk
 	var narrow []int
@@ -38,7 +38,7 @@ func ThriftyRequests(chunks []batch.Chunk, sizes map[batch.Name]int64) (all Requ
 	for i := 1; i <= len(chunks); i++ {
 		if i == len(chunks) || !joined[i] || chunks[i].Offset-chunks[begin].Offset >= longestRequest {
 			pack := chunks[begin].Pack
-			all = append(all, Request{Pack: batch.PackRef{Name: pack, Size: sizes[pack]}, Chunks: chunks[begin:i]})
+			all = append(all, Request{Pack: bucketformat.PackRef{Name: pack, Size: sizes[pack]}, Chunks: chunks[begin:i]})
 			begin = i
 		}
 	}
@@ -51,6 +51,8 @@ func (r *Request) IsPartial() bool {
 	return 3*(last.Offset+last.Stored-r.Chunks[0].Offset) < 2*r.Pack.Size
 }
 
-func sortByPlace(chunks []batch.Chunk) {
-	slices.SortFunc(chunks, func(a, b batch.Chunk) int { return cmp.Or(a.Pack.Compare(b.Pack), cmp.Compare(a.Offset, b.Offset)) })
+func sortByPlace(chunks []bucketformat.Chunk) {
+	slices.SortFunc(chunks, func(a, b bucketformat.Chunk) int {
+		return cmp.Or(a.Pack.Compare(b.Pack), cmp.Compare(a.Offset, b.Offset))
+	})
 }

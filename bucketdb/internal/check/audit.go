@@ -8,7 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -86,7 +86,7 @@ func Audit(ctx context.Context, b *bucket.Bucket, head *batchlog.Batch, mark rep
 // allListed reports whether the objects are listed that the batches after one name. After the base,
 // they include the base's. If not, they may still not be needed, or the listing may be stale.
 func allListed(ctx context.Context, b *bucket.Bucket, head *batchlog.Batch, since int64, listed map[objectstore.Path]int64) (there bool, err error) {
-	s := batch.NewState()
+	s := bucketformat.NewState()
 	if since > 0 && since == head.Base.Number {
 		if s.Packs, err = b.PacksOf(ctx, head.Base); err != nil {
 			return false, err
@@ -120,8 +120,8 @@ func allListed(ctx context.Context, b *bucket.Bucket, head *batchlog.Batch, sinc
 // asks the store about those that a listing lacks, since that may be stale.
 //
 // Rule 11: a push, a live job and a GC end here, so that a job that succeeds can be restored.
-func RequirePacks(ctx context.Context, b *bucket.Bucket, s *batch.State, listed map[objectstore.Path]int64) error {
-	seen := make(map[batch.Name]bool)
+func RequirePacks(ctx context.Context, b *bucket.Bucket, s *bucketformat.State, listed map[objectstore.Path]int64) error {
+	seen := make(map[bucketformat.Name]bool)
 	for c := range s.AllChunks() {
 		if c.Forgotten || c.Pack.InLog() || seen[c.Pack] {
 			continue

@@ -36,7 +36,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -93,7 +93,7 @@ type Result struct {
 	Gapless bool
 	// LostChunks has the rows of its chunks that cannot be read, and Spoiled the packs with wrong bytes.
 	LostChunks map[int64]bool
-	Spoiled    map[batch.Name]bool
+	Spoiled    map[bucketformat.Name]bool
 	// Bundled has the packs of lost batches that bundles have, by the batch's number.
 	Bundled map[int64][]byte
 }
@@ -103,11 +103,11 @@ type checker struct {
 	*Result
 	options Options
 
-	log        map[int64]int64         // the sizes of its objects, as listed
-	spares     []bucket.Snapshot       // ascending
-	named      []bucket.Snapshot       // the others, except images
-	introduced map[batch.Name]int64    // the batches that name the packs
-	objects    map[int64]digest.Digest // of batches, which bundles must agree with
+	log        map[int64]int64             // the sizes of its objects, as listed
+	spares     []bucket.Snapshot           // ascending
+	named      []bucket.Snapshot           // the others, except images
+	introduced map[bucketformat.Name]int64 // the batches that name the packs
+	objects    map[int64]digest.Digest     // of batches, which bundles must agree with
 
 	mu sync.Mutex // guards Result while packs are read
 }
@@ -124,8 +124,8 @@ func Run(ctx context.Context, store objectstore.Store, options Options) (*Result
 	var restarts batchlog.Restarts
 	for {
 		c := &checker{
-			Result:  &Result{LostChunks: make(map[int64]bool), Spoiled: make(map[batch.Name]bool), Bundled: make(map[int64][]byte)},
-			options: options, introduced: make(map[batch.Name]int64), objects: make(map[int64]digest.Digest),
+			Result:  &Result{LostChunks: make(map[int64]bool), Spoiled: make(map[bucketformat.Name]bool), Bundled: make(map[int64][]byte)},
+			options: options, introduced: make(map[bucketformat.Name]int64), objects: make(map[int64]digest.Digest),
 		}
 		if err := c.run(ctx, store); !errors.Is(err, errCollected) {
 			return c.Result, err
@@ -264,7 +264,7 @@ func (c *checker) bundle(ctx context.Context, s batchlog.Span) error {
 	if errors.Is(err, objectstore.ErrNotFound) {
 		return nil // deleted by a concurrent GC
 	}
-	if errors.Is(err, batch.ErrNewer) {
+	if errors.Is(err, bucketformat.ErrNewer) {
 		return nil // no reader uses it
 	}
 	if err != nil {

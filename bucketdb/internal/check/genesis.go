@@ -7,7 +7,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -30,8 +30,8 @@ func (c *checker) open(ctx context.Context, store objectstore.Store) (err error)
 	switch {
 	case err != nil:
 		return err
-	case inLog && (errSpare == nil || !errors.Is(errFirst, batch.ErrNewer)):
-		right = batch.Genesis{Identity: identity}
+	case inLog && (errSpare == nil || !errors.Is(errFirst, bucketformat.ErrNewer)):
+		right = bucketformat.Genesis{Identity: identity}
 	case errFirst != nil && (errSpare != nil || bucket.CheckUnused(ctx, store) == nil):
 		return c.found(errFirst)
 	case errFirst != nil:
@@ -52,7 +52,7 @@ func (c *checker) open(ctx context.Context, store objectstore.Store) (err error)
 // IsLostGenesis reports whether an error of reading the first object may be damage to it. One
 // flipped bit can make it look like that of a newer version.
 func IsLostGenesis(err error) bool {
-	return errors.Is(err, bucket.ErrNoDatabase) || errors.Is(err, damage.Err) || errors.Is(err, batch.ErrNewer)
+	return errors.Is(err, bucket.ErrNoDatabase) || errors.Is(err, damage.Err) || errors.Is(err, bucketformat.ErrNewer)
 }
 
 func (c *checker) foundInGenesis(path objectstore.Path, cause error) {
@@ -70,20 +70,20 @@ func (c *checker) foundInGenesis(path objectstore.Path, cause error) {
 
 // identityInLog returns the identity in the first batch that can be read, if there is one. It
 // finds none in an encrypted log without its key.
-func identityInLog(ctx context.Context, store objectstore.Store) (identity batch.Identity, found bool, err error) {
+func identityInLog(ctx context.Context, store objectstore.Store) (identity bucketformat.Identity, found bool, err error) {
 	tries := 3
 	for meta, err := range store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
 		if err != nil || tries == 0 {
 			return identity, false, err
 		}
-		if _, ok := batchlog.Number(meta.Path); !ok || meta.Size < batch.MinSize || meta.Size > batch.MaxSize {
+		if _, ok := batchlog.Number(meta.Path); !ok || meta.Size < bucketformat.MinSize || meta.Size > bucketformat.MaxSize {
 			continue
 		}
 		data, _, err := objectstore.ReadAll(ctx, store, meta.Path)
 		if err != nil && !errors.Is(err, damage.Err) {
 			return identity, false, err
 		}
-		if b, err := batch.Decode(data); err == nil {
+		if b, err := bucketformat.Decode(data); err == nil {
 			return b.Identity, true, nil
 		}
 		tries--

@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -71,15 +71,15 @@ func (c *checker) findHead(ctx context.Context) error {
 // orDamage returns the error of reading batch n, or damage if the batch cannot be a newer version's
 // as it claims: this version has read the log beyond it, when it wrote a spare.
 func (c *checker) orDamage(n int64, err error) error {
-	if errors.Is(err, batch.ErrNewer) && len(c.spares) > 0 && n <= c.spares[len(c.spares)-1].Number {
+	if errors.Is(err, bucketformat.ErrNewer) && len(c.spares) > 0 && n <= c.spares[len(c.spares)-1].Number {
 		return damage.Errorf("%q in %s does not begin as it was written", batchlog.Path(n), c.Bucket.Store)
 	}
 	return err
 }
 
-func (c *checker) base() batch.Base {
+func (c *checker) base() bucketformat.Base {
 	if c.Head == nil {
-		return batch.Base{}
+		return bucketformat.Base{}
 	}
 	return c.Head.Base
 }
@@ -92,7 +92,7 @@ func (c *checker) tombstones(ctx context.Context) error {
 			n = trim.UpTo
 			continue
 		}
-		if !c.options.Read && c.log[n] >= batch.TombstoneSize {
+		if !c.options.Read && c.log[n] >= bucketformat.TombstoneSize {
 			continue
 		}
 		if _, err := c.Bucket.Log.MustGet(ctx, n); err != nil {
@@ -181,7 +181,7 @@ func (c *checker) useSnapshot(ctx context.Context, n int64) error {
 // isPlaced reports whether a state says where its chunks are. That of a push leaves this to the batches.
 func isPlaced(s *bucket.State) bool {
 	for chunk := range s.AllChunks() {
-		if chunk.Pack == (batch.Name{}) {
+		if chunk.Pack == (bucketformat.Name{}) {
 			return false
 		}
 	}
@@ -232,7 +232,7 @@ func (c *checker) fromBundle(ctx context.Context, n int64) *batchlog.Batch {
 		return nil
 	}
 	data := u.Batches[n-span.First]
-	b, err := batch.Decode(data)
+	b, err := bucketformat.Decode(data)
 	if err != nil || b.Number != n || c.Bucket.Follows(c.State.Last, batchlog.NewBatch(b, data)) != nil {
 		return nil
 	}

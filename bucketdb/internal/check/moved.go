@@ -8,7 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -19,12 +19,12 @@ func (c *checker) findMoved(ctx context.Context, listed map[objectstore.Path]int
 	if c.Whole {
 		return nil
 	}
-	missing := make(map[digest.Digest]batch.Chunk)
+	missing := make(map[digest.Digest]bucketformat.Chunk)
 	for chunk := range c.State.AllChunks() {
 		_, there := listed[bucket.PackPath(chunk.Pack)]
 		n, inLog := chunk.Pack.LogNumber()
 		if inLog {
-			there = c.log[n] > batch.TombstoneSize || c.Bundled[n] != nil
+			there = c.log[n] > bucketformat.TombstoneSize || c.Bundled[n] != nil
 		}
 		if !there && !chunk.Forgotten {
 			missing[chunk.Digest] = chunk
@@ -35,11 +35,11 @@ func (c *checker) findMoved(ctx context.Context, listed map[objectstore.Path]int
 		if !isPack || len(missing) == 0 || c.State.Packs[name] > 0 {
 			continue
 		}
-		data, err := c.readPack(ctx, batch.PackRef{Name: name, Size: max(0, listed[path])})
+		data, err := c.readPack(ctx, bucketformat.PackRef{Name: name, Size: max(0, listed[path])})
 		if err != nil && !errors.Is(err, damage.Err) && !errors.Is(err, objectstore.ErrArchived) {
 			return err
 		}
-		entries, _ := batch.DecodePack(data) // a damaged one is of no help
+		entries, _ := bucketformat.DecodePack(data) // a damaged one is of no help
 		for _, entry := range entries {
 			chunk, wanted := missing[entry.Digest]
 			if wanted {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -29,7 +29,7 @@ func (c *checker) packs(ctx context.Context) error {
 	if err := c.findMoved(ctx, listed); err != nil {
 		return err
 	}
-	compressor, err := batch.NewCompressor()
+	compressor, err := bucketformat.NewCompressor()
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (c *checker) packs(ctx context.Context) error {
 		}
 		size, there := listed[bucket.PackPath(p.Name)]
 		delete(listed, bucket.PackPath(p.Name))
-		chunks := slices.DeleteFunc(c.State.ChunksIn(p), func(c batch.Chunk) bool { return c.Forgotten })
+		chunks := slices.DeleteFunc(c.State.ChunksIn(p), func(c bucketformat.Chunk) bool { return c.Forgotten })
 		if len(chunks) == 0 && !there {
 			continue
 		}
@@ -66,9 +66,9 @@ func (c *checker) packs(ctx context.Context) error {
 }
 
 // pack compares a pack with the listing, and counts it.
-func (c *checker) pack(p batch.PackRef, size int64, there bool) error {
+func (c *checker) pack(p bucketformat.PackRef, size int64, there bool) error {
 	if n, inLog := p.Name.LogNumber(); inLog {
-		if c.log[n] > batch.TombstoneSize && slices.Contains(c.Broken, n) && c.Bundled[n] == nil {
+		if c.log[n] > bucketformat.TombstoneSize && slices.Contains(c.Broken, n) && c.Bundled[n] == nil {
 			return damage.Errorf("%q in %s holds content too, and cannot be read", bucket.PackPath(p.Name), c.Bucket.Store)
 		}
 		size, there = p.Size, c.log[n] > p.Size && !slices.Contains(c.Broken, n) || c.Bundled[n] != nil
@@ -87,7 +87,7 @@ func (c *checker) pack(p batch.PackRef, size int64, there bool) error {
 }
 
 // lose notes that a pack is not as it was written, and which of its chunks that costs.
-func (c *checker) lose(pack batch.Name, chunks []batch.Chunk) {
+func (c *checker) lose(pack bucketformat.Name, chunks []bucketformat.Chunk) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.Spoiled[pack] = true
@@ -98,14 +98,14 @@ func (c *checker) lose(pack batch.Name, chunks []batch.Chunk) {
 
 // read compares a pack with its own list and with the log, and the chunks in it with their
 // digests. With an error it returns the chunks that cannot be read.
-func (c *checker) read(ctx context.Context, p batch.PackRef, chunks []batch.Chunk, compressor *batch.Compressor) (lost []batch.Chunk, first error) {
+func (c *checker) read(ctx context.Context, p bucketformat.PackRef, chunks []bucketformat.Chunk, compressor *bucketformat.Compressor) (lost []bucketformat.Chunk, first error) {
 	data, first := c.readPack(ctx, p)
 	if errors.Is(first, damage.Err) { // an encrypted block fails whole, though most of it may be right
 		data, _ = c.readPack(damage.Tolerate(ctx), p)
 	} else if first != nil {
 		return chunks, first
 	}
-	listed, err := batch.DecodePack(data)
+	listed, err := bucketformat.DecodePack(data)
 	if first == nil && err != nil {
 		first = damage.Errorf("%q in %s: %w", bucket.PackPath(p.Name), c.Bucket.Store, err)
 	}
@@ -134,12 +134,12 @@ var (
 )
 
 // verify compares a chunk's stored bytes with its digest. It decodes them in a buffer, which it returns.
-func verify(c *batch.Chunk, stored, buffer []byte, compressor *batch.Compressor) ([]byte, error) {
+func verify(c *bucketformat.Chunk, stored, buffer []byte, compressor *bucketformat.Compressor) ([]byte, error) {
 	data, err := compressor.Open(buffer, stored, c.Codec, c.Size)
 	if err != nil {
 		return buffer, err
 	}
-	if c.Codec != batch.Raw {
+	if c.Codec != bucketformat.Raw {
 		buffer = data
 	}
 	if c.Verify(data) != nil {
@@ -149,13 +149,13 @@ func verify(c *batch.Chunk, stored, buffer []byte, compressor *batch.Compressor)
 }
 
 // lists reports whether a pack's own list has a chunk in its place.
-func lists(listed []batch.Listed, c *batch.Chunk) bool {
-	i, found := slices.BinarySearchFunc(listed, c.Offset, func(l batch.Listed, offset int64) int { return cmp.Compare(l.Place.Offset, offset) })
+func lists(listed []bucketformat.Listed, c *bucketformat.Chunk) bool {
+	i, found := slices.BinarySearchFunc(listed, c.Offset, func(l bucketformat.Listed, offset int64) int { return cmp.Compare(l.Place.Offset, offset) })
 	return found && listed[i].Digest == c.Digest && listed[i].Place.Stored == c.Stored && listed[i].Place.Codec == c.Codec
 }
 
 // readPack returns as much of a pack as there is.
-func (c *checker) readPack(ctx context.Context, p batch.PackRef) ([]byte, error) {
+func (c *checker) readPack(ctx context.Context, p bucketformat.PackRef) ([]byte, error) {
 	if n, inLog := p.Name.LogNumber(); inLog && c.Bundled[n] != nil {
 		return c.Bundled[n], nil
 	}

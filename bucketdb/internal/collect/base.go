@@ -8,33 +8,33 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
 // expiry is what replaying the log finds out about its base.
 type expiry struct {
-	trusted  batch.Base      // that the log was read from
-	base     batch.Base      // that the GC leaves
-	snapshot *bucket.Encoded // of a new base, or nil
+	trusted  bucketformat.Base // that the log was read from
+	base     bucketformat.Base // that the GC leaves
+	snapshot *bucket.Encoded   // of a new base, or nil
 	// expiring says that the log is of format 3. Only then may it have a base or moves: a log that
 	// never forgot stays readable for every release.
 	expiring bool
 
 	// held has the packs that recent batches have emptied, which stay as they are.
-	held map[batch.Name]bool
+	held map[bucketformat.Name]bool
 	// ever has the packs that the log has named since the trusted base.
-	ever map[batch.Name]bool
+	ever map[bucketformat.Name]bool
 	// purged says that something was purged up to the base.
 	purged bool
 	// replaced has the snapshots of the batches after the trusted base.
 	replaced map[objectstore.Path]bool
 
-	sweptBefore int64                            // a batch up to which all are known to be tombstones, or trimmed
-	listed      map[int64]objectstore.ObjectMeta // the objects of the log that may not be tombstones yet
-	tombstones  map[int64]*batch.Tombstone       // of the batches that were read
-	batches     []int64                          // that become tombstones, the base's own first
+	sweptBefore int64                             // a batch up to which all are known to be tombstones, or trimmed
+	listed      map[int64]objectstore.ObjectMeta  // the objects of the log that may not be tombstones yet
+	tombstones  map[int64]*bucketformat.Tombstone // of the batches that were read
+	batches     []int64                           // that become tombstones, the base's own first
 }
 
 // replay reads the log up to its head, and chooses the base.
@@ -44,8 +44,8 @@ type expiry struct {
 // base counts only if the replay makes the same snapshot.
 func (c *collection) replay(ctx context.Context, head *batchlog.Batch) (err error) {
 	c.expiry = expiry{
-		expiring: head.Expiring, held: make(map[batch.Name]bool), ever: make(map[batch.Name]bool),
-		replaced: make(map[objectstore.Path]bool), tombstones: make(map[int64]*batch.Tombstone),
+		expiring: head.Expiring, held: make(map[bucketformat.Name]bool), ever: make(map[bucketformat.Name]bool),
+		replaced: make(map[objectstore.Path]bool), tombstones: make(map[int64]*bucketformat.Tombstone),
 	}
 	if c.trusted, err = c.bucket.TrustedBase(ctx, head); err != nil {
 		return err
@@ -161,7 +161,7 @@ func (c *collection) hold(l *batchlog.Batch) {
 
 // takeBase makes the state, which is that after batch n, the base: the log's own if that is of this
 // batch, and otherwise a new one.
-func (c *collection) takeBase(ctx context.Context, n int64, own batch.Base) (err error) {
+func (c *collection) takeBase(ctx context.Context, n int64, own bucketformat.Base) (err error) {
 	if err := c.state.Verify(ctx); err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func (c *collection) takeBase(ctx context.Context, n int64, own batch.Base) (err
 	if c.snapshot, err = c.bucket.Encode(ctx, c.state.State, bucket.Named, n); err != nil {
 		return err
 	}
-	c.base = batch.Base{Number: n, Snapshot: c.snapshot.Sum, Packs: int64(len(c.state.Packs)), Swept: c.swept()}
+	c.base = bucketformat.Base{Number: n, Snapshot: c.snapshot.Sum, Packs: int64(len(c.state.Packs)), Swept: c.swept()}
 	c.plan.Written += c.snapshot.Size
 	return nil
 }
@@ -185,7 +185,7 @@ func (c *collection) takeBase(ctx context.Context, n int64, own batch.Base) (err
 // swept returns a batch up to which all are tombstones.
 func (c *collection) swept() int64 {
 	n := c.sweptBefore
-	for n < c.trusted.Number && c.listed[n+1].Size == batch.TombstoneSize {
+	for n < c.trusted.Number && c.listed[n+1].Size == bucketformat.TombstoneSize {
 		n++
 	}
 	return n

@@ -42,7 +42,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -70,7 +70,7 @@ type Options struct {
 	Random         io.Reader
 	PackSize       int64 // in bytes
 	// Needed has packs that commits outside the log refer to. Run returns such a pack's error if no batch has ever named it.
-	Needed map[batch.Name]error
+	Needed map[bucketformat.Name]error
 }
 
 // Report is bucketdb.GCReport.
@@ -124,12 +124,12 @@ type collection struct {
 	expiry
 	trim trimming
 
-	named    map[batch.Name]bool      // the packs that stay
-	garbage  map[batch.Name]int64     // sizes of the packs to delete
-	emptied  map[batch.Name]int64     // and of those to delete once they are rewritten
-	steps    []repackStep             // that empty them
-	copies   []objectstore.ObjectMeta // snapshots and bundles to delete
-	archived bool                     // a pack could not be read, and that was said
+	named    map[bucketformat.Name]bool  // the packs that stay
+	garbage  map[bucketformat.Name]int64 // sizes of the packs to delete
+	emptied  map[bucketformat.Name]int64 // and of those to delete once they are rewritten
+	steps    []repackStep                // that empty them
+	copies   []objectstore.ObjectMeta    // snapshots and bundles to delete
+	archived bool                        // a pack could not be read, and that was said
 
 	mu      sync.Mutex // guards report and what follows while objects are removed
 	refusal error      // why the store did not delete an object
@@ -177,17 +177,17 @@ func (c *collection) makePlan(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	c.named = make(map[batch.Name]bool)
+	c.named = make(map[bucketformat.Name]bool)
 	maps.Copy(c.named, c.held)
 	for name := range c.state.Packs {
 		c.named[name] = true
 	}
-	maps.DeleteFunc(c.named, func(name batch.Name, _ bool) bool { return name.InLog() })
+	maps.DeleteFunc(c.named, func(name bucketformat.Name, _ bool) bool { return name.InLog() })
 	c.planRepack()
 	if err := c.findGarbage(ctx); err != nil {
 		return err
 	}
-	for _, sizes := range []map[batch.Name]int64{c.garbage, c.emptied} {
+	for _, sizes := range []map[bucketformat.Name]int64{c.garbage, c.emptied} {
 		for _, size := range sizes {
 			c.plan.Packs++
 			c.plan.Bytes += size
@@ -208,8 +208,8 @@ const lastTime = 1 << 47
 
 // findGarbage lists the packs, and finds those that no batch names and that are old enough.
 func (c *collection) findGarbage(ctx context.Context) error {
-	c.garbage = make(map[batch.Name]int64)
-	listed, ages := make(map[objectstore.Path]int64), make(map[batch.Name]time.Time)
+	c.garbage = make(map[bucketformat.Name]int64)
+	listed, ages := make(map[objectstore.Path]int64), make(map[bucketformat.Name]time.Time)
 	for meta, err := range c.bucket.Store.List(ctx, &objectstore.ListOptions{Prefix: bucket.PackPrefix}) {
 		if err != nil {
 			return err
@@ -259,7 +259,7 @@ func (c *collection) commitPlan(ctx context.Context) error {
 		}
 		c.report.Written += c.snapshot.Size
 	}
-	moves := new(batch.Batch)
+	moves := new(bucketformat.Batch)
 	for i, step := range c.steps {
 		if err := c.repack(ctx, step, moves); err != nil {
 			return err
@@ -270,7 +270,7 @@ func (c *collection) commitPlan(ctx context.Context) error {
 		if err := c.commit(ctx, moves, false); err != nil {
 			return err
 		}
-		moves = new(batch.Batch)
+		moves = new(bucketformat.Batch)
 	}
 	if c.snapshot == nil && len(moves.Retired) == 0 {
 		return nil
@@ -280,13 +280,13 @@ func (c *collection) commitPlan(ctx context.Context) error {
 
 // commit writes a batch with the packs, moves and retired packs of another, after whatever others
 // write meanwhile. The last one has the new base, and a horizon for the garbage.
-func (c *collection) commit(ctx context.Context, with *batch.Batch, last bool) error {
-	slices.SortFunc(with.Moves, func(a, b batch.Move) int { return cmp.Compare(a.Row, b.Row) })
-	slices.SortFunc(with.Retired, batch.Name.Compare)
+func (c *collection) commit(ctx context.Context, with *bucketformat.Batch, last bool) error {
+	slices.SortFunc(with.Moves, func(a, b bucketformat.Move) int { return cmp.Compare(a.Row, b.Row) })
+	slices.SortFunc(with.Retired, bucketformat.Name.Compare)
 	for {
 		b := c.log.Next()
 		b.Packs, b.Moves, b.Retired = with.Packs, with.Moves, with.Retired
-		if slices.ContainsFunc(b.Packs, func(p batch.PackRef) bool { return bucket.TimeOf(p.Name) <= b.Horizon }) {
+		if slices.ContainsFunc(b.Packs, func(p bucketformat.PackRef) bool { return bucket.TimeOf(p.Name) <= b.Horizon }) {
 			return errOtherGC
 		}
 		if last {
@@ -332,7 +332,7 @@ func (c *collection) horizon() (horizon int64) {
 }
 
 // append writes a batch. If somebody else's came in between, it reads those, and returns false.
-func (c *collection) append(ctx context.Context, b *batch.Batch) (written bool, err error) {
+func (c *collection) append(ctx context.Context, b *bucketformat.Batch) (written bool, err error) {
 	err = c.log.Append(ctx, b)
 	if err == nil {
 		c.races = batchlog.Restarts{}

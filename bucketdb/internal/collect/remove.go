@@ -12,7 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -53,7 +53,7 @@ func (c *collection) deletePacks(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(c.Workers)
 	maps.Copy(c.garbage, c.emptied)
-	for _, name := range slices.SortedFunc(maps.Keys(c.garbage), batch.Name.Compare) {
+	for _, name := range slices.SortedFunc(maps.Keys(c.garbage), bucketformat.Name.Compare) {
 		group.Go(func() error {
 			gone, err := c.delete(ctx, bucket.PackPath(name))
 			if err != nil {
@@ -74,9 +74,9 @@ func (c *collection) deletePacks(ctx context.Context) error {
 // planSweep lists the batches up to the base that are not known to be tombstones.
 func (c *collection) planSweep() {
 	for n := c.base.Number; n > c.sweptBefore; n-- {
-		if size := c.listed[n].Size; size != batch.TombstoneSize {
+		if size := c.listed[n].Size; size != bucketformat.TombstoneSize {
 			c.batches = append(c.batches, n)
-			c.plan.LogBytes += max(0, size-batch.TombstoneSize)
+			c.plan.LogBytes += max(0, size-bucketformat.TombstoneSize)
 		}
 	}
 	c.plan.Batches = int64(len(c.batches))
@@ -123,7 +123,7 @@ func (c *collection) expire(ctx context.Context, n int64) (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.report.Batches++
-	c.report.LogBytes += max(0, c.listed[n].Size-batch.TombstoneSize)
+	c.report.LogBytes += max(0, c.listed[n].Size-bucketformat.TombstoneSize)
 	return nil
 }
 

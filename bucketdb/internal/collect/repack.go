@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -30,7 +30,7 @@ const (
 
 // source is a pack that may be rewritten.
 type source struct {
-	*batch.PackUse
+	*bucketformat.PackUse
 	waste int64 // bytes that a pack of its chunks alone would save
 }
 
@@ -39,7 +39,7 @@ type repackStep []*source
 
 // planRepack chooses the packs to rewrite, and divides them into steps.
 func (c *collection) planRepack() {
-	c.emptied = make(map[batch.Name]int64)
+	c.emptied = make(map[bucketformat.Name]int64)
 	if !c.expiring {
 		return
 	}
@@ -59,7 +59,7 @@ func (c *collection) planRepack() {
 		}
 		if chunks > 0 {
 			c.plan.Named++
-			c.plan.Written += batch.PackSize(c.chunksOf(step))
+			c.plan.Written += bucketformat.PackSize(c.chunksOf(step))
 		}
 		c.steps = append(c.steps, step)
 		step, size, chunks = nil, 0, 0
@@ -68,7 +68,7 @@ func (c *collection) planRepack() {
 }
 
 // chunksOf returns the chunks of a step, in the order of its new pack.
-func (c *collection) chunksOf(step repackStep) (chunks []batch.Chunk) {
+func (c *collection) chunksOf(step repackStep) (chunks []bucketformat.Chunk) {
 	for _, s := range step {
 		chunks = append(chunks, c.state.ChunksIn(s.PackUse)...)
 	}
@@ -82,7 +82,7 @@ func (c *collection) choosePacks() []*source {
 	for _, use := range c.state.PackUses() {
 		s := &source{use, use.Size}
 		if len(use.Rows) > 0 {
-			s.waste = max(0, use.Size-batch.PackSize(c.state.ChunksIn(use)))
+			s.waste = max(0, use.Size-bucketformat.PackSize(c.state.ChunksIn(use)))
 		}
 		n, inLog := s.Name.LogNumber()
 		switch {
@@ -145,12 +145,12 @@ func (c *collection) isTiny(s *source) bool {
 var errUnreadable = errors.New("packs cannot be read")
 
 // repack writes the pack of a step, and adds it to a batch with its moves and retired packs.
-func (c *collection) repack(ctx context.Context, step repackStep, b *batch.Batch) (err error) {
+func (c *collection) repack(ctx context.Context, step repackStep, b *bucketformat.Batch) (err error) {
 	var data []byte
-	var places []batch.Place
+	var places []bucketformat.Place
 	chunks := c.chunksOf(step)
 	for len(chunks) > 0 {
-		data, places, err = batch.Repack(chunks, func(stored [][]byte) (err error) {
+		data, places, err = bucketformat.Repack(chunks, func(stored [][]byte) (err error) {
 			step, err = c.readSources(ctx, step, chunks, stored)
 			return err
 		})
@@ -175,9 +175,9 @@ func (c *collection) repack(ctx context.Context, step repackStep, b *batch.Batch
 	}
 	for i, place := range places {
 		place.Pack = len(b.Packs)
-		b.Moves = append(b.Moves, batch.Move{Row: chunks[i].Row, Place: place})
+		b.Moves = append(b.Moves, bucketformat.Move{Row: chunks[i].Row, Place: place})
 	}
-	b.Packs = append(b.Packs, batch.PackRef{Name: name, Size: int64(len(data))})
+	b.Packs = append(b.Packs, bucketformat.PackRef{Name: name, Size: int64(len(data))})
 	c.named[name] = true
 	c.report.Written += int64(len(data))
 	if c.Progress != nil {
@@ -188,8 +188,8 @@ func (c *collection) repack(ctx context.Context, step repackStep, b *batch.Batch
 
 // readSources copies the stored bytes of a step's chunks. Every chunk is verified on the way, since
 // its old pack is deleted. With errUnreadable it returns the sources that are left.
-func (c *collection) readSources(ctx context.Context, step repackStep, chunks []batch.Chunk, stored [][]byte) (repackStep, error) {
-	compressor, err := batch.NewCompressor()
+func (c *collection) readSources(ctx context.Context, step repackStep, chunks []bucketformat.Chunk, stored [][]byte) (repackStep, error) {
+	compressor, err := bucketformat.NewCompressor()
 	if err != nil {
 		return step, err
 	}
@@ -204,7 +204,7 @@ func (c *collection) readSources(ctx context.Context, step repackStep, chunks []
 			continue
 		}
 		group.Go(func() error {
-			err := c.bucket.Read(ctx, &request, compressor, func(chunk *batch.Chunk, bytes, data []byte) error {
+			err := c.bucket.Read(ctx, &request, compressor, func(chunk *bucketformat.Chunk, bytes, data []byte) error {
 				copy(into[len(into)-len(request.Chunks)], bytes)
 				return chunk.Verify(data)
 			})

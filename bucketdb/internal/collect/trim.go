@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -49,7 +49,7 @@ func (c *collection) planTrim(ctx context.Context) (err error) {
 			continue
 		}
 		old := c.KeepTombstones < 0 || !meta.LastModified.IsZero() && now.Sub(meta.LastModified) >= c.KeepTombstones
-		extends := n == t.upTo+1 && meta.Size == batch.TombstoneSize && old
+		extends := n == t.upTo+1 && meta.Size == bucketformat.TombstoneSize && old
 		// The base's own tombstone stays, since it vouches for the base.
 		if n >= c.trusted.Number || n > t.upTo && !extends {
 			break
@@ -81,10 +81,10 @@ func (c *collection) deleteTombstones(ctx context.Context) error {
 	if t.stored == nil {
 		return nil
 	}
-	to := batch.Trim{After: t.stored.After, UpTo: max(t.stored.UpTo, t.upTo)}
+	to := bucketformat.Trim{After: t.stored.After, UpTo: max(t.stored.UpTo, t.upTo)}
 	if to.After == 0 && c.snapshot != nil {
 		// Whoever has seen the base that this GC committed finds the trim's object.
-		to = batch.Trim{After: c.log.Last.Number, UpTo: c.log.Last.Number}
+		to = bucketformat.Trim{After: c.log.Last.Number, UpTo: c.log.Last.Number}
 	}
 	if to != t.stored.Trim {
 		err := c.bucket.Log.GrowTrim(ctx, t.stored, to)

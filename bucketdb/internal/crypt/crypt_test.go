@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/objectstore"
@@ -36,7 +36,7 @@ func (w whole) Put(ctx context.Context, path objectstore.Path, body objectstore.
 
 func newStore(store objectstore.Store) whole {
 	key := seal.Key(noise.Bytes(1, seal.KeySize))
-	return whole{store, New(store, key.Objects(batch.Identity{1}))}
+	return whole{store, New(store, key.Objects(bucketformat.Identity{1}))}
 }
 
 // stored returns an object as the store has it.
@@ -151,8 +151,8 @@ func TestNoOtherBytesPassForAnObject(t *testing.T) {
 // version is unchanged.
 func TestEncryptedObjectsAreReadForGood(t *testing.T) {
 	key, store := seal.Key([]byte("0123456789abcdef0123456789ABCDEF")), memory.New(nil)
-	id := batch.Identity{0xab, 0xcd}
-	if name := batch.KeyName(key.Name(id)).String(); name != "229979badb7b06c25d7f3774969de39d" {
+	id := bucketformat.Identity{0xab, 0xcd}
+	if name := bucketformat.KeyName(key.Name(id)).String(); name != "229979badb7b06c25d7f3774969de39d" {
 		t.Errorf("the key is called %s", name)
 	}
 	sealed, err := hex.DecodeString("c54c5112e4193e43edb8de19738c13407e1eb7c9c21fcec9ebd158adbe690a1afbe0a941510480445b2a")

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/replica"
 )
@@ -81,7 +81,7 @@ func (r *bulkRead) round(ctx context.Context) error {
 	}
 	var group errgroup.Group
 	group.SetLimit(getsTogether)
-	take := func(c *batch.Chunk, _, data []byte) error { return r.take(ctx, c, data) }
+	take := func(c *bucketformat.Chunk, _, data []byte) error { return r.take(ctx, c, data) }
 	exactly := r.exactly(ctx)
 	for i := range requests {
 		ctx := ctx
@@ -105,7 +105,7 @@ func (r *bulkRead) requests(ctx context.Context) (bucket.Requests, error) {
 		return nil, fileError{err}
 	}
 	moved.correct(there)
-	chunks, sizes := make([]batch.Chunk, 0, len(there)), make(map[batch.Name]int64)
+	chunks, sizes := make([]bucketformat.Chunk, 0, len(there)), make(map[bucketformat.Name]int64)
 	for i, w := range there {
 		if w.Places != nil {
 			chunks = append(chunks, chunkAt(&there[i]))
@@ -119,7 +119,7 @@ func (r *bulkRead) requests(ctx context.Context) (bucket.Requests, error) {
 }
 
 // take verifies a chunk, and hands it to the plan and to a file that keeps what it reads.
-func (r *bulkRead) take(ctx context.Context, c *batch.Chunk, data []byte) (err error) {
+func (r *bulkRead) take(ctx context.Context, c *bucketformat.Chunk, data []byte) (err error) {
 	r.settling.Lock()
 	w := r.left[c.Row]
 	r.settling.Unlock()

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -26,7 +26,7 @@ func confirm(ctx context.Context, b *bucket.Bucket, w replica.Whereabouts) error
 
 // holds reports whether the pack of a chunk is what the file knows.
 func holds(ctx context.Context, b *bucket.Bucket, w *replica.Whereabouts) (bool, error) {
-	n, inLog := batch.Name(w.Places.Pack).LogNumber()
+	n, inLog := bucketformat.Name(w.Places.Pack).LogNumber()
 	if !inLog {
 		meta, err := objectstore.Head(ctx, b.Store, bucket.PackPath(w.Places.Pack))
 		return meta.Size == w.Places.Size, err

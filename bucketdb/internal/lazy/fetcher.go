@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/internal/status"
@@ -47,7 +47,7 @@ type Fetcher struct {
 	moved, stored atomic.Pointer[locations]
 
 	mu         sync.Mutex
-	compressor *batch.Compressor // nil until it is needed
+	compressor *bucketformat.Compressor // nil until it is needed
 	closed     bool
 	flights    map[int64]*flight // by the chunk's row
 
@@ -164,11 +164,11 @@ func (f *Fetcher) Close() {
 	}
 }
 
-func (f *Fetcher) decompressor() (c *batch.Compressor, err error) {
+func (f *Fetcher) decompressor() (c *bucketformat.Compressor, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.compressor == nil {
-		f.compressor, err = batch.NewCompressor()
+		f.compressor, err = bucketformat.NewCompressor()
 	}
 	return f.compressor, err
 }

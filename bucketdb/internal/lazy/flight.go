@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/internal/silence"
@@ -118,7 +118,7 @@ func (f *Fetcher) endAll(flights []*flight, err error) {
 
 // fetch fetches the chunks of flights.
 func (f *Fetcher) fetch(all *bucket.Request, flights []*flight) {
-	err := f.run(f.ctx, all, func(_ *batch.Chunk, _, data []byte) error {
+	err := f.run(f.ctx, all, func(_ *bucketformat.Chunk, _, data []byte) error {
 		return f.deliver(f.ctx, flights[len(flights)-len(all.Chunks)], data)
 	})
 	if err != nil && f.ctx.Err() != nil {
@@ -156,7 +156,7 @@ func (f *Fetcher) try(ctx context.Context, all *bucket.Request, take bucket.Take
 	}
 	limited := silence.WithLimit(ctx, f.timeout)
 	defer limited.Stop()
-	err = b.Read(limited, all, compressor, func(c *batch.Chunk, stored, data []byte) error {
+	err = b.Read(limited, all, compressor, func(c *bucketformat.Chunk, stored, data []byte) error {
 		limited.Reset()
 		return take(c, stored, data)
 	})

@@ -38,7 +38,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/replica"
 )
@@ -144,7 +144,7 @@ func PlacesOf(requests bucket.Requests) (runs []replica.Places) {
 	return runs
 }
 
-func appendPlace(runs []replica.Places, c *batch.Chunk, packSize int64) []replica.Places {
+func appendPlace(runs []replica.Places, c *bucketformat.Chunk, packSize int64) []replica.Places {
 	if len(runs) == 0 || runs[len(runs)-1].Pack != c.Pack {
 		runs = append(runs, replica.Places{Pack: c.Pack, Size: packSize})
 	}
@@ -153,12 +153,12 @@ func appendPlace(runs []replica.Places, c *batch.Chunk, packSize int64) []replic
 	return runs
 }
 
-func placeOf(c *batch.Chunk) replica.Place {
+func placeOf(c *bucketformat.Chunk) replica.Place {
 	return replica.Place{Chunk: c.Row, Offset: c.Offset, Stored: c.Stored, Codec: byte(c.Codec)}
 }
 
 // Locator returns where a state has the chunks of a file.
-func Locator(s *batch.State) replica.Locator {
+func Locator(s *bucketformat.State) replica.Locator {
 	return func(own *catalog.Chunk) (catalog.Location, bool) {
 		c, found := s.Chunk(own.ID)
 		size, there := s.Packs[c.Pack]
@@ -230,7 +230,7 @@ func fetchMissing(ctx context.Context, file *replica.DB, keeper *replica.Keeper,
 		if err != nil {
 			return err
 		}
-		chunks, rows, sizes := make([]batch.Chunk, len(there)), make(map[int64]*catalog.Chunk), make(map[batch.Name]int64)
+		chunks, rows, sizes := make([]bucketformat.Chunk, len(there)), make(map[int64]*catalog.Chunk), make(map[bucketformat.Name]int64)
 		for i := range there {
 			w := &there[i]
 			if w.Places == nil {
@@ -240,7 +240,7 @@ func fetchMissing(ctx context.Context, file *replica.DB, keeper *replica.Keeper,
 			rows[w.Chunk.ID] = &w.Chunk
 			sizes[w.Places.Pack] = w.Places.Size
 		}
-		err = download(ctx, bucket.RequestsFor(chunks, sizes), func(c *batch.Chunk, _, data []byte) error {
+		err = download(ctx, bucket.RequestsFor(chunks, sizes), func(c *bucketformat.Chunk, _, data []byte) error {
 			return file.Add(ctx, keeper, rows[c.Row], data)
 		})
 		if err != nil {
@@ -250,16 +250,16 @@ func fetchMissing(ctx context.Context, file *replica.DB, keeper *replica.Keeper,
 }
 
 // chunkAt returns a chunk whose place is known.
-func chunkAt(w *replica.Whereabouts) batch.Chunk {
+func chunkAt(w *replica.Whereabouts) bucketformat.Chunk {
 	at, _ := w.Places.Find(w.Chunk.ID)
-	return batch.Chunk{
+	return bucketformat.Chunk{
 		Chunk: replica.Chunk{Row: w.Chunk.ID, Digest: w.Chunk.Digest, Size: w.Chunk.Size},
-		Pack:  w.Places.Pack, Offset: at.Offset, Stored: at.Stored, Codec: batch.Codec(at.Codec),
+		Pack:  w.Places.Pack, Offset: at.Offset, Stored: at.Stored, Codec: bucketformat.Codec(at.Codec),
 	}
 }
 
 // EachPack calls fn with the pack of each chunk of a partial file, perhaps repeatedly.
-func EachPack(ctx context.Context, file *replica.DB, fn func(batch.Name)) error {
+func EachPack(ctx context.Context, file *replica.DB, fn func(bucketformat.Name)) error {
 	for after := int64(0); ; {
 		chunks, err := file.Chunks(ctx, after, math.MaxInt64, fillPage)
 		if err != nil || len(chunks) == 0 {

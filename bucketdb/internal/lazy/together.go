@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -55,7 +55,7 @@ func (l *located) end() int64 { return l.at.Offset + l.at.Stored }
 
 // request returns the GET for what together returned.
 func request(near []located) bucket.Request {
-	r := bucket.Request{Pack: batch.PackRef{Name: near[0].Places.Pack, Size: near[0].Places.Size}}
+	r := bucket.Request{Pack: bucketformat.PackRef{Name: near[0].Places.Pack, Size: near[0].Places.Size}}
 	for i := range near {
 		r.Chunks = append(r.Chunks, chunkAt(&near[i].Whereabouts))
 	}

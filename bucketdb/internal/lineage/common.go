@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/replica"
 )
@@ -98,7 +98,7 @@ func (c *comparison) lastCommon(ctx context.Context, rows replica.Reader) (commo
 
 // recordsOf returns the transactions of a batch, which a forget may have taken from the state.
 func recordsOf(l *batchlog.Batch) replica.Reader {
-	s := batch.NewState()
+	s := bucketformat.NewState()
 	for _, r := range l.Rows.Records {
 		s.AddRecord(r)
 	}

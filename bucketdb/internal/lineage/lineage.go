@@ -34,7 +34,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -68,7 +68,7 @@ func AsLog(ctx context.Context, file File) (Log, error) {
 		return nil, err
 	}
 	tip, err := TipOf(ctx, file, at)
-	return fileLog{file, &batchlog.Batch{Batch: &batch.Batch{Number: 1, Before: at, After: at, Tip: tip}}}, err
+	return fileLog{file, &batchlog.Batch{Batch: &bucketformat.Batch{Number: 1, Before: at, After: at, Tip: tip}}}, err
 }
 
 type fileLog struct {
@@ -81,9 +81,9 @@ func (f fileLog) Get(context.Context, int64) (*batchlog.Batch, error) { return f
 func (f fileLog) Rows(context.Context) (replica.Reader, error)        { return f.file, nil }
 
 // TipOf returns a file's last rows up to a position. Those that it has forgotten are zero.
-func TipOf(ctx context.Context, file File, at replica.Position) (tip batch.Tip, err error) {
+func TipOf(ctx context.Context, file File, at replica.Position) (tip bucketformat.Tip, err error) {
 	record, chunk, payload, err := file.At(ctx, at)
-	tip = batch.Tip{Record: batch.RecordSum(record), Chunk: chunk, Payload: payload}
+	tip = bucketformat.Tip{Record: bucketformat.RecordSum(record), Chunk: chunk, Payload: payload}
 	if err == nil && at.Forgets > 0 {
 		tip.Forget, err = file.ForgetID(ctx, at.Forgets)
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -100,7 +100,7 @@ func HadTip(ctx context.Context, file File, local replica.Position, l *batchlog.
 	}
 	want := l.Summary().Fingerprint
 	tip, err := TipOf(ctx, file, l.After)
-	same := batch.Fingerprint(l.After, &tip) == want
+	same := bucketformat.Fingerprint(l.After, &tip) == want
 	if err != nil || same || local.Forgets == l.After.Forgets {
 		return same, err
 	}

@@ -1,4 +1,4 @@
-// Package batch encodes the objects of a database in a bucket.
+// Package bucketformat encodes the objects of a database in a bucket.
 // docs/formats-bucket.md describes them.
 //
 // Its nouns:
@@ -12,4 +12,4 @@
 //
 // Decoders accept exactly what encoders write, byte for byte. They allocate in
 // proportion to their input.
-package batch
+package bucketformat
