@@ -337,7 +337,7 @@ stardust_result stardust_db_check(stardust_db db, const stardust_watch *watch);
  * tree's directory into (0 is the root). options is 0 or a document with workers,
  * host, exclude (an array of gitignore patterns), and the booleans delete,
  * deleteExcluded, allowEmpty and strict. A deletion that looks like a mistake is
- * refused as a conflict, or listed in the report's warnings; see docs/guards.md.
+ * refused as a conflict, or listed in the report's warnings; see Guards in docs/cli.md.
  * The report, also with a failure, has directories, files, bytes, created,
  * updated, unchanged, skipped, failed and problems (the first 1000, each with
  * path, error and skipped; bytes of a path that are no UTF-8 are escaped). What
