@@ -34,7 +34,7 @@ func carry(e *env, label, did string, other open.Place, asJSON bool, run func(fu
 		return err
 	}
 	if report.ForgottenSince {
-		e.Notice("the bucket has forgotten some of this since, and a pull would erase it here too; to keep it, export it, or push the file to a new place")
+		e.Notice("the bucket has forgotten some of this since, and a pull would erase it here too; to keep it, export it, or push the file to a new remote")
 	}
 	if asJSON {
 		return e.PrintJSON(carriedReport(report))

@@ -40,18 +40,24 @@ func newCheckCommand(e *env) *cobra.Command {
 digest. The check is read-only and can run while others write. Any damage is listed,
 with the command to run next, and the exit code is then 1.
 
---repair first takes damaged content from COPY, which is another database, a bucket, or
-a directory with the original files. Without COPY a clone takes it from its bucket. If
-damage remains, a salvaged copy replaces the database, and the original is kept as
-FILE.damaged. With --accept-missing-log it also gives up the commits of a log that is
-missing or damaged, and keeps those that are left.
+--repair first replaces damaged content with intact content from COPY. That is another
+database, a bucket, or a directory with the original files. Without COPY, a clone uses
+the bucket that it came from. If damage remains, a salvaged copy replaces the database,
+and the original is kept as FILE.damaged.
 
-For a bucket's URL, check is fsck: it verifies the log and that every pack exists, and
-with --read every chunk. --repair mends the bucket from COPY, a file that was pushed
-there or cloned from it, or else from this machine's cache, which has all names and
-the latest content, or else from the newest snapshot that verifies. Commits that the
-cache has and the bucket has lost are damage too: --repair brings them back, and
---accept-missing-log gives them up. A repair repeats no forget and no purge.`,
+If FILE-wal is missing or damaged, add --accept-missing-log to the repair. The commits
+that can no longer be read from it are then lost. All others are kept.
+
+For a bucket's URL, check is the same as fsck. It verifies the bucket's log, and that
+every pack exists. With --read it also verifies every chunk.
+
+--repair then repairs the bucket from COPY, a file that was pushed there or cloned from
+it. Without COPY it uses this machine's cache, which has all names and the most recent
+content. Without a cache it uses the bucket's newest intact snapshot.
+
+If the bucket has lost commits that the cache still has, that counts as damage too.
+--repair brings those commits back, but repeats no forget and no purge among them.
+--accept-missing-log gives them up.`,
 		Example: `  stardust check photos.stardust
   stardust check --repair photos.stardust ~/Pictures
   stardust check s3://backups/home --read`,

@@ -21,20 +21,20 @@ func newCloneCommand(e *env) *cobra.Command {
 		Short: "Create a database file from a bucket or another file",
 		Long: `Create FILE from the database at FROM: a bucket URL, a directory, or a database
 file. The clone has the same tree, revisions and history (up to --at, if given), and
-everything in it is verified. FILE remembers its origin for pull and push, and
-appears only when complete. To resume an interrupted clone, run the same command
-again.
+everything in it is verified. FILE remembers FROM as its origin, which pull and push
+use by default. FILE appears only when complete. To resume an interrupted clone, run
+the same command again.
 
 With --lazy, content stays in the bucket. Names, history and sizes are available
-immediately; content is fetched on first read and kept. --keep SIZE limits it to
-about that size. stardust pull --keep all fetches the rest.
+immediately. Content is fetched when it is first read, and then kept. --keep SIZE limits
+the kept content to about that size. stardust pull --keep all fetches the rest.
 
 A clone of an encrypted file or bucket is encrypted with the same keys. --encrypt
 gives the clone its own keys: use it to encrypt a plain database or to rekey an
 encrypted one.
 
---salvage takes what is left of a damaged bucket, and lists what is not. The exit code
-is then 1, and FILE is a database of its own, which cannot push or pull there.`,
+--salvage takes what is left of a damaged bucket, and lists what is lost. The exit code
+is then 1. FILE is then a new database, which cannot push to that bucket or pull from it.`,
 		Example: `  stardust clone s3://backups/photos photos.stardust
   stardust clone s3://backups/photos before.stardust --at 1200
   stardust clone s3://backups/photos photos.stardust --keep 20GB

@@ -23,11 +23,12 @@ Copies made with cp or rsync --sparse keep the holes. On file systems without ho
 only the end is freed. A backup contains no free space.
 
 It is safe to interrupt compact and run it again. It exits with 1 if a reader keeps
-it from erasing something that was forgotten.
+it from erasing something that was forgotten. Run it again when that reader has ended.
 
-For a bucket's URL, compact is gc: it deletes the packs that nothing needs, and is
-safe beside other machines. A forget can be undone there for a day (--keep), so its
-space comes back with the first compact after that.`,
+For a bucket's URL, compact is the same as gc. It deletes the packs that nothing needs,
+and is safe while other machines use the bucket. It leaves what was forgotten less than
+a day ago (--keep), so that a mistake can be undone. The first compact after that day
+frees the space.`,
 		Example: `  stardust forget photos.stardust --keep-within 90d
   stardust compact photos.stardust
   stardust compact s3://backups/home`,

@@ -28,17 +28,21 @@ into the local directory DIR, which is created if missing.
 
 Identical files are left alone. Files that differ are reported, or overwritten with
 --replace. Each file is written atomically, and no name or link can cause a write
-outside DIR. --delete makes DIR match PATH exactly, but keeps extra files if
-something could not be exported or the backup is unfinished. It always keeps the
-database, its key files and what is on other file systems.
-Excluded files are not written, and are removed only with
---delete-excluded. --dry-run prints what would change.
+outside DIR. --dry-run prints what would change.
 
-Permissions, times and holes are restored; what exists already gets them with
---replace-metadata. Because the database may be untrusted, other metadata is
-restored only if listed in --preserve: owner, xattrs (user extended attributes),
-hardlinks, and privileges (setuid and setgid bits; with xattrs, also the other
-extended attributes). What was left out, or cannot be applied, is reported.
+--delete makes DIR match PATH exactly. It removes nothing if some file could not be
+exported, or if the last import into PATH is unfinished. It never removes the database,
+its key files, or anything on another file system. Excluded files are not written, and
+are removed only with --delete-excluded.
+
+New files and directories get their stored permissions, times and holes. Existing ones
+get their stored permissions and times with --replace-metadata.
+
+Because the database may be untrusted, other metadata is restored only if listed in
+--preserve: owner, xattrs (user extended attributes), hardlinks, and privileges (setuid
+and setgid bits; with xattrs, also the other extended attributes). The export reports
+what it left out or could not apply.
+
 To restore a machine, run it as root with --preserve all --numeric-ids.`,
 		Example: `  stardust export photos.stardust /tmp/photos
   stardust export work.stardust projects/app src --at 118 --replace
@@ -72,7 +76,7 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 				case hasCode(err, stardust.CodeOwnDirectory):
 					return ui.Usagef("%s", ui.Explain(err))
 				case hasCode(err, stardust.CodeUnfinishedRun):
-					return fmt.Errorf("nothing was removed, since that run is unfinished; --at %d removes what it lacks all the same", at.unfinished)
+					return fmt.Errorf("nothing was removed, since that run is unfinished; --at %d removes the local files that it lacks anyway", at.unfinished)
 				}
 				return err
 			})

@@ -39,42 +39,50 @@ type forget struct {
 func newForgetCommand(e *env) *cobra.Command {
 	var f forget
 	cmd := &cobra.Command{
-		Use:   "forget FILE [PLACE]",
+		Use:   "forget FILE [REMOTE]",
 		Short: "Forget old revisions, and free the space that only they used",
 		Long: `Permanently drop all revisions that no rule keeps, and free the content that only
-they used.
+they used. Try it with --dry-run first, which lists what would be kept and forgotten.
 
-Rules count runs. A run is one command, such as an import. The runs of one job are
-a series: the imports with the same host and destination, the puts to one path, or
-the runs with one --series. The rules apply to each series by itself, and also to
-all runs together. So a job that has stopped keeps its last runs, until --end-series
-ends its series. That takes its name, HOST:PATH, or PATH for all hosts.
+The rules count runs. A run is one command, such as an import. --keep-daily 7 keeps
+the newest run from each of the last seven days that have one, in the local time zone.
+Hours, weeks, months and years work the same way, and -1 means no limit.
+--keep-within 30d keeps every revision that was the latest at some moment of the last
+30 days. It takes a duration such as 90min, 36h, 30d, 8w, 6mo or 2y.
 
---keep-daily 7 keeps the newest run from each of the last seven days that have one,
-in the local time zone. Hours, weeks, months and years work the same way, and -1
-means no limit. --keep-within 30d keeps every state that was current in the last 30
-days. It takes a duration such as 90min, 36h, 30d, 8w, 6mo or 2y.
+So that one job cannot push out the backups of another, the runs of each job are counted
+separately, as a series. Imports from one host into one directory are a series. So are
+repeated puts to one path, and runs with the same --series. The rules are also applied
+to all runs together. A revision stays if either count keeps it.
 
-The latest revision always stays. So do tagged ones, those that a reader or a share
-link needs, and the last one that the file shared with each replica. --detach makes
-the file forget all of those places, or only PLACE; stardust info names them.
+A job that has stopped therefore keeps its last runs. To let them expire, give
+--end-series with the name of the series, with HOST:PATH, or with PATH for all hosts.
 
---in PATH drops only runs that import or put to PATH, or beneath it. --save stores
-the rules in the database: forget without rules then applies them, and so do serve,
-mount and watch. A rule saved with --in holds there in place of any general one.
+The latest revision always stays. So do tagged ones, and those that a reader or a share
+link needs. The file also keeps the last revision that it has in common with each
+remote, which is a bucket or file that it pushes to or pulls from. --detach REMOTE lets
+that revision expire. --detach alone does so for all remotes. stardust info lists the
+remotes, in the lines that begin with "place".
 
---path removes a path, or what matches a pattern, from every revision, the latest
-included. A stored path whose wildcards match other files is refused; --pattern is
-always a pattern.
---revision drops one revision. These and --end-series leave everything else, unless
-rules are given too.
+--save stores the rules in the database, as its policy. forget without rules then
+applies the policy, and so do serve, mount and watch.
 
-Content that no file ever referenced is kept unless --unnamed is given. Don't use it
-if a program looks up content by digest alone.
+--in PATH drops only runs that import or put to PATH, or beneath it. With --save, the
+rules become the policy of PATH, which replaces the general one for those runs.
 
-The bytes stay until compact, or --compact, erases them and returns the space. In a
-bucket that takes a day, in which the forget can be undone. A file passes a forget on
-with its next push. --dry-run lists what would be kept and forgotten.`,
+--path erases a path from every revision, including the latest. It also takes a pattern.
+If a file's name looks like a pattern that matches other files too, nothing is erased,
+and the error says what to type. --pattern always takes a pattern.
+
+--revision drops one revision, with the rest of its run. Without rules, --path,
+--revision and --end-series drop no other revision.
+
+Content that never belonged to a file is kept, unless you give --unnamed. Don't give
+that if a program looks up content by its digest alone.
+
+The forgotten bytes stay in the file until compact, or --compact, erases them and
+returns the space. The next push repeats the forget in the bucket. There it can be
+undone for a day, so compact frees the space only after that day.`,
 		Example: `  stardust forget photos.stardust --keep-last 3 --keep-daily 7 --keep-weekly 8 --dry-run
   stardust forget photos.stardust --keep-within 90d --keep-monthly -1 --save
   stardust forget homes.stardust --in /laptop2 --keep-daily 30 --save
@@ -113,16 +121,16 @@ with its next push. --dry-run lists what would be kept and forgotten.`,
 	flags.IntVar(&f.KeepWeekly, "keep-weekly", 0, "keep the newest run of each of this many weeks")
 	flags.IntVar(&f.KeepMonthly, "keep-monthly", 0, "keep the newest run of each of this many months")
 	flags.IntVar(&f.KeepYearly, "keep-yearly", 0, "keep the newest run of each of this many years")
-	flags.Var((*retention)(&f.KeepWithin), "keep-within", "keep every state that was current within this duration")
+	flags.Var((*retention)(&f.KeepWithin), "keep-within", "keep every revision that was the latest at some moment within this duration")
 	flags.StringVar(&f.In, "in", "", "drop only runs that import or put to this `path`, or beneath it")
 	flags.BoolVar(&f.Unnamed, "unnamed", false, "also free content that no file ever referenced")
 	flags.BoolVarP(&f.DryRun, "dry-run", "n", false, "only list what would be kept and forgotten")
-	flags.BoolVar(&f.Detach, "detach", false, "forget PLACE, or else the file's origin and all places that it was pushed to")
+	flags.BoolVar(&f.Detach, "detach", false, "stop keeping a revision for REMOTE; without REMOTE, detach all remotes, including the origin")
 	flags.String("series", "", "refused, with a list of the series")
 	flags.Lookup("series").Hidden = true
-	flags.StringArrayVar(&f.endSeries, "end-series", nil, "end this `series`, so that its runs count only among all runs; may be repeated")
+	flags.StringArrayVar(&f.endSeries, "end-series", nil, "end this `series` of a job that has stopped, so that its last runs can expire; may be repeated")
 	flags.Var(purgeFlag{&f.paths, false}, "path", "remove this path, or what matches this pattern as in .gitignore, from all history; may be repeated")
-	flags.Var(purgeFlag{&f.paths, true}, "pattern", "as --path, but always a pattern, also if a file has that name")
+	flags.Var(purgeFlag{&f.paths, true}, "pattern", "like --path, but always a pattern, even if a file has that name")
 	flags.Var(&f.revision, "revision", "forget this revision, and the other commits of its run")
 	flags.BoolVar(&f.save, "save", false, "store the rules in the database as its policy")
 	flags.BoolVar(&f.compact, "compact", false, "then give the space back, as stardust compact does")
@@ -137,9 +145,9 @@ func (f *forget) parseArguments(args []string) error {
 	f.DetachFrom = argument(args, 1)
 	switch {
 	case len(args) == 2 && !f.Detach:
-		return ui.Usagef("a second argument is the PLACE of --detach; --path removes files from the history")
+		return ui.Usagef("a second argument is the REMOTE of --detach; --path removes files from the history")
 	case len(args) == 2 && f.DetachFrom == "": // as from a variable that is not set
-		return ui.Usagef("PLACE is empty; stardust info names the places")
+		return ui.Usagef(`REMOTE is empty; stardust info lists the remotes, in the lines that begin with "place"`)
 	}
 	return nil
 }
@@ -272,7 +280,7 @@ func (f *forget) checkOthers(ctx context.Context, db *stardust.DB) error {
 	all, err := db.Series(ctx, nil)
 	for _, series := range all {
 		if series.Host != all[0].Host && series.Destination != all[0].Destination {
-			return ui.Usagef("--in / would thin the backups of every host; name one directory, such as %s, or leave --in out", ui.Quote(series.Destination))
+			return ui.Usagef("--in / would thin the backups of every host, and may come from an empty host name; name one directory, such as %s, or leave --in out", ui.Quote(series.Destination))
 		}
 	}
 	return err

@@ -61,10 +61,10 @@ func newFsckCommand(e *env) *cobra.Command {
 		Short: "Verify the database in a bucket",
 		Long: `Read the log of a database in a bucket, and check that every pack it references
 exists. With --read, also read all packs and verify every chunk against its digest.
-Any problems are listed, with the files that they cost, and the exit code is then 1.
+Any problems are listed, with the files that they affect, and the exit code is then 1.
 
---repair mends the bucket from a file that was pushed there or cloned from it: lost
-content is sent again, and a snapshot of the file replaces a damaged log.`,
+--repair repairs the bucket from a file that was pushed there or cloned from it. Lost
+content is sent again. A damaged log is replaced by a snapshot of the file's tables.`,
 		Example: `  stardust fsck s3://backups/photos
   stardust fsck s3://backups/photos --read
   stardust fsck s3://backups/photos --repair photos.stardust`,

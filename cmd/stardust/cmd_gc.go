@@ -97,27 +97,32 @@ func newGCCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gc URL",
 		Short: "Free the space of forgotten revisions and interrupted pushes in a bucket",
-		Long: `Delete the packs that no kept revision needs. Once something has been forgotten, also
-rewrite thin and tiny packs, and replace the old part of the log with a snapshot.
-gc first prints the forgets that it makes final, and what it will free. It is safe to
-interrupt gc, and to run it on any machine alongside pushes, pulls and other gc runs.
+		Long: `Free space in a bucket. gc deletes the packs of content that no kept revision needs.
+Once something has been forgotten, it also rewrites the packs that have much forgotten
+content, merges tiny ones, and replaces the old part of the log with a snapshot.
 
-What was forgotten less than --keep ago stays, and clone --at can still get it. A push
-that takes longer than --keep must resend its data; nothing else is lost.
+It first prints the forgets that can no longer be undone afterwards, and what it will
+free. It is safe to interrupt gc, and to run it on any machine alongside pushes, pulls
+and other gc runs.
 
---repack all rewrites every pack with any waste, so that no byte of what was forgotten
+What was forgotten less than --keep ago stays, and clone --at can still get it. If a
+push takes longer than --keep, gc may delete what it has sent so far. That data must
+then be sent again; nothing else is lost.
+
+--repack all rewrites every pack that has any forgotten content, so that no byte of it
 stays. --repack none reads no pack, which suits cold storage classes.
 
-Each batch of the old log leaves a tombstone of 100 bytes. With --keep-tombstones, gc
-deletes those of later batches once they are that old. Use it only if no release up to
-39de5140 uses the bucket: those can then lose commits. A replica that was away for
-longer may need a new clone.
+Each batch of the old log leaves a tombstone, an object of 100 bytes. --keep-tombstones
+deletes tombstones once they have that age. It does so only for batches that are written
+after its first use. A replica that was away for longer may need a new clone.
+Warning: do not give this flag if release 0.5 or an earlier one uses the bucket. Those
+releases can then lose commits.
 
-gc fails, and deletes nothing, if a pack that a clone needs is missing. It leaves a
-spare of all names, so that clone --salvage survives the loss of any one object.
+If a needed pack is missing, gc fails and deletes nothing. It also writes a spare copy
+of the tables, so that clone --salvage works after the loss of any one object.
 
-Unlike push, gc needs permission to delete, and to overwrite under log/. What a
-retention rule keeps stays until a later gc.`,
+Unlike push, gc needs permission to delete, and to overwrite under log/. Objects that
+the bucket has locked against deletion stay until a later gc.`,
 		Example: `  stardust gc s3://backups/photos --dry-run
   stardust gc s3://backups/photos
   stardust gc s3://backups/photos --repack all --keep 0`,

@@ -49,8 +49,11 @@ func newImportCommand(e *env) *cobra.Command {
 		Short: "Back up: copy local files and directories into the database",
 		Long: `Copy the contents of the local directory DIR into the database directory PATH (the
 root by default). FILE and PATH are created if missing. DIR may also be a single
-file. With --into PATH, every argument after FILE is such a source, and each is
-stored at its own path below PATH. A source that is missing fails alone.
+file.
+
+With --into PATH, every argument after FILE is a source. Each is stored at its own path
+below PATH, so /etc becomes PATH/etc. If one source is missing, the others are still
+imported.
 
 Content is stored only once. Files with unchanged content keep their revision;
 others get a new version. Files whose size, times and inode match an earlier import
@@ -61,12 +64,12 @@ not stop the import. To resume an interrupted import, run it again.
 --delete makes PATH match DIR exactly: missing files are removed, renamed files are
 moved, and the old state stays in the history. Patterns use gitignore syntax. The
 last match wins, so --include can override an earlier exclusion. With --into, a
-pattern that is a full path, such as /var/tmp, means that path alone.
+pattern that is a full path, such as /var/tmp, excludes just that path.
 
-Permissions, times, owners, hard links, extended attributes and holes are recorded.
---preserve narrows that to the first two, the holes, and what it lists: owner, xattrs
-(user extended attributes), hardlinks, and privileges (with xattrs, also the other
-extended attributes, such as access lists).`,
+Permissions, times and holes are always recorded. By default, so are owners, hard links
+and extended attributes. To record only some of those, list them in --preserve: owner,
+xattrs (user extended attributes), hardlinks, and privileges (with xattrs, also the
+other extended attributes, such as access lists).`,
 		Example: `  stardust import photos.stardust ~/Pictures
   stardust import work.stardust src projects/app --delete --exclude '*.o' --dry-run
   stardust import host.stardust /home /etc --into / --delete --detailed-exit-code`,

@@ -88,7 +88,7 @@ func readRetention(ctx context.Context, e *env, db *stardust.DB) (r retentionInf
 	}
 	r.Places, err = db.Places(ctx)
 	if err != nil {
-		e.Notice("cannot list the places: %s", ui.Explain(err))
+		e.Notice("cannot list the remotes: %s", ui.Explain(err))
 	}
 	for i := range r.Places {
 		r.Places[i].Name = open.Redacted(r.Places[i].Name)

@@ -17,8 +17,10 @@ func newKeyAddCommand(e *env) *cobra.Command {
 		Use:   "add FILE|URL",
 		Short: "Add a passphrase or an age recipient",
 		Long: `Add a passphrase, entered twice at the terminal or read from the first line of
---new-passphrase-file, or add an age recipient with --recipient. A file's next push
-adds the key to its bucket, unless that was given keys of its own with --encrypt.`,
+--new-passphrase-file, or add an age recipient with --recipient.
+
+The file's next push adds the key to its bucket too. That does not happen if the bucket
+got keys of its own with --encrypt. Give the bucket's URL as FILE to add a key there.`,
 		Example: `  stardust key add photos.stardust --label "in the safe"
   stardust key add photos.stardust --recipient age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p`,
 		Args: arguments(1, 1),

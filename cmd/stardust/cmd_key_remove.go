@@ -15,9 +15,11 @@ func newKeyRemoveCommand(e *env) *cobra.Command {
 		Use:   "remove FILE|URL NUMBER",
 		Short: "Remove a key, unless it is the last one",
 		Long: `Remove a key by its number, as shown by stardust key list. The last remaining key
-cannot be removed. Open the database with a key that stays: that proves that it works.
-A passphrase that was typed cannot remove itself; one from a file or variable does, with
-a warning. A file's next push removes the key from its bucket too.`,
+cannot be removed. The file's next push removes the key from its bucket too.
+
+Open the database with a key that will stay, so that you know that key works. If you
+type the passphrase that is to be removed, the command refuses. If that passphrase
+comes from a file or a variable, the command removes it and warns.`,
 		Example: `  stardust key remove photos.stardust 2`,
 		Args:    arguments(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -39,12 +39,14 @@ func newLogCommand(e *env) *cobra.Command {
 		Use:   "log FILE [PATH]",
 		Short: "Show the history of the database, or of one file or directory",
 		Long: `Show the database's runs and other commits, oldest first, and what each did: + created,
-- removed, > moved, ~ changed content, = patched. A bucket's log ends with the forgets
-that compact has not made final yet.
+- removed, > moved, ~ changed content, = changed attributes. A run is all the commits of
+one command. For a bucket, the list ends with the forgets that can still be undone.
 
-With PATH, show every version that the path had, also if programs saved it by renaming,
-or it was removed. --entity follows the one file or directory that has the path (at the
-revision of --at) through all of its names instead.`,
+With PATH, show every version that the path has had. That includes versions from before
+a removal, and those of programs that save by renaming a new file over the old one.
+
+--entity instead follows one file or directory through all of its names. It is the one
+that is at PATH now, or at the revision of --at.`,
 		Example: `  stardust log notes.stardust -n 5
   stardust log notes.stardust todo.txt`,
 		Args:    arguments(1, 2),

@@ -19,16 +19,19 @@ func newPullCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "pull FILE [FROM]",
 		Short: "Fetch new commits into a database",
-		Long: `Update FILE with new data from the database at FROM: a bucket URL, a directory, or a
-database file. FROM defaults to FILE's origin, or else to the one place that it was
-pushed to. Every chunk and every file's content is verified.
+		Long: `Update FILE with new data from the remote FROM: a bucket URL, a directory, or a database
+file. FROM defaults to the remote that FILE was cloned from. If there is none, and FILE
+was pushed to just one remote, that one is used. Every chunk and every file's content
+is verified. An interrupted pull keeps its progress, and the next one resumes.
 
-An interrupted pull keeps its progress, and the next one resumes. If the histories
-have diverged, nothing is changed and the error says where they diverged. With
---replay, FILE gets FROM's commits and then its own again, with new revisions. A
-file that both changed is kept twice, FILE's version as NAME.conflict-XXXXXXXX. Only a
-purge undoes a change of FROM, and a file that both had stays purged. The old database
-stays as FILE.diverged.
+If FILE and FROM each have commits that the other lacks, they have diverged. Nothing is
+changed then, and the error says where they diverged.
+
+--replay resolves that, as a rebase does in git. FILE gets FROM's commits, and then its
+own commits again, with new revisions. The old database stays as FILE.diverged. A file
+that both sides changed is kept twice, with FILE's version as NAME.conflict-XXXXXXXX.
+FROM's changes are never undone, with one exception: if both sides had a file and either
+has purged it, it stays purged.
 
 --keep changes how much content FILE holds from now on; see stardust clone.`,
 		Example: `  stardust pull photos.stardust

@@ -25,12 +25,15 @@ func newPushCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "push FILE [TO]",
 		Short: "Send new commits to a bucket or another file",
-		Long: `Send new data to the database at TO: a URL such as s3://bucket/path, a directory, or
-a database file. TO defaults to FILE's origin, or else to the one place that it was
-pushed to. The first push creates the database there. FILE may be in use.
+		Long: `Send new data to the remote TO: a URL such as s3://bucket/path, a directory, or a
+database file. The first push creates the database there. FILE may be in use.
 
-An interrupted push keeps its progress, and the next one resumes. If the histories
-have diverged, nothing is sent and the error says where they diverged.
+TO defaults to the remote that FILE was cloned from. If there is none, and FILE was
+pushed to just one remote, that one is used.
+
+An interrupted push keeps its progress, and the next one resumes. If FILE and TO each
+have commits that the other lacks, they have diverged. Nothing is sent then, and the
+error says where they diverged; see stardust pull --replay.
 
 An encrypted database stays encrypted in the bucket, with the same keys, unless
 --plain is given. With --encrypt, a new bucket is encrypted with its own keys,
@@ -97,7 +100,7 @@ func onlyPush(db *stardust.DB, file string) (open.Place, error) {
 	case err != nil:
 		return open.Place{}, err
 	case len(places) == 0, len(places) == 1 && (len(places[0]) > wholeName || !strings.ContainsAny(places[0], `/\`)):
-		return open.Place{}, ui.Usagef("%s has no recorded origin; name the other place, such as s3://bucket/path", ui.Quote(file))
+		return open.Place{}, ui.Usagef("%s has no recorded origin; name a remote, such as s3://bucket/path", ui.Quote(file))
 	case len(places) > 1:
 		return open.Place{}, ui.Usagef("%s was pushed to several places; name one of %q", ui.Quote(file), places)
 	}

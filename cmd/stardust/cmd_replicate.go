@@ -18,10 +18,12 @@ func newReplicateCommand(e *env) *cobra.Command {
 		Long: `Make FILE ready, run COMMAND, and push FILE's commits to URL until COMMAND has ended.
 This is meant as the entry point of a container.
 
-A missing FILE is restored from URL. An empty bucket is a first start, and gives an
-empty FILE. Wrong keys or an outage never do. A FILE that is behind catches up first.
-One that has diverged is left as it is, and COMMAND does not start. A FILE with
-commits also starts in an outage.
+A missing FILE is restored from URL. If the bucket is empty too, this is the first
+start, and FILE begins empty. Wrong keys or an outage never give an empty FILE.
+
+If the bucket has newer commits, FILE gets them first. If each has commits that the
+other lacks, FILE is left as it is, and COMMAND does not start. During an outage of
+the bucket, COMMAND starts only if FILE exists and has commits.
 
 Signals are passed on to COMMAND. When it and its workers have ended, the last commits
 are pushed. The exit code is COMMAND's, or 1 if that push did not succeed within

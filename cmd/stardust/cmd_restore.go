@@ -30,10 +30,13 @@ Changed files get a new version with their old content, and removed files and
 directories are recreated. Entries added since then are kept. No content is read or
 stored, so restoring is fast and needs no space for content.
 
---previous takes the place of --at for the version before the latest change: a file's
-last other content, or a directory as it was before the last run that changed it.
---deleted does so for a PATH that was deleted. A directory then comes back with the
-files that were deleted just before it.`,
+In place of --at, you can give --previous or --deleted.
+
+--previous undoes the latest change. A file gets the content that it had before. A
+directory gets its state from before the last command that changed something in it.
+
+--deleted brings back a PATH that was deleted. A directory comes back with the files
+that were deleted just before it.`,
 		Example: `  stardust restore notes.stardust todo.txt --previous
   stardust restore notes.stardust todo.txt --at 12
   stardust restore notes.stardust essays --at 40 --to old-essays
@@ -114,7 +117,7 @@ func runRestore(ctx context.Context, s *open.Session, e *env, path string, revis
 	}
 	e.Printf("Restored %s as it was at revision %d: %d created, %d changed, %d unchanged.\n",
 		e.Name(absolute(to)), revision, report.Created, report.Changed, report.Unchanged)
-	e.Notice("that is in the database; to write it to the local disk: stardust export FILE %s DIR --at %d", ui.ShellWord(absolute(path)), revision)
+	e.Notice("this restores within the database; to write it to the local disk: stardust export FILE %s DIR --at %d", ui.ShellWord(absolute(path)), revision)
 	if len(report.Conflicts) > 0 {
 		return errors.New(ui.Plural(int64(len(report.Conflicts)), "thing", "things") + " could not be restored; the others were")
 	}

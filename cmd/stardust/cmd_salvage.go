@@ -156,7 +156,7 @@ func printSalvage(e *env, r *stardust.SalvageReport, to string) {
 		e.Printf("The file left %s to its bucket; a new clone has the files that need them.\n", ui.Plural(r.MissingChunks, "chunk", "chunks"))
 	}
 	if !r.Replica {
-		e.Println("If the old file was pushed or cloned, the new one does not continue it: push it to a new place.")
+		e.Println("If the old file was pushed or cloned, the new one cannot use the same remote: push it to a new one.")
 	}
 	if n := len(r.Unsure) + len(r.Orphans); n > 0 {
 		e.Printf("In lost+found: %s not known to be the latest, %s without a name.\n",

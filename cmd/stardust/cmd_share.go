@@ -17,14 +17,18 @@ func newShareCommand(e *env) *cobra.Command {
 	var life time.Duration
 	cmd := &cobra.Command{
 		Use: "share ACCOUNTS PATH", Short: "Create a read-only link to a file or directory", GroupID: groupTransfer,
-		Long: `Create a link that lets anyone who has it read a file or directory through a server
-until it expires or that is deleted. It shows the current state, or a fixed revision
-with --at. The path must exist by now; a later file of its name is never shown.
-Once a server has seen the link, the revision of --at is not forgotten while it lasts.
+		Long: `Create a link that lets anyone who has it read a file or directory through a server.
+The link works until it expires, or until that file or directory is deleted. PATH must
+exist now. If another file later takes its name, the link does not show that one.
 
-share --list ACCOUNTS lists the links, also those made through the server.
-It leaves out those that a server has seen end.
-share --revoke ACCOUNTS LINK revokes one, by its ID or address; without LINK, all.`,
+The link shows the current state, or a fixed revision with --at. Once a server has seen
+the link, that revision is not forgotten until the link ends.
+
+share --list ACCOUNTS lists the links, including those made through the server. A link
+whose file was deleted stays in the list until a server has noticed that.
+
+share --revoke ACCOUNTS LINK revokes one link, by its ID or address. Without LINK, it
+revokes all links.`,
 		Example: `  stardust share accounts /photos/2026 --server https://files.example --expires 72h
   stardust share --list accounts
   stardust share --revoke accounts q3vx7k2mfa4d`,

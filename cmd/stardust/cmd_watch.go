@@ -55,18 +55,21 @@ func newWatchCommand(e *env) *cobra.Command {
 		Use:   "watch FILE DIR [PATH]",
 		Short: "Import a local directory's files as they change",
 		Long: `Import the local directory DIR into the database directory PATH (the root by
-default), then keep importing changes until interrupted. Changes in quick succession
-form a batch, and each batch is one commit unless it is very large. The database is
-open only while a batch is stored, or another command writes through watch. The form DIR
-FILE:/PATH is also accepted.
+default), then keep importing changes until interrupted. The form DIR FILE:/PATH is
+also accepted.
+
+Changes in quick succession form a batch, and each batch is one commit unless it is very
+large. watch has the database open only while it stores a batch, or while it stores the
+writes of another command. Other programs can write at all other times.
 
 With --delete, removals and renames in DIR are applied to PATH. Without it, nothing
 is ever removed from PATH. A file that changes while being read is retried in a
-later batch. If events are lost, because too much happens at once or a directory
-moves, or if a file with hard links changes, everything is rescanned.
+later batch.
 
-When interrupted, watch finishes the batch, stores pending changes, and exits with
-0.`,
+watch scans all of DIR again if it may have missed changes. That happens when too much
+changes at once, when a directory moves, or when a file with hard links changes.
+
+When interrupted, watch finishes the batch, stores pending changes, and exits with 0.`,
 		Example: `  stardust watch notes.stardust ~/notes --delete
   stardust watch work.stardust src projects/app --delete --exclude '*.o'`,
 		Args:    arguments(2, 3),

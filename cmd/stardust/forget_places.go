@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 )
 
-// readPlaces reads the file's places, and finds PLACE among them. Those of a bucket's cache are not the user's.
+// readPlaces reads the file's places, and finds REMOTE among them. Those of a bucket's cache are not the user's.
 func (f *forget) readPlaces(ctx context.Context, db *stardust.DB) (err error) {
 	if !f.inBucket {
 		f.places, err = db.Places(ctx)
@@ -64,7 +64,7 @@ func (f *forget) noticeOrigin(ctx context.Context, e *env, db *stardust.DB) {
 	}
 	keep, err := bucketdb.Kept(ctx, db)
 	if err == nil && keep != bucketdb.KeepAll {
-		e.Notice("the file keeps its origin, which has a part of its content; stardust pull --keep all fetches that")
+		e.Notice("the file keeps its origin, since some of its content is only there; run stardust pull --keep all, and then detach again")
 	}
 }
 

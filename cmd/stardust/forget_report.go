@@ -92,7 +92,7 @@ func (f *forget) print(e *env, s *open.Session, report *stardust.PurgeReport) {
 	}
 	f.printTotals(e, report)
 	for _, id := range f.endSeries {
-		e.Printf("%s the series %s; from now on, rules count its runs only among all runs.\n", f.tense("Ended", "Would end"), e.Name(id))
+		e.Printf("%s the series %s; from now on, newer runs of any job can make its runs expire.\n", f.tense("Ended", "Would end"), e.Name(id))
 	}
 	f.printPlaces(e)
 	if f.hasRules() || !f.given {

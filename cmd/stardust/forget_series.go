@@ -25,8 +25,8 @@ type jobFlags struct {
 }
 
 func (j *jobFlags) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&j.host, "host", "", "record this `name` as the machine's, by which forget tells jobs apart (default: its host name)")
-	cmd.Flags().StringVar(&j.series, "series", "", "give the job this `name`, by which forget knows it in place of its host and destination")
+	cmd.Flags().StringVar(&j.host, "host", "", "record this `name` in place of the host name; forget counts each host's backups separately")
+	cmd.Flags().StringVar(&j.series, "series", "", "give the job this `name`; forget counts runs with one name together, whatever their host and destination")
 }
 
 // runOptions returns those of a command's run.

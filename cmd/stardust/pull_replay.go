@@ -108,7 +108,7 @@ func printConflicts(e *env, conflicts []replay.Conflict) {
 		case c.Reason == replay.ReasonErased:
 			e.Printf("conflict: %s: the other side changed it, but this file has purged it, so a push erases it there too; export it from there first to keep it\n", name)
 		case c.Reason == replay.ReasonSpared:
-			e.Printf("conflict: %s: the other side put it where this file has purged; it stays, so purge it too if it must go\n", name)
+			e.Printf("conflict: %s: the other side put it at a path that you have purged; it stays, so purge it too if it must go\n", name)
 		case c.Reason == replay.ReasonTransaction && c.KeptAs == "":
 			e.Printf("conflict: %s: its transaction was left out as a whole\n", name)
 		case c.Reason == replay.ReasonTransaction:
@@ -116,7 +116,7 @@ func printConflicts(e *env, conflicts []replay.Conflict) {
 		case c.Reason == replay.ReasonExpired:
 			e.Printf("conflict: %s: left out, since its content is not in this file and has expired in the bucket\n", name)
 		case c.Reason == replay.ReasonPolicy:
-			e.Printf("conflict: both sides changed the retention policy of %s; the other side's holds; save yours again if you need it\n", name)
+			e.Printf("conflict: both sides changed the retention policy of %s; the other side's policy was kept; save yours again if you need it\n", name)
 		case c.KeptAs == "":
 			e.Printf("conflict: %s: this file's change was left out\n", name)
 		default:

@@ -201,7 +201,7 @@ func (o *Opener) OpenToServe(ctx context.Context, file string, options *stardust
 		return o.openForJob(ctx, file, container.JobServe, options)
 	}
 	if o.UsesBucket(file) {
-		o.Notice("it does not follow later writes to the bucket; a replica from stardust clone --lazy does, with --upstream")
+		o.Notice("it does not follow later writes to the bucket; to see those, make a file with stardust clone --lazy, and use that with --upstream")
 	}
 	db, err := o.openToRead(ctx, file, options)
 	if err == nil && db.replica != nil && db.replica.Held {
@@ -356,6 +356,6 @@ func (o *Opener) RecordPush(db *stardust.DB, to Place) {
 		err = bucketdb.RecordPush(db, name)
 	}
 	if err != nil {
-		o.Notice("the file does not record this push, so the next one has to name its place again: %s", ui.Explain(err))
+		o.Notice("the file does not record this push, so the next one has to name its remote again: %s", ui.Explain(err))
 	}
 }
