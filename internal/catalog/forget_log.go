@@ -22,7 +22,17 @@ func (r *rewriting) edit(entity int64, transactions ...int64) {
 func (r *rewriting) rewriteLog(c *changes) error {
 	ids := slices.Collect(maps.Keys(r.edited))
 	for _, g := range r.f.dropped {
-		ids = append(ids, g.first)
+		if r.edited[g.first] != nil {
+			continue
+		}
+		// Its facts stay, and may be very many. Only a record without any goes.
+		size, err := r.conn.number(`SELECT coalesce(max(length(record)), 0) FROM log WHERE id = ?`, g.first)
+		if err != nil {
+			return err
+		}
+		if size < longRecord {
+			ids = append(ids, g.first)
+		}
 	}
 	for _, id := range sortedSet(ids) {
 		var found *Transaction

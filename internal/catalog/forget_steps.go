@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+
+	"github.com/ncruces/go-sqlite3"
 )
 
 // A forget of many revisions must not hold up other writes. So it is planned on a snapshot, and
@@ -24,6 +26,15 @@ import (
 //  2. Between two commits, read what others have added since the last look (Steps.CatchUp).
 //  3. In the commit, read the rest of that, and take out what is in use (Steps.Confirm).
 //  4. Make the step (Tx.Forget), and note that it is done (Steps.Done).
+
+// A step writes again the log's record of each commit that began or ended one of its rows. The record
+// of an import is long. If no later step meets it, it counts as rows. Otherwise the step takes more rows,
+// so that all steps together cost only a few times as much as one forget would.
+const (
+	longRecord    = 16 << 10 // bytes
+	recordInRow   = 1 << 10  // bytes that cost as much as a row
+	repeatedInRow = 4 << 10  // bytes that are met again, for each row that a step may have
+)
 
 // ErrOutdated says that a plan cannot be carried on. A new one may be made.
 var ErrOutdated = errors.New("the database has changed since the forget was planned")
@@ -93,6 +104,8 @@ type due struct {
 	f                *Forgetting
 	payloads, chunks map[int64]int // by row
 	weights          []int         // in rows, by slot
+	// long has the sizes of the long records that a slot changes and a later one does too, by their transactions.
+	long map[int]map[int64]int
 }
 
 // of returns the slot of a row that ends at a revision: that of the last revision to go before it.
@@ -140,7 +153,45 @@ func (v *View) findDue(f *Forgetting) (*due, error) {
 	for i := range f.Chunks {
 		d.add(d.chunks, f.Chunks[i].ID)
 	}
-	return d, nil
+	return d, d.findLong(v)
+}
+
+// findLong sets long, and adds to weights.
+func (d *due) findLong(v *View) error {
+	sizes := make(map[int64]int)
+	err := v.conn.query(`SELECT id, length(record) FROM log WHERE length(record) >= ?`, func(s *sqlite3.Stmt) (bool, error) {
+		sizes[s.ColumnInt64(0)] = s.ColumnInt(1)
+		return true, nil
+	}, int64(longRecord))
+	slots := make(map[int64][]int) // that meet each
+	meet := func(revision, until int64) {
+		for _, id := range []int64{revision, until} {
+			if sizes[id] > 0 {
+				slots[id] = append(slots[id], d.of(until))
+			}
+		}
+	}
+	for _, version := range d.f.versions {
+		meet(version.Revision, version.until)
+	}
+	for _, note := range d.f.notes {
+		meet(note.Revision, note.until)
+	}
+	d.long = make(map[int]map[int64]int)
+	for id, all := range slots {
+		last := slices.Max(all)
+		d.weights[last] += sizes[id] / recordInRow
+		for _, slot := range all {
+			if slot == last {
+				continue
+			}
+			if d.long[slot] == nil {
+				d.long[slot] = make(map[int64]int)
+			}
+			d.long[slot][id] = sizes[id]
+		}
+	}
+	return err
 }
 
 // divide joins the slots into steps.
@@ -148,11 +199,21 @@ func (d *due) divide(rows int, joined func(revision int64) bool) []*Forgetting {
 	f := d.f
 	steps := []*Forgetting{{also: f.also}}
 	stepOf := make([]*Forgetting, len(d.weights))
-	weight := 0
+	weight, longBytes := 0, 0
+	met := make(map[int64]bool) // the long records of the last step
 	for slot, more := range d.weights {
 		isRevision := slot < len(f.dropped)
-		if weight > 0 && more > rows-weight && !(isRevision && joined(f.dropped[slot].first)) {
-			steps, weight = append(steps, &Forgetting{resumes: true}), 0
+		full := weight > 0 && more > max(rows, longBytes/repeatedInRow)-weight
+		if full && !(isRevision && joined(f.dropped[slot].first)) {
+			steps = append(steps, &Forgetting{resumes: true})
+			weight, longBytes = 0, 0
+			clear(met)
+		}
+		for id, size := range d.long[slot] {
+			if !met[id] {
+				met[id] = true
+				longBytes += size
+			}
 		}
 		step := steps[len(steps)-1]
 		stepOf[slot] = step

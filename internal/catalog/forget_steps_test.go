@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/noise"
 )
 
 // twin is one of two catalogs with the same random history.
@@ -104,4 +105,30 @@ func (w *twin) everything(t *testing.T) string {
 		})
 	})
 	return all
+}
+
+func TestStepsThatRewriteALongRecordAreFew(t *testing.T) {
+	const files, changes = 4000, 40
+	c := openTest(t)
+	first, second := publish(t, c, 1), publish(t, c, 2)
+	var facts []Fact
+	for entity := range int64(files) {
+		name := fmt.Sprintf("%x", noise.Bytes(uint64(entity), 32))
+		facts = append(append(facts, node(entity+1, 0, name)...), Digest(entity+1, AttributeDigest, first))
+	}
+	apply(t, c, files+1, facts...)
+	for i := range int64(changes) {
+		apply(t, c, files+2+i, Digest(i+1, AttributeDigest, second))
+	}
+	read(t, c, Live, func(v *View) error {
+		f, err := v.Forgetting([]int64{files + 1 + changes}, Exceptions{}, Also{})
+		if err != nil {
+			return err
+		}
+		steps, err := v.Plan(f, 2, func(int64) bool { return false })
+		if err == nil && (steps.Left() < 2 || steps.Left() > 5) {
+			t.Errorf("%d steps", steps.Left())
+		}
+		return err
+	})
 }
