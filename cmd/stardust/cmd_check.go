@@ -81,7 +81,7 @@ If the bucket has lost commits that the cache still has, that counts as damage t
 		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
 	jsonFlag(cmd, &c.json)
-	cmd.Flags().BoolVar(&c.repair, "repair", false, "mend the damage from COPY, and save the rest of a file")
+	cmd.Flags().BoolVar(&c.repair, "repair", false, "replace what is damaged with data from COPY; salvage a file if damage remains")
 	cmd.Flags().BoolVar(&c.read, "read", false, "for a bucket: read and verify all content, as is always done for a file")
 	return cmd
 }

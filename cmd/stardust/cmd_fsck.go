@@ -83,7 +83,7 @@ content is sent again. A damaged log is replaced by a snapshot of the file's tab
 		ValidArgsFunction: complete(e, completeLocal),
 	}
 	cmd.Flags().BoolVar(&f.read, "read", false, "read and verify all packs")
-	cmd.Flags().StringVar(&f.repair, "repair", "", "mend the bucket from this database `file`")
+	cmd.Flags().StringVar(&f.repair, "repair", "", "repair the bucket from this database `file`")
 	jsonFlag(cmd, &f.json)
 	return cmd
 }

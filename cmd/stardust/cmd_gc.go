@@ -74,7 +74,7 @@ func (g *collecting) addFlags(cmd *cobra.Command, scope string) {
 	usual := usualCollecting()
 	cmd.Flags().BoolVarP(&g.dryRun, "dry-run", "n", false, scope+"only report what would be deleted")
 	cmd.Flags().DurationVar(&g.keep, "keep", usual.keep, scope+"spare what was forgotten or written less than this long ago")
-	cmd.Flags().StringVar(&g.repack, "repack", usual.repack, scope+"which `packs` to rewrite without their waste: thin, all or none")
+	cmd.Flags().StringVar(&g.repack, "repack", usual.repack, scope+"which `packs` to rewrite without their forgotten content: thin, all or none")
 	jsonFlag(cmd, &g.json)
 }
 
@@ -141,7 +141,7 @@ the bucket has locked against deletion stay until a later gc.`,
 		ValidArgsFunction: complete(e, completeLocal),
 	}
 	g.addFlags(cmd, "")
-	cmd.Flags().Var(&g.tombstones, "keep-tombstones", "delete the tombstones of batches after this long (default: never)")
+	cmd.Flags().Var(&g.tombstones, "keep-tombstones", "delete the tombstones of batches after this long; unsafe if release 0.5 or earlier uses the bucket (default: never)")
 	return cmd
 }
 
