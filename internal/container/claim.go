@@ -268,7 +268,7 @@ func (k *claim) check() error {
 		k.checked.Store(now)
 	}
 	if k.lifted.Load() {
-		return fmt.Errorf("%w: this machine's claim %s was removed; close the database and open it again", ErrMoved, k.path())
+		return fmt.Errorf("%w: this machine's lock file %s was removed; close the database and open it again", ErrMoved, k.path())
 	}
 	return nil
 }

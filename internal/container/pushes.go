@@ -81,7 +81,7 @@ func (c *Container) SetPushes(places []string) error {
 
 func (c *Container) changePushes(change func(*pushList)) error {
 	if c.disk.claim.standsByWriter() {
-		return fmt.Errorf("%w: a writer on another machine has claimed it", ErrReadOnly)
+		return fmt.Errorf("%w: a writer on another machine has locked it", ErrReadOnly)
 	}
 	f, _, err := openFile(c.path, false)
 	if err != nil {
