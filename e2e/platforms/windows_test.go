@@ -227,6 +227,6 @@ func TestAnExportSparesADatabaseThatIsClaimed(t *testing.T) {
 	for _, name := range []string{"db", "db-stardust-claim", "db-wal", "extra", "extra-wal"} {
 		w.write("out/"+name, "")
 	}
-	w.run(0, `export db sub out --delete`, "in use on a share")
+	w.run(0, `export db sub out --delete`, "in use on a network file system")
 	w.holds("out", "db=", "db-stardust-claim=", "db-wal=", "kept=first", "left=second")
 }

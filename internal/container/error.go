@@ -77,7 +77,7 @@ func (e *LockedError) Error() string {
 		if e.Holder.Host != "" {
 			who = fmt.Sprintf("host %q (process %d)", e.Holder.Host, e.Holder.PID)
 		}
-		text := fmt.Sprintf("%s: %v: %s has it open, and a share serves one machine or mount at a time; close it there or wait longer; "+
+		text := fmt.Sprintf("%s: %v: %s has it open, and a network file system serves one machine or mount at a time; close it there or wait longer; "+
 			"if nothing there has it open any more, or if this file is a copy, remove %s", e.Path, ErrLocked, who, e.Claim)
 		if e.unclaimed {
 			return text

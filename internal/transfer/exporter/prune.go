@@ -214,7 +214,7 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 	}
 	if isClaimed(in, transfer.BaseOf(s.path)) {
 		s.stays = true
-		p.Skip(transfer.Join(p.base, s.path), errors.New("belongs to a database that is in use on a share; not removed"))
+		p.Skip(transfer.Join(p.base, s.path), errors.New("belongs to a database that is in use on a network file system; not removed"))
 		return nil, nil
 	}
 	if p.spared.has(info) {
