@@ -105,6 +105,13 @@ class Upkeep(Case):
                 time.sleep(0.05)
         self.assertRegex(log.output[0], "^INFO:stardust:applying the retention policy path=.* policy=")
 
+    def test_a_program_can_wait_for_all_of_its_threads(self):
+        before = set(threading.enumerate())
+        self.test_the_log_reaches_logging_while_the_program_does_nothing()
+        for thread in set(threading.enumerate()) - before:
+            thread.join(30)
+        self.assertFalse([thread for thread in threading.enumerate() if thread.name.startswith(("stardust-log", "Dummy"))])
+
     def test_a_warning_of_the_open_is_logged_at_once(self):
         self.open(shared=True)
         with self.assertLogs("stardust", "WARNING") as log:

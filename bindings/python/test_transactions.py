@@ -3,6 +3,7 @@
 import os
 import signal
 import tempfile
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
@@ -76,8 +77,30 @@ class Transactions(Case):
                 tx.mkdir(f"/d/{number}", parents=True)
         listing, walk = self.db.scandir("/d"), self.db.walk()
         next(listing), next(walk)
-        self.db.rmtree("/d")
+        other = threading.Thread(target=self.db.rmtree, args=("/d",))
+        other.start()
+        other.join()
         self.assertEqual((len(list(listing)), len(next(walk)[1])), (1499, 1500))
+
+    def test_a_walk_sees_the_writes_of_its_own_thread(self):
+        self.db.write_text("/A/B/x", "1")
+        seen = []
+        for top, directories, files in self.db.walk():
+            seen += files
+            for number, name in enumerate(directories):
+                directories[number] = name.lower()
+                self.db.rename(f"{top.rstrip('/')}/{name}", f"{top.rstrip('/')}/{name.lower()}")
+        self.assertEqual((seen, self.db.read_text("/a/b/x")), (["x"], "1"))
+
+    def test_listings_go_through_the_scandir_of_a_subclass(self):
+        class Hiding(stardust.Database):
+            def scandir(self, path="/"):
+                return (node for node in super().scandir(path) if node["name"] != "hidden")
+
+        with Hiding.temporary() as db:
+            db.write_text("/hidden", "")
+            db.write_text("/shown", "")
+            self.assertEqual((db.listdir(), list(db.walk())), (["shown"], [("/", [], ["shown"])]))
 
     def test_any_failure_commits_nothing(self):
         def swallowed(tx):

@@ -1,16 +1,19 @@
 """Passes the library's log on to the logger "stardust".
 
 The library's threads must not call Python: they log within commits, and while the interpreter exits.
-So one thread of Python's fetches the messages of all open databases.
+So one thread of Python's fetches the messages of all open databases. The module threading does not know
+of it, since a program may wait for all threads that it lists.
 """
 
 from __future__ import annotations
 
+import _thread
 import logging
 import threading
 import time
 from contextlib import suppress
 from sys import is_finalizing
+from typing import Any
 
 from ._calls import done
 from ._errors import Error
@@ -36,14 +39,14 @@ class _Follower:
 
     def follow(self, handle: int) -> None:
         """Logs what the open has said, and from now on the rest."""
-        _fetch(handle)
+        _emit(_fetch(handle))
         with self._lock:
             self._handles.add(handle)
             if self._is_running:
                 return
             self._is_running = True
         try:
-            threading.Thread(target=self._run, name="stardust-log", daemon=True).start()
+            _thread.start_new_thread(self._run, ())
         except RuntimeError:  # the interpreter is exiting
             self._is_running = False
 
@@ -51,7 +54,7 @@ class _Follower:
         """Logs the last messages of a database that is about to be closed."""
         self._handles.discard(handle)
         if not is_finalizing():  # the modules that a fetch needs may be gone by then
-            _fetch(handle)
+            _emit(_fetch(handle))
 
     def _run(self) -> None:
         while True:
@@ -60,14 +63,22 @@ class _Follower:
                 if not self._handles:
                     self._is_running = False
                     return
-            for handle in self._handles.copy():
-                _fetch(handle)
+            entries = [entry for handle in self._handles.copy() for entry in _fetch(handle)]
+            if entries:  # logging would make threading list this thread for good
+                with suppress(RuntimeError):  # the interpreter is exiting
+                    threading.Thread(target=_emit, args=(entries,), name="stardust-log", daemon=True).start()
 
 
-def _fetch(handle: int) -> None:
-    with suppress(Error):  # another thread has closed it
-        for entry in done(c.db_take_log(handle)) or ():
-            _logger.log(_LEVELS[entry["level"]], "%s", entry["message"])
+def _fetch(handle: int) -> list[Any]:
+    try:
+        return done(c.db_take_log(handle)) or []
+    except Error:  # another thread has closed it
+        return []
+
+
+def _emit(entries: list[Any]) -> None:
+    for entry in entries:
+        _logger.log(_LEVELS[entry["level"]], "%s", entry["message"])
 
 
 log = _Follower()

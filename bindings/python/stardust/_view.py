@@ -7,7 +7,7 @@ import io
 import os
 import posixpath
 import sys
-from contextlib import nullcontext
+from contextlib import ExitStack, nullcontext
 from typing import Any, Callable, ContextManager, Iterator, cast
 
 from ._calls import Owner, done, integer, text, tree_path
@@ -41,6 +41,10 @@ class Reader(Owner):
     def _at_one_revision(self) -> ContextManager[Reader]:
         """Lends a reader of the same files that no other writer changes."""
         return nullcontext(self)
+
+    def _own_writes(self) -> int:
+        """Returns a number that changes whenever this thread writes through this object."""
+        return 0
 
     def read_bytes(self, path: Path) -> bytes:
         return self.read_version(path)[0]
@@ -105,14 +109,24 @@ class Reader(Owner):
         yield from self._list(path, after, most)
 
     def listdir(self, path: Path = "/", *, after: str = "", limit: int | None = None) -> list[str]:
-        return [node["name"] for node in self.scandir(path, after=after, limit=limit)]
+        whole = not after and limit is None  # a subclass may have a scandir that takes only a path
+        nodes = self.scandir(path) if whole else self.scandir(path, after=after, limit=limit)
+        return [node["name"] for node in nodes]
 
     def walk(self, top: Path = "/") -> Iterator[tuple[str, list[str], list[str]]]:
-        """Yields what os.walk does, from the top down. All is of one revision."""
+        """Yields what os.walk does, from the top down.
+
+        All is of one revision. If the walking thread itself writes, the walk goes on at the latest one.
+        """
         with tree_path(top) as name:
             waiting = [name.decode()]
-        with self._at_one_revision() as view:
+        overridden = type(self).scandir is not Reader.scandir  # a snapshot would bypass it
+        view, writes = self, None
+        with ExitStack() as held:
             while waiting:
+                if writes != self._own_writes() and not overridden:
+                    held.close()
+                    view, writes = held.enter_context(self._at_one_revision()), self._own_writes()
                 path = waiting.pop()
                 directories: list[str] = []
                 files: list[str] = []
