@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 	"testing"
 
 	"github.com/stardustdb/stardust"
@@ -120,20 +121,21 @@ func (r *stepsRun) play() {
 	for name := range maps.Clone(r.latest) {
 		r.putAt(name, r.small())
 	}
-	steps, acting := 0, false
-	stardust.SetPace(r.db, 6, func() {
-		if acting || r.Failed() {
-			return
-		}
-		steps++
-		acting = true
-		r.act(steps)
-		r.verify(r.db)
-		acting = false
-	})
 	ctx, cancel := context.WithCancel(r.Context())
 	r.cancel = cancel
+	steps := 0
+	var acting sync.Mutex
+	stardust.SetPace(r.db, 6, func() {
+		if r.Failed() || !acting.TryLock() {
+			return
+		}
+		defer acting.Unlock()
+		steps++
+		r.act(steps)
+		r.verify(r.db)
+	})
 	_, err := r.caller.Forget(ctx, &stardust.ForgetOptions{Stored: true})
+	acting.Lock() // a guest that is interrupted does not wait for its holder
 	interrupted := ctx.Err() != nil
 	if !interrupted {
 		r.must(err)

@@ -115,7 +115,8 @@ type RetainedRevision struct {
 // It first checks all tables, and then forgets in short commits, the oldest revisions first. Other
 // writes go on. What they tag, pin or use meanwhile stays. After an error or a crash the history is
 // valid, but only a part may be forgotten: call it again. With Revision, Detach, DetachFrom or an
-// upstream it is one commit, for which other writes wait. It takes memory for each version and chunk it removes.
+// upstream it is one commit, for which other writes wait. So is [DB.EndSeries].
+// It takes memory for each version and chunk it removes.
 //
 // It returns StatusInvalidArgument when the options keep nothing;
 // StatusEvaluationFailed when the tables are damaged (nothing is changed

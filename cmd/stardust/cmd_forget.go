@@ -319,7 +319,7 @@ func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
 	}
 	report, err := f.apply(ctx, e, s.DB, options)
 	if err != nil {
-		return ui.Stopped(ctx, err, "nothing was forgotten")
+		return ui.Stopped(ctx, err, "the history is valid, and a part of it may be forgotten; run the command again to finish")
 	}
 	f.noticeOrigin(ctx, e, s.DB)
 	if f.inBucket { // these count what the cache has

@@ -22,7 +22,7 @@ const (
 	PinHistory
 	// PinPayloads is of a payload's row that is being copied, with all before it.
 	PinPayloads
-	// PinForget is held by a forget from its look at the pins to its commit. The number tells one commit from the next.
+	// PinForget is held by a forget from its look at the pins to its commit. The number says which revisions it leaves.
 	PinForget
 	// PinOpen is of the row of a payload that a reader has open.
 	PinOpen

@@ -29,11 +29,6 @@ func (e *Engine) Backup(ctx context.Context, path string, progress func(ChunkPro
 	if err := cmp.Or(checkNew(path, "a backup"), ctx.Err()); err != nil {
 		return err
 	}
-	unpin, err := e.PinAll(ctx)
-	if err != nil {
-		return err
-	}
-	defer unpin()
 	b := backup{engine: e, report: progress}
 	return writeDraft(path, e.options.Logger, e.Container.Sealing(), func(target *File) error { return b.write(ctx, target) })
 }
@@ -54,7 +49,7 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	if err != nil {
 		return err
 	}
-	err = b.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+	unpin, err := b.engine.pinAllOf(ctx, func(v *catalog.View) error {
 		totals, err := v.ChunkTotals()
 		if err != nil {
 			return err
@@ -65,6 +60,7 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	if err != nil {
 		return err
 	}
+	defer unpin()
 	pushes, err := b.engine.Container.Pushes()
 	if err == nil {
 		err = target.Container.SetPushes(pushes)

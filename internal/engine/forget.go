@@ -99,9 +99,10 @@ func (e *Engine) Forget(ctx context.Context, o ForgetOptions) (*ForgetReport, er
 }
 
 // mayTakeSteps reports whether others may commit between the plan and its end. A purge must see the
-// latest state to take all of a path. The other two override pins, which the steps respect.
+// latest state to take all of a path. A series that has ended cannot be named in a second
+// try. The others override pins, which the steps respect.
 func (o *ForgetOptions) mayTakeSteps() bool {
-	return o.Purge == nil && o.Revisions == nil && !o.Detach && o.DetachFrom == ""
+	return o.Purge == nil && o.EndSeries == nil && o.Revisions == nil && !o.Detach && o.DetachFrom == ""
 }
 
 // forgetting is one forget under way.
@@ -144,7 +145,7 @@ func (f *forgetting) run(ctx context.Context) error {
 // runAtOnce plans within the one commit, while all other writes wait.
 func (f *forgetting) runAtOnce(ctx context.Context) error {
 	e := f.engine
-	defer e.announceForget()()
+	defer e.announceForget(0)()
 	if e.guest != nil {
 		return f.runAsGuest(ctx)
 	}

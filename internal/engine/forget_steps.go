@@ -271,7 +271,7 @@ func (s *stepper) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer e.announceForget()()
+	defer e.announceForget(s.steps.KeepsFrom())()
 	f := forgetting{engine: e}
 	var mark catalog.ForgetMark
 	var refusal error // which costs the other writes of its group nothing

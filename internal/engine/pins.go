@@ -34,7 +34,7 @@ func (e *Engine) Pin(revision int64) (unpin func()) {
 // *catalog.ForgottenError if the revision is gone by then.
 func (e *Engine) PinSurely(ctx context.Context, revision int64) (unpin func(), err error) {
 	unpin = e.Pin(revision)
-	err = e.awaitForgets(ctx)
+	err = e.awaitForgets(ctx, revision)
 	if err == nil {
 		err = e.Catalog.Read(ctx, revision, func(*catalog.View) error { return nil })
 	}
@@ -48,6 +48,11 @@ func (e *Engine) PinSurely(ctx context.Context, revision int64) (unpin func(), e
 // PinAll keeps all revisions and payloads that there are now until unpin is called, for a caller
 // that copies them. Later ones may still be forgotten.
 func (e *Engine) PinAll(ctx context.Context) (unpin func(), err error) {
+	return e.pinAllOf(ctx, func(*catalog.View) error { return nil })
+}
+
+// pinAllOf is PinAll that calls read with the very state that it has pinned.
+func (e *Engine) pinAllOf(ctx context.Context, read func(*catalog.View) error) (unpin func(), err error) {
 	pin := func(revision, payload int64) func() {
 		history := e.Container.Pin(container.PinHistory, revision)
 		payloads := e.Container.Pin(container.PinPayloads, payload)
@@ -56,31 +61,47 @@ func (e *Engine) PinAll(ctx context.Context) (unpin func(), err error) {
 			payloads()
 		}
 	}
-	defer pin(container.LastPin, container.LastPin)() // while it is not known how far they reach
-	if err := e.awaitForgets(ctx); err != nil {
+	unpin = pin(container.LastPin, container.LastPin) // while it is not known how far they reach
+	err = e.awaitForgets(ctx, 0)
+	if err == nil {
+		err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+			at, err := v.Position()
+			if err != nil {
+				return err
+			}
+			wider := unpin
+			unpin = pin(at.Transaction, at.Payload)
+			wider()
+			return read(v)
+		})
+	}
+	if err != nil {
+		unpin()
 		return nil, err
 	}
-	err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		at, err := v.Position()
-		if err == nil {
-			unpin = pin(at.Transaction, at.Payload)
-		}
-		return err
-	})
-	if err != nil && unpin != nil {
-		unpin()
+	return unpin, nil
+}
+
+// The number of a forget's pin is the first revision from which all stay, times forgetTurns, plus a
+// count that tells one commit from the next. If any revision may go, it is the count alone.
+const forgetTurns = 256
+
+// announceForget makes new readers of earlier revisions than keepsFrom wait until end is called. With
+// zero, all wait. Call it before a forget's commit looks at the pins.
+func (e *Engine) announceForget(keepsFrom int64) (end func()) {
+	if keepsFrom >= container.LastPin/forgetTurns {
+		keepsFrom = 0
 	}
-	return unpin, err
+	return e.Container.Pin(container.PinForget, keepsFrom*forgetTurns+e.forgets.Add(1)%forgetTurns)
 }
 
-// announceForget makes new readers wait until end is called. Call it before a forget's commit looks at the pins.
-func (e *Engine) announceForget() (end func()) {
-	return e.Container.Pin(container.PinForget, e.forgets.Add(1))
-}
-
-// awaitForgets waits for the commits of forgets that may have looked at the pins already. Later ones see the caller's pin.
-func (e *Engine) awaitForgets(ctx context.Context) error {
+// awaitForgets waits for the commits of forgets that may have looked at the pins already, and may take a
+// revision or a later one. Later commits see the caller's pin.
+func (e *Engine) awaitForgets(ctx context.Context, revision int64) error {
 	awaited, _ := e.Container.Pins(container.PinForget) // it fails only on a medium without locks, where nobody writes
+	awaited = slices.DeleteFunc(awaited, func(pin container.PinRange) bool {
+		return pin.First >= forgetTurns && pin.Last/forgetTurns <= revision
+	})
 	for polls := 0; len(awaited) > 0 && polls < forgetPolls; polls++ {
 		if err := clock.Sleep(ctx, forgetPoll); err != nil {
 			return err
