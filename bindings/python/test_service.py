@@ -124,7 +124,17 @@ class Calls(Case):
         """Runs it in the test's directory, which is also the one for temporary files."""
         directory = os.path.dirname(self.path)
         env = {**os.environ, "TMPDIR": directory, "PYTHONPATH": os.path.dirname(os.path.dirname(stardust.__file__))}
-        return subprocess.run([sys.executable, "-c", "import stardust; " + program], cwd=directory, env=env, check=True, capture_output=True)
+        return subprocess.run([sys.executable, "-c", "import stardust; " + program], cwd=directory, env=env, check=True, capture_output=True, timeout=300)
+
+    def test_a_finalizer_can_write_while_the_program_ends(self):
+        self.run_program(
+            "\nclass Cache:"
+            "\n    def __init__(self): self.db = stardust.Database('other', write_timeout=60)"
+            "\n    def __del__(self): self.db.write_bytes('/state', b'saved')"
+            "\ncache = Cache()"
+        )
+        with stardust.Database(os.path.join(os.path.dirname(self.path), "other")) as db:
+            self.assertEqual(db.read_bytes("/state"), b"saved")
 
     def test_a_program_that_ends_with_messages_in_the_log_prints_nothing(self):
         program = (

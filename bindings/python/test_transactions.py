@@ -3,7 +3,6 @@
 import os
 import signal
 import tempfile
-import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
@@ -77,12 +76,10 @@ class Transactions(Case):
                 tx.mkdir(f"/d/{number}", parents=True)
         listing, walk = self.db.scandir("/d"), self.db.walk()
         next(listing), next(walk)
-        other = threading.Thread(target=self.db.rmtree, args=("/d",))
-        other.start()
-        other.join()
+        self.db.rmtree("/d")
         self.assertEqual((len(list(listing)), len(next(walk)[1])), (1499, 1500))
 
-    def test_a_walk_sees_the_writes_of_its_own_thread(self):
+    def test_a_walk_follows_the_directories_that_its_caller_renames(self):
         self.db.write_text("/A/B/x", "1")
         seen = []
         for top, directories, files in self.db.walk():

@@ -108,7 +108,6 @@ class Database(Writable):
     def _prepare(self, opening: Opening) -> None:
         self._opening = opening
         self._callbacks = threading.local()
-        self._thread = threading.local()  # writes counts the calls of _writer
         self._uploads: weakref.WeakSet[Upload] = weakref.WeakSet()  # the files that were opened for writing
         self._reads_only = False  # until the first write; see _reopen
         self._earlier: Handle | None = None  # what it read with until then
@@ -134,11 +133,7 @@ class Database(Writable):
                 if not self._reads_only:
                     self._note_writer()
 
-    def _own_writes(self) -> int:
-        return getattr(self._thread, "writes", 0)
-
     def _writer(self) -> int:
-        self._thread.writes = self._own_writes() + 1
         handle = self._live()
         if not self._reads_only or self._opening.options.get("readOnly"):
             return handle

@@ -42,7 +42,7 @@ class _Follower:
         _emit(_fetch(handle))
         with self._lock:
             self._handles.add(handle)
-            if self._is_running:
+            if self._is_running or is_finalizing():
                 return
             self._is_running = True
         try:

@@ -42,10 +42,6 @@ class Reader(Owner):
         """Lends a reader of the same files that no other writer changes."""
         return nullcontext(self)
 
-    def _own_writes(self) -> int:
-        """Returns a number that changes whenever this thread writes through this object."""
-        return 0
-
     def read_bytes(self, path: Path) -> bytes:
         return self.read_version(path)[0]
 
@@ -116,21 +112,24 @@ class Reader(Owner):
     def walk(self, top: Path = "/") -> Iterator[tuple[str, list[str], list[str]]]:
         """Yields what os.walk does, from the top down.
 
-        All is of one revision. If the walking thread itself writes, the walk goes on at the latest one.
+        All is of one revision. If the caller adds a name to the directories, as after renaming one, the
+        walk goes on at the latest revision.
         """
         with tree_path(top) as name:
             waiting = [name.decode()]
         overridden = type(self).scandir is not Reader.scandir  # a snapshot would bypass it
-        view, writes = self, None
+        view, is_stale = self, True
         with ExitStack() as held:
             while waiting:
-                if writes != self._own_writes() and not overridden:
+                if is_stale and not overridden:
                     held.close()
-                    view, writes = held.enter_context(self._at_one_revision()), self._own_writes()
+                    view = held.enter_context(self._at_one_revision())
                 path = waiting.pop()
                 directories: list[str] = []
                 files: list[str] = []
                 for node in view.scandir(path):
                     (files if node["kind"] == "file" else directories).append(node["name"])
+                listed = set(directories)
                 yield path, directories, files
+                is_stale = not listed.issuperset(directories)
                 waiting.extend(posixpath.join(path, directory) for directory in reversed(directories))

@@ -8,6 +8,7 @@ import threading
 from concurrent.futures import Future
 from ctypes import byref
 from functools import partial
+from sys import is_finalizing
 from typing import Any, Callable, Optional
 
 from ._calls import Owner, done
@@ -143,6 +144,8 @@ class Watch:
 
 def _start(work: Callable[[], None]) -> bool:
     """Starts a thread, unless the interpreter is exiting."""
+    if is_finalizing():  # before Python 3.12, start would wait for good
+        return False
     try:
         threading.Thread(target=work, name="stardust", daemon=True).start()
     except RuntimeError:
