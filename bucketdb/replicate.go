@@ -96,7 +96,8 @@ type replication struct {
 	connecting sync.Mutex
 	connector  ConnectFunc
 
-	// store is the one that pushes use, or nil. disconnect ends it.
+	// pushing is held during a push. store is the one that pushes use, or nil. disconnect ends it.
+	pushing    sync.Mutex
 	store      objectstore.Store
 	disconnect func() error
 }
@@ -136,6 +137,8 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 
 // push is Push to a store that is opened anew after each failure.
 func (r *replication) push(ctx context.Context, db *stardust.DB, options *PushOptions) (*Report, error) {
+	r.pushing.Lock()
+	defer r.pushing.Unlock()
 	if r.store == nil {
 		store, end, err := r.connect(ctx, db, false)
 		if err != nil {
@@ -160,6 +163,7 @@ func (r *replication) dropStore() {
 // collect runs GC now and then, until ctx ends.
 func (r *replication) collect(ctx context.Context, db *stardust.DB) {
 	for pause := time.Duration(0); clock.Sleep(ctx, pause) == nil; pause = r.options.GCEvery {
+		r.awaitPush()
 		report := new(GCReport)
 		err := r.inStore(ctx, db, false, func(store objectstore.Store) (err error) {
 			report, err = GC(ctx, store, r.options.GC)
@@ -169,6 +173,13 @@ func (r *replication) collect(ctx context.Context, db *stardust.DB) {
 			r.options.Collected(report, err)
 		}
 	}
+}
+
+// awaitPush waits for the push under way. With a short Grace, a GC takes the packs of a push that began
+// before the last GC ended, so a long push would never end. A later push does not wait for the GC.
+func (r *replication) awaitPush() {
+	r.pushing.Lock()
+	defer r.pushing.Unlock()
 }
 
 // connect opens the store, with the keys of an encrypted file.

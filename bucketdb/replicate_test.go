@@ -14,7 +14,9 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -327,4 +329,36 @@ func TestReplicateCollectsGarbageAgainAndAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	newDeployment(t, d.store).mustServe("a")
+}
+
+// With no grace, a GC would take the packs of a long push, again and again.
+func TestNoGCOfReplicateBeginsDuringItsPush(t *testing.T) {
+	var slow atomic.Bool
+	var collections, during atomic.Int64
+	pushed, collected := make(chan struct{}), make(chan struct{}, 1)
+	d := newDeployment(t, beforeEachCall(newStore(), func(op string, path objectstore.Path) error {
+		_, isPack := bucket.PackName(path)
+		if isPack && op == "put" && slow.Swap(false) {
+			before := collections.Load()
+			_ = clock.Sleep(t.Context(), 300*time.Millisecond)
+			during.Store(collections.Load() - before)
+			close(pushed)
+		}
+		return nil
+	}))
+	d.options.GCEvery, d.options.GC = time.Millisecond, &GCOptions{Grace: -1}
+	d.options.Collected = func(*GCReport, error) {
+		if collections.Add(1) == 1 {
+			collected <- struct{}{}
+		}
+	}
+	err := d.run(func(_ context.Context, db *stardust.DB) {
+		<-collected
+		slow.Store(true)
+		put(t, db, "large", noise.Bytes(1, 2<<20))
+		<-pushed
+	})
+	if err != nil || during.Load() > 1 {
+		t.Errorf("%d collections ended during one push: %v", during.Load(), err)
+	}
 }
