@@ -7,9 +7,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -47,30 +50,66 @@ func TestOnlyReadersOfWhatGoesWaitForAStepOfAForget(t *testing.T) {
 	}
 }
 
+// busyContext calls a function whenever somebody asks whether it has ended.
+type busyContext struct {
+	context.Context //nolint:containedctx // it is one
+	act             func()
+}
+
+func (c busyContext) Err() error {
+	c.act()
+	return c.Context.Err()
+}
+
 func TestABackupKeepsWhatWasWrittenAsItBegan(t *testing.T) {
 	u := newUser(t, nil)
 	for i := range uint64(40) {
 		u.put(fmt.Sprint(i), noise.Bytes(i, 100))
 	}
-	var stop atomic.Bool
-	var writer sync.WaitGroup
-	writer.Go(func() {
-		for i := uint64(100); !stop.Load() && i < 10_000; i++ {
-			_, _ = u.Tree().WriteFile("busy", noise.Bytes(i, 5000), nil) // a failure only makes the test easier
+	var writes atomic.Uint64
+	overwrite := func() {
+		n := writes.Add(1)
+		if n < 20 {
+			_, _ = u.Tree().WriteFile("busy", noise.Bytes(100+n, 5000), nil) // a failure shows in expire
 		}
-	})
-	defer writer.Wait()
-	defer stop.Store(true)
+	}
+	var failed error
 	expire := sync.OnceFunc(func() {
-		stop.Store(true)
-		writer.Wait()
+		writes.Store(20)
 		_, wrote := u.Tree().WriteFile("busy", nil, nil)
 		_, forgot := u.Forget(t.Context(), &ForgetOptions{KeepLast: 1})
 		_, compacted := u.Compact(t.Context(), nil)
-		err := errors.Join(wrote, forgot, compacted)
-		if err != nil {
-			t.Error(err)
+		failed = errors.Join(wrote, forgot, compacted)
+	})
+	err := u.engine().Backup(busyContext{t.Context(), overwrite}, u.path+".backup", func(engine.ChunkProgress) { expire() })
+	u.must(nil, errors.Join(err, failed))
+}
+
+func TestAPassForgetsInTheGapBetweenTwoPushes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u := newUser(t, nil)
+		u.must(nil, u.SetRetention(t.Context(), &ForgetOptions{KeepWithin: time.Second}))
+		old, err := u.Tree().WriteFile("file", []byte("old"), nil)
+		u.must(nil, err)
+		u.put("file", []byte("new"))
+		u.must(nil, clock.Sleep(t.Context(), time.Minute))
+		ctx, stop := context.WithCancel(t.Context())
+		var maintaining sync.WaitGroup
+		for push := range 3 {
+			unpin, err := u.engine().PinAll(ctx)
+			u.must(nil, err)
+			if push == 0 {
+				maintaining.Go(func() { _ = u.Maintain(ctx, nil) })
+			}
+			u.must(nil, clock.Sleep(ctx, 4300*time.Millisecond))
+			unpin()
+			u.must(nil, clock.Sleep(ctx, 50*time.Millisecond))
+		}
+		stop()
+		maintaining.Wait()
+		_, err = u.AsOf(old.Revision)
+		if !errors.Is(err, StatusNotFound) {
+			t.Errorf("the old revision: %v", err)
 		}
 	})
-	u.must(nil, u.Backup(t.Context(), u.path+".backup", &BackupOptions{Progress: func(BackupProgress) { expire() }}))
 }

@@ -41,7 +41,7 @@ type MaintainOptions struct {
 // With an upstream it ignores Unnamed, since other writers' uploads may be waiting for their
 // names. It returns the errors of Forget and [DB.Compact].
 func (db *DB) Expire(ctx context.Context, options *MaintainOptions) error {
-	_, err := db.newMaintenance(options).expire(ctx, 0)
+	_, err := db.newMaintenance(options).expire(ctx, engine.ForgetOptions{})
 	return err
 }
 
@@ -129,7 +129,7 @@ func (m *maintenance) step(ctx context.Context) time.Duration {
 	}
 	var x engine.Expiry
 	if err == nil {
-		x, err = m.expire(ctx, engine.Grace)
+		x, err = m.expire(ctx, engine.ForgetOptions{Grace: engine.Grace, Patient: true})
 	}
 	m.seen, m.ended, m.stored = &activity, now(), m.diskUse()
 	took := min(m.ended.Sub(began), time.Hour) // the clock may have jumped
@@ -182,14 +182,15 @@ func (m *maintenance) diskUse() int64 {
 }
 
 // expire makes one pass.
-func (m *maintenance) expire(ctx context.Context, grace time.Duration) (x engine.Expiry, err error) {
+func (m *maintenance) expire(ctx context.Context, o engine.ForgetOptions) (x engine.Expiry, err error) {
 	err = m.db.run(ctx, "expire", func(ctx context.Context) error {
 		rules, err := m.db.storedRules()
 		if err = cmp.Or(err, m.db.writable()); err != nil || rules.Empty() {
 			return err
 		}
 		m.announce(rules)
-		x, err = m.db.engine().Expire(ctx, engine.ForgetOptions{Zone: m.zone, Unnamed: rules.Unnamed, Grace: grace})
+		o.Zone, o.Unnamed = m.zone, rules.Unnamed
+		x, err = m.db.engine().Expire(ctx, o)
 		return err
 	})
 	m.report(&x)

@@ -90,16 +90,13 @@ func (s *Steps) checkMark(v *View) error {
 // Next returns the payloads that the next step is to remove.
 func (s *Steps) Next() []Payload { return s.left[0].Payloads }
 
-// KeepsFrom returns the first revision, at least 1, from which the next step changes none. It is zero if that may change any.
+// KeepsFrom returns the first revision, at least 1, from which the next step drops none.
 func (s *Steps) KeepsFrom() int64 {
-	next := s.left[0]
-	switch {
-	case next.also.rewrites():
-		return 0
-	case len(next.dropped) == 0:
+	dropped := s.left[0].dropped
+	if len(dropped) == 0 {
 		return 1
 	}
-	return next.dropped[len(next.dropped)-1].last + 1
+	return dropped[len(dropped)-1].last + 1
 }
 
 // Confirm returns the next step, for Tx.Forget in the same transaction. It leaves out the content that is in

@@ -39,7 +39,7 @@ type Expiry struct {
 }
 
 // Expire is a forget by the stored rules that nobody watches, and a quick compaction if that freed
-// anything. Of the options it takes Zone, Grace and Unnamed. The result is valid after an error too.
+// anything. Of the options it takes Zone, Grace, Patient and Unnamed. The result is valid after an error too.
 func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (x Expiry, err error) {
 	live := false // a holder with an upstream has no guests
 	if e.guest == nil {
@@ -66,6 +66,7 @@ func (x *Expiry) forget(ctx context.Context, e *Engine, o ForgetOptions) error {
 	if err := e.UpdateNeeds(ctx); err != nil {
 		return err
 	}
+	e.awaitCopies(ctx, &o)
 	var released []digest.Digest
 	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		if x.Choice, err = e.choose(v, &o); err != nil {

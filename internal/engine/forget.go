@@ -45,6 +45,8 @@ type ForgetOptions struct {
 	Detach bool
 	// DetachFrom, if not empty, is Detach for the one place with this name.
 	DetachFrom string
+	// Patient waits a while for a moment without a push or backup, which would keep all earlier revisions.
+	Patient bool
 	// EndSeries has the ids of series that end.
 	EndSeries []string
 
@@ -145,7 +147,11 @@ func (f *forgetting) run(ctx context.Context) error {
 // runAtOnce plans within the one commit, while all other writes wait.
 func (f *forgetting) runAtOnce(ctx context.Context) error {
 	e := f.engine
-	defer e.announceForget(0)()
+	keepsFrom := int64(0)
+	if f.options.Policy.Empty() && !f.options.Stored && f.options.Revisions == nil {
+		keepsFrom = 1
+	}
+	defer e.announceForget(keepsFrom)()
 	if e.guest != nil {
 		return f.runAsGuest(ctx)
 	}

@@ -55,6 +55,7 @@ type decision struct {
 	Joined  []int64
 	Also    catalog.Also
 	Unnamed bool
+	Patient bool // see ForgetOptions
 	Mark    catalog.ForgetMark
 	Policy  int64 // the revision that stored it, or zero
 }
@@ -106,12 +107,13 @@ func (f *forgetting) runInSteps(ctx context.Context) error {
 }
 
 func (f *forgetting) newDecision(ctx context.Context) (d *decision, err error) {
+	f.engine.awaitCopies(ctx, &f.options)
 	err = f.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		err = f.decide(v)
 		if err != nil {
 			return err
 		}
-		d = &decision{Keep: f.keep, Also: f.also, Unnamed: f.unnamed}
+		d = &decision{Keep: f.keep, Also: f.also, Unnamed: f.unnamed, Patient: f.options.Patient}
 		for i, commit := range f.report.Commits {
 			if commit.Same && f.report.Reasons[i] == nil {
 				d.Joined = append(d.Joined, commit.ID)
@@ -202,9 +204,13 @@ func (s *stepper) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	patience := pinPolls
+	if s.decision.Patient {
+		patience = forgetPolls
+	}
 	for polls := 0; s.steps.Left() > 0; {
 		err := s.step(ctx)
-		if errors.Is(err, errPinned) && polls < pinPolls {
+		if errors.Is(err, errPinned) && polls < patience {
 			polls++
 			err = clock.Sleep(ctx, forgetPoll)
 		} else {

@@ -82,6 +82,17 @@ func (e *Engine) pinAllOf(ctx context.Context, read func(*catalog.View) error) (
 	return unpin, nil
 }
 
+// awaitCopies waits, if the options are patient, until nobody holds a pin of PinAll. Pushes that follow each
+// other closely would otherwise keep every pass from forgetting anything.
+func (e *Engine) awaitCopies(ctx context.Context, o *ForgetOptions) {
+	for polls := 0; o.Patient && polls < forgetPolls; polls++ {
+		copies, _ := e.Container.Pins(container.PinHistory) // the decision reports an error
+		if copies == nil || clock.Sleep(ctx, forgetPoll) != nil {
+			return
+		}
+	}
+}
+
 // The number of a forget's pin is the first revision from which all stay, times forgetTurns, plus a
 // count that tells one commit from the next. If any revision may go, it is the count alone.
 const forgetTurns = 256
