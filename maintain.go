@@ -21,7 +21,7 @@ const (
 	// If the file has grown by this part since the last pass, it takes only the short rest.
 	maintainGrowth    = 8
 	maintainShortRest = 4
-	maintainRetry     = time.Minute      // at most, while something is in use or fails
+	maintainRetry     = time.Minute      // the longest short rest, and the longest wait while something is in use or fails
 	maintainWarning   = 10 * time.Minute // between warnings
 )
 
@@ -115,7 +115,8 @@ func (m *maintenance) run(ctx context.Context) {
 	defer func() { m.db.engine().Container.DropReserve() }()
 	for rest := time.Duration(0); clock.Sleep(ctx, rest) == nil && !m.db.engine().Orphaned(); {
 		m.db.engine().KeepReserve()
-		rest = max(maintainPoll, maintainShortRest*m.step(ctx))
+		took := m.step(ctx) // which includes its waits for pushes
+		rest = max(maintainPoll, min(maintainShortRest*took, maintainRetry))
 	}
 }
 
