@@ -307,6 +307,19 @@ withDatabase("a transaction reads its own edits, and runs again after a conflict
   await assert.rejects(doomed, /edit 1/);
 });
 
+withDatabase("a write in a transaction can take its content from reads of the same one", async (db) => {
+  await db.writeFile("/a", "hello");
+  await db.transaction(async (tx) => {
+    await Promise.all([tx.writeFile("/b", tx.createReadStream("/a")), tx.writeFile("/a", "new")]);
+    await tx.writeFile("/c", (async function* join() {
+      yield await tx.readFile("/a");
+      yield* tx.createReadStream("/b");
+      await assert.rejects(tx.mkdir("/d"), /cannot edit/);
+    })());
+  });
+  assert.equal(await db.readFile("/c", "utf8"), "newhello");
+});
+
 withDatabase("a listing and a walk read one revision", async (db) => {
   await db.transaction((tx) => Promise.all(Array.from({ length: 1500 }, (_, i) => tx.mkdir(`/d/${i}`, { recursive: true }))));
   const [list, walk] = [db.list("/d"), db.walk()];

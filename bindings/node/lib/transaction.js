@@ -12,6 +12,7 @@ const { doneAsync, onPool, output, outputAsync, withRequestAsync } = require("./
 const { StardustError, aboutPath, closed } = require("./errors");
 const { Flag, c } = require("./library");
 const { Reader } = require("./reader");
+const { readStream } = require("./streams");
 const { PIECE } = require("./writer");
 
 const RETRY_TIMEOUT = 30_000; // milliseconds
@@ -21,6 +22,11 @@ const RETRY_TIMEOUT = 30_000; // milliseconds
  * @type {AsyncLocalStorage<Transaction[]>}
  */
 const entered = new AsyncLocalStorage();
+/**
+ * The transaction whose writeFile is asking the code that is running for content.
+ * @type {AsyncLocalStorage<Transaction>}
+ */
+const feeding = new AsyncLocalStorage();
 let building = 0; // callbacks under way; without any, entered costs the program's promises nothing
 
 /** @implements {api.Transaction} */
@@ -122,7 +128,10 @@ class Transaction extends Reader {
     } finally {
       this.#open = false;
       building--;
-      if (building === 0) entered.disable();
+      if (building === 0) {
+        entered.disable();
+        feeding.disable();
+      }
     }
     await this.#last;
     try {
@@ -142,11 +151,24 @@ class Transaction extends Reader {
    */
   schedule(call) {
     if (!this.#open) return Promise.reject(closed("the transaction has ended"));
+    if (feeding.getStore() === this) return call(this.handle); // the write that waits for it has the turn
     const before = this.#last;
     const read = before.then(() => call(this.handle));
     this.#last = read.catch(() => before);
     this.#last.catch(() => {}); // the transaction reports it
     return read;
+  }
+
+  /**
+   * Takes its turn at once, so that a later write can take its content from it.
+   * @type {api.Transaction["createReadStream"]}
+   */
+  createReadStream(path, options) {
+    const stream = readStream(text(path, "path"), () => opened, optionsOf(options));
+    /** @type {Promise<number>} */
+    const opened = this.atPath(path, (handle) => outputAsync(c.batch_open_file, handle, path));
+    opened.catch(() => {}); // the stream reports it
+    return stream;
   }
 
   /** @type {api.Transaction["attributes"]} */
@@ -161,6 +183,7 @@ class Transaction extends Reader {
    */
   #edit(path, add) {
     if (!this.#open) return Promise.reject(aboutPath(closed("the transaction has ended"), path));
+    if (feeding.getStore() === this) return Promise.reject(wrongValue("the code that supplies a file's content cannot edit the same transaction"));
     const added = this.#last.then(async () => {
       text(path, "path");
       try {
@@ -184,7 +207,8 @@ class Transaction extends Reader {
       const bytes = isPieces(data) ? undefined : bytesOf(data, all.encoding);
       if (bytes && bytes.length <= PIECE) return this.#writer.callOnPool(c.batch_write_file, this.handle, path, bytes, bytes.length, ...conditions);
       const stream = await outputAsync(c.batch_create_file, this.handle, path, ...conditions);
-      return this.#writer.upload(stream, bytes ? [bytes] : /** @type {api.Pieces} */ (data), all);
+      const upload = () => this.#writer.upload(stream, bytes ? [bytes] : /** @type {api.Pieces} */ (data), all);
+      return this.#open ? feeding.run(this, upload) : upload();
     });
   }
 
