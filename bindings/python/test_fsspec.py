@@ -379,6 +379,36 @@ def test_an_encrypted_database_works_by_url_beside_its_own_handle(fs):
             fs.cat("a")
 
 
+def test_a_copy_in_a_transaction_depends_on_its_listing(tmp_path):
+    with stardust.Database(tmp_path / "db") as db:
+        fs = fsspec.filesystem("stardust", database=db)
+        fs.pipe("/in/a", b"A")
+        with pytest.raises(stardust.Error, match="stale_revision"), fs.transaction:
+            fs.cp("/in", "/archive", recursive=True)
+            db.write_bytes("/in/new", b"N")
+            fs.rm("/in", recursive=True)
+        assert fs.find("/") == ["/in/a", "/in/new"]
+
+
+def test_creating_a_file_relies_on_no_earlier_look(fs, monkeypatch):
+    fs.pipe("/a", b"first")
+    monkeypatch.setattr(type(fs), "exists", lambda *_: False)
+    with pytest.raises(FileExistsError):
+        fs.pipe_file("/a", b"second", mode="create")
+    assert fs.cat("/a") == b"first"
+
+
+def test_a_transaction_reads_no_listed_file_again(fs, monkeypatch):
+    fs.pipe({f"/d/{number}.tmp": b"" for number in range(20)})
+    stat, asked = stardust.Transaction.stat, []
+    monkeypatch.setattr(stardust.Transaction, "stat", lambda self, path: asked.append(path) or stat(self, path))
+    with fs.transaction:
+        fs.cp("/d", "/e", recursive=True)
+        fs.rm("/d/*.tmp")
+    assert (len(fs.ls("/d")), len(fs.ls("/e"))) == (0, 20)
+    assert not [path for path in asked if path.startswith("/d/") and "*" not in path]
+
+
 def test_a_walk_and_a_glob_read_one_revision(fs, monkeypatch):
     fs.pipe({"a/1": b"", "b/2": b""})
     walk = fs.walk("/")

@@ -99,6 +99,12 @@ class Transactions(Case):
             db.write_text("/shown", "")
             self.assertEqual((db.listdir(), list(db.walk())), (["shown"], [("/", [], ["shown"])]))
 
+    def test_an_async_function_is_refused(self):
+        async def late(tx):
+            tx.mkdir("/d")
+
+        self.assertRaisesRegex(TypeError, "async", self.db.atomically, late)
+
     def test_any_failure_commits_nothing(self):
         def swallowed(tx):
             with suppress(TypeError):

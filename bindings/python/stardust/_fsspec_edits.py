@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import posixpath
+from contextlib import contextmanager, suppress
 from glob import has_magic
 from shutil import copyfileobj
-from typing import IO, Any
+from typing import IO, Any, Iterator
 
 from fsspec import AbstractFileSystem  # type: ignore[import]
 
 from ._errors import invalid
 from ._transaction import Transaction
+from ._types import Node
 
 # What one commit of a single rm or mv takes, below the limits of a transaction.
 _STEPS, _READS = 40_000, 95_000
@@ -45,6 +47,7 @@ class Edits(_Protocol):
         self._database = batch._database
         self._before = before
         self._steps = self._reads = 0
+        self._listed: dict[str, Node] | None = None  # see _reading_once
 
     @property
     def _names(self) -> AbstractFileSystem:
@@ -64,8 +67,31 @@ class Edits(_Protocol):
         """Returns the paths and kinds in a directory."""
         size = len(self._database.listdir(path)) if self._before is not None and self._database.isdir(path) else 0
         is_committed = self._make_room(reads=size + 1)
-        nodes = (self._database if is_committed else self.batch).scandir(path)
-        return [(posixpath.join(path, node["name"]), node["kind"]) for node in nodes]
+        nodes = {posixpath.join(path, node["name"]): node for node in (self._database if is_committed else self.batch).scandir(path)}
+        if self._listed is not None:
+            self._listed.update(nodes)
+        return [(child, node["kind"]) for child, node in nodes.items()]
+
+    @contextmanager
+    def _reading_once(self) -> Iterator[None]:
+        """Answers for listed paths from their listings meanwhile, since a transaction may read only so much."""
+        self._listed = {}
+        try:
+            yield
+        finally:
+            self._listed = None
+
+    def _kind(self, path: str) -> str | None:
+        node = (self._listed or {}).get(path)
+        return node["kind"] if node else self.batch._kind(path)
+
+    @contextmanager
+    def copying(self, sources: Any, recursive: bool, maxdepth: int | None) -> Iterator[None]:
+        """Makes the commit depend on which files a copy finds."""
+        with self._reading_once():
+            with suppress(FileNotFoundError):  # the copy reports it
+                self.expand_path(sources, recursive=recursive, maxdepth=maxdepth)
+            yield
 
     def _kind_in_the_way(self, path: str, wrong: tuple[str, ...]) -> str | None:
         """Returns a kind for which an edit would be refused. A read could conflict, so it makes one only if that is likely."""
@@ -74,21 +100,22 @@ class Edits(_Protocol):
 
     def has_replaced(self, path: str) -> bool:
         """Reports whether an edit has written or moved a file to a path."""
-        if not self.batch.isfile(path):
+        if self._kind(path) != "file":
             return False
-        return not self._database.isfile(path) or self._database.stat(path)["digest"] != self.batch.stat(path)["digest"]
+        node = (self._listed or {}).get(path) or self.batch.stat(path)
+        return not self._database.isfile(path) or self._database.stat(path)["digest"] != node["digest"]
 
     def exists(self, path: str, **_: object) -> bool:
-        return self.batch.exists(normalize(path))
+        return self._kind(normalize(path)) is not None
 
     def isfile(self, path: str) -> bool:
-        return self.batch.isfile(normalize(path))
+        return self._kind(normalize(path)) == "file"
 
     def isdir(self, path: str) -> bool:
-        return self.batch.isdir(normalize(path))
+        return self._kind(normalize(path)) == "directory"
 
     def info(self, path: str, **_: object) -> dict[str, Any]:
-        kind = self.batch._kind(normalize(path))
+        kind = self._kind(normalize(path))
         if kind is None:
             raise FileNotFoundError(path)
         return {"name": normalize(path), "type": kind, "size": 0}
@@ -129,8 +156,9 @@ class Edits(_Protocol):
 
     def rm(self, path: str | list[str], recursive: bool = False, maxdepth: int | None = None) -> None:
         whole = recursive and maxdepth is None
-        paths = self._names.expand_path(path, recursive=recursive and not whole, maxdepth=maxdepth)
-        kinds = {one: self._names.info(one)["type"] for one in paths}  # a path that is missing removes nothing
+        with self._reading_once():
+            paths = self._names.expand_path(path, recursive=recursive and not whole, maxdepth=maxdepth)
+            kinds = {one: self._names.info(one)["type"] for one in paths}  # a path that is missing removes nothing
         for one in sorted(kinds, reverse=True):  # what is in a directory comes before it
             self._make_room(steps=1)
             if kinds[one] == "file":
@@ -143,8 +171,9 @@ class Edits(_Protocol):
                 self.batch.rmdir(one)
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
-        pairs = self._pairs(path1, path2, recursive, maxdepth)
-        kinds = {source: self._names.info(source)["type"] for source, _ in pairs}
+        with self._reading_once():
+            pairs = self._pairs(path1, path2, recursive, maxdepth)
+            kinds = {source: self._names.info(source)["type"] for source, _ in pairs}
         for source, kind in kinds.items():
             if kind == "directory" and not recursive:
                 raise IsADirectoryError(source)

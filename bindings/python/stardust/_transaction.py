@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import os
 import time
 import weakref
@@ -218,6 +219,8 @@ class Transaction(Opener):
 
 def atomically(database: Writable, function: Callable[[Transaction], _T], timeout: float | None) -> _T:
     """Is Database.atomically. The library says how long to pause."""
+    if inspect.iscoroutinefunction(function):
+        raise TypeError("function: it must not be async, since the transaction would end before it runs")
     deadline = time.monotonic() + (_RETRY_TIMEOUT if timeout is None else timeout)
     last: Error | None = None
     conflicts = 0

@@ -233,7 +233,13 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
     get = partialmethod(_read_many, "get")
     pipe = partialmethod(_write_many, "pipe")
     put = partialmethod(_write_many, "put")
-    copy = partialmethod(_write_many, "copy")
+
+    def copy(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, *more: Any, **options: Any) -> None:
+        with ExitStack() as held:
+            if self._intrans:
+                edits = held.enter_context(self._in_transaction())
+                held.enter_context(edits.copying(path1, recursive, maxdepth))
+            self._write_many("copy", path1, path2, recursive, maxdepth, *more, **options)
 
     def cat(self, path: Any, recursive: bool = False, on_error: str = "raise", **options: Any) -> Any:
         if isinstance(path, str) and not has_magic(path) and not recursive:
@@ -370,6 +376,11 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
             if not truncate:
                 raise NotImplementedError("the time of a file cannot be set")
         super().touch(path, truncate, **options)
+
+    def pipe_file(self, path: str, value: Any, mode: str = "overwrite", **options: Any) -> None:
+        """Stores a file. With the mode create, its commit requires that the name is free."""
+        with self.open(path, "xb" if mode == "create" else "wb", **options) as file:
+            file.write(value)
 
     def cp_file(self, path1: str, path2: str, **_: object) -> None:
         if self._intrans:
