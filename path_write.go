@@ -37,6 +37,8 @@ type DeleteOptions struct {
 	// ExpectedRevision refuses unless the node has this revision. Zero skips the check. A
 	// directory's revision does not change with what is in it.
 	ExpectedRevision int64
+	// ExpectedEntity also refuses unless the node is this entity; see [PutOptions.ExpectedEntity].
+	ExpectedEntity int64
 }
 
 // Mkdir makes the directory at a path, unless it exists, and returns its record.
@@ -104,7 +106,7 @@ func (v Tree) removeAll(removals []commit.Edit) (revisions []int64, err error) {
 	for i := 0; i < len(removals) && len(removals) > 1; i++ {
 		r := &removals[i]
 		if !r.IfExists {
-			required = append(required, commit.Edit{Verb: commit.Require, At: r.At, Expected: r.Expected})
+			required = append(required, commit.Edit{Verb: commit.Require, At: r.At, Expected: r.Expected, ExpectedEntity: r.ExpectedEntity})
 		}
 		r.IfExists = true
 	}
@@ -164,7 +166,10 @@ func deleteEdit(path string, o DeleteOptions) (commit.Edit, error) {
 	at, err := splitTarget(path, o.ExpectedRevision, "removed")
 	deletion := commit.Edit{
 		Verb: commit.Remove, At: at, Expected: o.ExpectedRevision, IfExists: o.IfExists, Recursive: o.Recursive,
-		OnlyFile: o.Kind == KindFile, OnlyDirectory: o.Kind == KindDirectory,
+		OnlyFile: o.Kind == KindFile, OnlyDirectory: o.Kind == KindDirectory, ExpectedEntity: o.ExpectedEntity,
+	}
+	if o.ExpectedEntity != 0 && o.ExpectedRevision == 0 {
+		err = entityWithoutRevision()
 	}
 	if deletion.OnlyFile && strings.Trim(path, "/") == "" {
 		err = checkFile(path, &Record{Kind: KindDirectory})

@@ -26,6 +26,10 @@ type PutOptions struct {
 	// ExpectedRevision refuses the write unless the file is there and has this
 	// revision. Zero skips the check.
 	ExpectedRevision int64
+	// ExpectedEntity also refuses, as a stale revision does, unless the file is this entity. All files of
+	// one commit have the same revision, and the move of a directory can bring another of them to the path.
+	// It needs ExpectedRevision. Zero skips the check.
+	ExpectedEntity int64
 	// File, if not nil, is kept with the file in the same commit. Without it, a file that
 	// gets new content keeps its permissions and owner, but not its time, and is no longer a link.
 	File *FileAttributes
@@ -178,6 +182,8 @@ func (v Tree) newFile(path string, options *PutOptions) (none commit.Edit, _ err
 		return none, invalid("ExpectedRevision: %d is negative; 0 skips the check", options.ExpectedRevision)
 	case options.New && options.ExpectedRevision != 0:
 		return none, invalid("New: conflicts with ExpectedRevision; give only one")
+	case options.ExpectedEntity != 0 && options.ExpectedRevision == 0:
+		return none, entityWithoutRevision()
 	}
 	value, speaks, err := options.File.encodeLinked(options.HardLink)
 	if err != nil {
@@ -188,11 +194,14 @@ func (v Tree) newFile(path string, options *PutOptions) (none commit.Edit, _ err
 		return none, err
 	}
 	edit := commit.Edit{Verb: commit.Put, At: at, New: options.New, Expected: options.ExpectedRevision, File: value, Speaks: speaks, Changes: changes}
+	edit.ExpectedEntity = options.ExpectedEntity
 	if options.Parents {
 		edit.MaxParents, edit.ExistingParents = MaxNodes-1, options.ExistingParents
 	}
 	return edit, nil
 }
+
+func entityWithoutRevision() error { return invalid("ExpectedEntity: give ExpectedRevision too") }
 
 // PutPublished names a payload that is published already, as [Tree.Put] does
 // with what it stores. It also returns StatusNotFound when the payload does not

@@ -121,7 +121,7 @@ func (u *undo) planPresent(c Change) error {
 		return err
 	}
 	if !alike(&old, &c.Record) {
-		err = u.addCopy(&original{stardust.Entry{Record: old}, u.before}, at, true, stardust.PutOptions{ExpectedRevision: now.Revision})
+		err = u.addCopy(&original{stardust.Entry{Record: old}, u.before}, at, true, stardust.PutOptions{ExpectedRevision: now.Revision, ExpectedEntity: now.Entity})
 	}
 	if c.Action == Moved {
 		u.freed[c.Path], u.moved[c.From] = true, c.Path
@@ -165,7 +165,7 @@ func (u *undo) planCreated(c Change, now *stardust.Record) error {
 	}
 	u.freed[c.Path] = true
 	u.add(func(b *stardust.Batch) error {
-		return b.Delete(u.top+c.Path, &stardust.DeleteOptions{ExpectedRevision: now.Revision})
+		return b.Delete(u.top+c.Path, &stardust.DeleteOptions{ExpectedRevision: now.Revision, ExpectedEntity: now.Entity})
 	})
 	return nil
 }

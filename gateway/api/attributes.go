@@ -86,7 +86,11 @@ func (h *Handler) patchAttributes(w http.ResponseWriter, r *http.Request) (shown
 	if err != nil {
 		return nil, err
 	}
-	expected, err := expectedRevision(h.now(ctx), r)
+	matched, err := expected(h.now(ctx), r)
+	if err != nil {
+		return nil, err
+	}
+	revision, err := expectedRevision(r, matched.Revision)
 	if err != nil {
 		return nil, err
 	}
@@ -103,23 +107,25 @@ func (h *Handler) patchAttributes(w http.ResponseWriter, r *http.Request) (shown
 	if err != nil {
 		return nil, err
 	}
+	if matched.Entity != 0 && matched.Entity != record.Entity {
+		return nil, staleDigest()
+	}
 	if err := checkPatch(grant.From(ctx), record.Kind, patch); err != nil {
 		return nil, err
 	}
-	all, err := h.db.PatchContext(ctx, record.Entity, patch, expected)
+	all, err := h.db.PatchContext(ctx, record.Entity, patch, revision)
 	if err != nil {
 		return nil, preconditionFailed(r, err)
 	}
 	return show(grant.From(ctx), all)
 }
 
-// expectedRevision returns the revision that the node must have by that parameter and by
-// If-Match, or zero.
-func expectedRevision(now stardust.Tree, r *http.Request) (int64, error) {
-	matched, err := expected(now, r)
+// expectedRevision returns the revision that the node must have by that parameter, or else the one
+// that If-Match has matched.
+func expectedRevision(r *http.Request, matched int64) (int64, error) {
 	query := r.URL.Query()
-	if err != nil || !query.Has("expectedRevision") {
-		return matched, err
+	if !query.Has("expectedRevision") {
+		return matched, nil
 	}
 	revision, err := strconv.ParseInt(query.Get("expectedRevision"), 10, 64)
 	if err != nil {

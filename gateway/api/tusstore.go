@@ -214,7 +214,7 @@ func tusOptions(tree stardust.Tree, u *staging.Upload) (*stardust.PutOptions, er
 	if record.Digest.String() != u.Replaces {
 		return nil, staleDigest()
 	}
-	options.ExpectedRevision = record.Revision
+	options.ExpectedRevision, options.ExpectedEntity = record.Revision, record.Entity
 	return options, nil
 }
 

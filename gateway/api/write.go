@@ -43,9 +43,11 @@ func (h *Handler) put(w http.ResponseWriter, r *http.Request) (record stardust.R
 	if options.New, err = mustBeNew(r.Header); err != nil {
 		return record, false, err
 	}
-	if options.ExpectedRevision, err = expected(tree, r); err != nil {
+	matched, err := expected(tree, r)
+	if err != nil {
 		return record, false, err
 	}
+	options.ExpectedRevision, options.ExpectedEntity = matched.Revision, matched.Entity
 	if options.File, err = withModified(tree, pathOf(r), r.Header.Get(modifiedHeader)); err != nil {
 		return record, false, err
 	}
@@ -137,23 +139,23 @@ func (p *promisedReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// expected returns the revision of the file that If-Match names, zero without
+// expected returns the file that If-Match names, or the zero Record without
 // the header.
-func expected(tree stardust.Tree, r *http.Request) (int64, error) {
+func expected(tree stardust.Tree, r *http.Request) (none stardust.Record, _ error) {
 	match := r.Header.Get("If-Match")
 	if match == "" {
-		return 0, nil
+		return none, nil
 	}
 	record, err := tree.Resolve(pathOf(r))
 	if err != nil {
-		return 0, preconditionFailed(r, err)
+		return none, preconditionFailed(r, err)
 	}
 	for one := range strings.SplitSeq(match, ",") {
 		if one = strings.TrimSpace(one); one == "*" || one == etag(record.Digest) {
-			return record.Revision, nil
+			return record, nil
 		}
 	}
-	return 0, staleDigest()
+	return none, staleDigest()
 }
 
 // preconditionFailed gives a conflict caused by a request precondition the matching
@@ -199,12 +201,13 @@ func (h *Handler) remove(r *http.Request) (revisions []int64, _ error) {
 		return nil, badRequest("path: the root cannot be removed")
 	}
 	tree := h.now(r.Context())
-	revision, err := expected(tree, r)
+	matched, err := expected(tree, r)
 	if err != nil {
 		return nil, err
 	}
-	revisions, err = tree.DeleteAll([]string{pathOf(r)}, &stardust.DeleteOptions{Recursive: flag(r, "recursive"), ExpectedRevision: revision})
-	if revision != 0 {
+	options := &stardust.DeleteOptions{Recursive: flag(r, "recursive"), ExpectedRevision: matched.Revision, ExpectedEntity: matched.Entity}
+	revisions, err = tree.DeleteAll([]string{pathOf(r)}, options)
+	if matched.Revision != 0 {
 		err = preconditionFailed(r, err)
 	}
 	return revisions, err

@@ -52,7 +52,7 @@ func (s *Store) remove(ctx context.Context, path objectstore.Path, etag string) 
 		if !objectstore.MatchETag(etag, record.etag) {
 			return 0, fmt.Errorf("%w: ETag is %q, not %q", objectstore.ErrPrecondition, record.etag, etag)
 		}
-		err = tree.Delete(s.in(path), &stardust.DeleteOptions{ExpectedRevision: record.Revision})
+		err = deleteUnchanged(tree, s.in(path), record.Record)
 		switch {
 		case err == nil:
 			s.removeEmptyParents(ctx, tree, s.in(path))
@@ -64,6 +64,11 @@ func (s *Store) remove(ctx context.Context, path objectstore.Path, etag string) 
 		}
 		return record.Entity, err
 	}
+}
+
+// deleteUnchanged deletes a path if it still has the node of a record, unchanged.
+func deleteUnchanged(tree stardust.Tree, in string, seen stardust.Record) error {
+	return tree.Delete(in, &stardust.DeleteOptions{ExpectedRevision: seen.Revision, ExpectedEntity: seen.Entity})
 }
 
 func isStale(err error) bool { return isCode(err, stardust.CodeStaleRevision) }

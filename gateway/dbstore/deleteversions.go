@@ -89,7 +89,7 @@ func (s *Store) retireOnce(ctx context.Context, path objectstore.Path, ids []str
 	case r.returning != nil:
 		err = s.bringBack(live, path, r.returning.pathVersion, r.current)
 	case r.latestGoes && r.current.Entity != 0:
-		err = live.Delete(s.in(path), &stardust.DeleteOptions{ExpectedRevision: r.current.Revision})
+		err = deleteUnchanged(live, s.in(path), r.current)
 		if err == nil {
 			s.removeEmptyParents(ctx, live, s.in(path))
 		}
@@ -219,7 +219,8 @@ func (s *Store) bringBack(live stardust.Tree, path objectstore.Path, v pathVersi
 		return err
 	}
 	options := s.putOptions()
-	options.Attributes, options.New, options.ExpectedRevision = attributes, current.Entity == 0, current.Revision
+	options.Attributes, options.New = attributes, current.Entity == 0
+	options.ExpectedRevision, options.ExpectedEntity = current.Revision, current.Entity
 	_, err = live.PutPublished(s.in(path), v.record.Digest, &options)
 	return err
 }

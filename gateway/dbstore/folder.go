@@ -152,7 +152,7 @@ func (s *Store) removeEmpty(ctx context.Context, tree stardust.Tree, dir string)
 			_ = s.replace(ctx, tree, record, map[string]json.RawMessage{attributeFolder: json.RawMessage(folderEmptied)})
 			return
 		}
-		if tree.Delete(dir, &stardust.DeleteOptions{ExpectedRevision: record.Revision}) != nil { // it checks again for children
+		if deleteUnchanged(tree, dir, record) != nil { // it checks again for children
 			return
 		}
 	}

@@ -105,7 +105,7 @@ func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.
 		if err != nil {
 			return nil, err
 		}
-		to.options.ExpectedRevision = current.Revision
+		to.options.ExpectedRevision, to.options.ExpectedEntity = current.Revision, current.Entity
 	}
 	record, err := put(to)
 	switch {

@@ -104,7 +104,10 @@ func (f *files) holds(list ifList, own string, c *change, held []lock) bool {
 		}
 	}
 	if compared && f.place(name) == f.place(own) {
-		f.expected.revision = record.Revision
+		if f.expected.check(record) != nil { // it has changed since If-Match was compared
+			return false
+		}
+		f.expected.revision, f.expected.entity = record.Revision, record.Entity
 	}
 	return true
 }

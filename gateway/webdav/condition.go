@@ -13,11 +13,32 @@ import (
 type condition struct {
 	path     string // in the database
 	revision int64  // that the file must still have, when not zero
+	entity   int64  // that it must be then: the move of a directory can bring another file of that revision
 	absent   bool   // nothing may be there
 }
 
 // set reports whether anything is asked.
 func (c condition) set() bool { return c.revision != 0 || c.absent }
+
+// check refuses a record of the request's file that is not the one which the headers were compared with.
+func (c condition) check(record stardust.Record) error {
+	if c.revision == 0 || c.revision == record.Revision && c.entity == record.Entity {
+		return nil
+	}
+	return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeStaleRevision, Op: "webdav", Message: errPrecondition.Error()}
+}
+
+// require makes the commit of a batch depend on the file's being the same, and unchanged.
+func (c condition) require(b *stardust.Batch) error {
+	if c.revision == 0 {
+		return nil
+	}
+	found, err := b.Stat(c.path)
+	if err != nil && !errors.Is(err, stardust.StatusNotFound) && !errors.Is(err, stardust.StatusInvalidArgument) {
+		return err
+	}
+	return c.check(found.Record)
+}
 
 // errPrecondition says that a file is not as the client knows it.
 var errPrecondition = errors.New("the file does not satisfy If-Match, If-None-Match or If-Unmodified-Since: read it again")
@@ -44,13 +65,13 @@ func (f *files) condition(r *http.Request, name string) (c condition, err error)
 		if about.ModTime().Unix() > since.Unix() {
 			return c, errPrecondition
 		}
-		c.revision = record.Revision
+		c.revision, c.entity = record.Revision, record.Entity
 	}
 	switch {
 	case match != "" && (absent || !names(match, record)), none != "" && !absent && names(none, record):
 		return c, errPrecondition
 	case match != "":
-		c.revision = record.Revision
+		c.revision, c.entity = record.Revision, record.Entity
 	case strings.TrimSpace(none) == "*":
 		c.absent = true
 	}

@@ -118,7 +118,7 @@ func (n *newFile) ReadFrom(from io.Reader) (int64, error) {
 		}
 	} else {
 		expected := n.files.expected
-		options := &stardust.PutOptions{New: expected.absent, ExpectedRevision: expected.revision}
+		options := &stardust.PutOptions{New: expected.absent, ExpectedRevision: expected.revision, ExpectedEntity: expected.entity}
 		if options.File, err = n.files.timed(n.name); err == nil {
 			n.record, err = n.files.tree.Put(n.files.grant.Path(n.name), from, options)
 		}

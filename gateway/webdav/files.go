@@ -145,6 +145,9 @@ func (f *files) OpenFile(_ context.Context, name string, flag int, _ os.FileMode
 		return &newFile{files: f, name: name, parent: parent, base: base}, nil
 	}
 	record, err := f.resolve(name)
+	if err == nil && f.grant.Path(name) == f.expected.path {
+		err = f.expected.check(record)
+	}
 	if err != nil {
 		return nil, f.fail("open", name, err)
 	}
@@ -165,7 +168,8 @@ func (f *files) RemoveAll(_ context.Context, name string) error {
 		f.replaced = clean(name)
 		return nil
 	case err == nil:
-		err = f.tree.Delete(f.grant.Path(name), &stardust.DeleteOptions{Recursive: true, ExpectedRevision: f.expected.revision})
+		options := &stardust.DeleteOptions{Recursive: true, ExpectedRevision: f.expected.revision, ExpectedEntity: f.expected.entity}
+		err = f.tree.Delete(f.grant.Path(name), options)
 	}
 	if errors.Is(err, stardust.StatusNotFound) {
 		f.failed = http.StatusNotFound // another request has removed it first
@@ -185,14 +189,16 @@ func (f *files) replace(name string, kind stardust.RecordKind, edit func(b *star
 	}
 	b := f.tree.NewBatch(&stardust.BatchOptions{Separable: true})
 	defer func() { _ = b.Close() }() // always nil
-	if f.expected.revision != 0 {    // of the source of a move or copy
-		_ = b.Require(f.expected.path, f.expected.revision) // as below
+
+	err := f.expected.require(b) // of the source of a move or copy
+	if err != nil {
+		return stardust.Record{}, err
 	}
 	if removes {
 		_ = b.Delete(path, &stardust.DeleteOptions{Recursive: true, IfExists: true}) // the next edit returns its error
 	}
 	var result stardust.BatchResult
-	err := edit(b, path)
+	err = edit(b, path)
 	if err == nil {
 		result, err = b.Commit()
 	}

@@ -47,6 +47,8 @@ type Edit struct {
 
 	// Expected is the revision that the node at At must have; zero allows any.
 	Expected int64
+	// ExpectedEntity, with Expected, is the entity that it must have too; zero allows any.
+	ExpectedEntity int64
 	// New refuses to replace a node, or to accept one that exists.
 	New bool
 	// MaxParents is how many missing directories Put and Mkdir may make on the way.
@@ -88,7 +90,7 @@ func (p *Plan) plan(e *Edit) (catalog.Node, error) {
 	case Patch:
 		return p.patch(e)
 	case Require:
-		return p.require(&e.At, e.Expected)
+		return p.require(e)
 	case RequireFree:
 		return catalog.Node{}, p.requireFree(&e.At)
 	case Stat, List:
@@ -145,9 +147,10 @@ func (t *Target) find(v tree.Nodes) (at tree.Place, there bool, err error) {
 	return at, err == nil && at.Depth == len(t.Names), err
 }
 
-// expect compares what was found for a target with the revision that it must have. cause says why
+// expect compares what was found at an edit's target with the node that it expects. cause says why
 // there is no node to compare, if so.
-func (t *Target) expect(n *catalog.Node, revision int64, cause error) error {
+func (e *Edit) expect(n *catalog.Node, cause error) error {
+	t, revision := &e.At, e.Expected
 	switch {
 	case revision == 0:
 	case tree.Refused(cause) && t.ByPath:
@@ -155,17 +158,20 @@ func (t *Target) expect(n *catalog.Node, revision int64, cause error) error {
 		return &tree.RefusedError{Reason: tree.Stale, Message: t.refuse(tree.Stale, why).Error(), Gone: tree.ReasonOf(cause)}
 	case cause == nil && n.Revision != revision:
 		return t.refuse(tree.Stale, fmt.Sprintf("has revision %d, not %d; read it again before retrying", n.Revision, revision))
+	case cause == nil && e.ExpectedEntity != 0 && n.Entity != e.ExpectedEntity:
+		return t.refuse(tree.Stale, "another file or directory has taken its place; read it again before retrying")
 	}
 	return cause
 }
 
-// require returns the node of a target, which must have a revision unless that is zero.
-func (p *Plan) require(t *Target, revision int64) (catalog.Node, error) {
+// require returns the node at an edit's target, which must be as the edit expects.
+func (p *Plan) require(e *Edit) (catalog.Node, error) {
+	t := &e.At
 	at, there, err := t.find(p.state())
 	if err == nil && !there {
 		err = tree.Absent(t.Path, t.Names, at.Depth)
 	}
-	return at.Node, t.expect(&at.Node, revision, err)
+	return at.Node, e.expect(&at.Node, err)
 }
 
 func (p *Plan) requireFree(t *Target) error {

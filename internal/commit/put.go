@@ -29,7 +29,7 @@ func (e *Edit) placeFile(v tree.Nodes) (at tree.Place, there bool, err error) {
 	case !there:
 		err = e.checkParents(at)
 	}
-	return at, there, t.expect(&at.Node, e.Expected, err)
+	return at, there, e.expect(&at.Node, err)
 }
 
 // checkParents refuses a new node for which too many directories are missing.

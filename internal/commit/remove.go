@@ -8,7 +8,7 @@ import (
 )
 
 func (p *Plan) delete(e *Edit) error {
-	n, err := p.require(&e.At, e.Expected)
+	n, err := p.require(e)
 	switch {
 	case e.IfExists && tree.ReasonOf(err) == tree.Missing:
 		return nil

@@ -70,9 +70,12 @@ func try(tree stardust.Tree, name string, content io.Reader, options stardust.Pu
 func hasCondition(o *stardust.PutOptions) bool { return o.New || o.ExpectedRevision != 0 }
 
 // RequireUnchanged gives options that have no condition the one that a file is still as it was. The
-// zero Record stands for no file.
+// zero Record stands for no file. An expected revision is always that of this file, and of no other.
 func RequireUnchanged(o *stardust.PutOptions, was stardust.Record) {
 	if !hasCondition(o) {
 		o.New, o.ExpectedRevision = was.Entity == 0, was.Revision
+	}
+	if o.ExpectedRevision != 0 && o.ExpectedEntity == 0 {
+		o.ExpectedEntity = was.Entity
 	}
 }

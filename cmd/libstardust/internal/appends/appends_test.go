@@ -72,3 +72,37 @@ func TestAnAppendFollowsWhatIsAtItsPathInTheEnd(t *testing.T) {
 		t.Errorf("an append to a directory: %v", err)
 	}
 }
+
+// meanwhile is content whose first read has an effect.
+type meanwhile struct {
+	io.ReaderAt
+	once func()
+}
+
+func (m meanwhile) ReadAt(p []byte, at int64) (int, error) {
+	m.once()
+	return m.ReaderAt.ReadAt(p, at)
+}
+
+func TestAnAppendKeepsTheFileThatAMovedDirectoryBrings(t *testing.T) {
+	tree := open(t)
+	_, err := tree.Transact(func(b *stardust.Batch) error {
+		parents := &stardust.PutOptions{Parents: true}
+		return errors.Join(b.WriteFile("live/f", []byte("live"), parents), b.WriteFile("next/f", []byte("next"), parents))
+	})
+	must(t, err)
+	swap := sync.OnceFunc(func() {
+		_, err := tree.Transact(func(b *stardust.Batch) error {
+			return errors.Join(b.Rename("live", "old", nil), b.Rename("next", "live", nil))
+		})
+		must(t, err)
+	})
+	more := io.NewSectionReader(meanwhile{strings.NewReader("!"), swap}, 0, 1)
+	_, err = New(tree).Append(t.Context(), "live/f", more, stardust.PutOptions{})
+	must(t, err)
+	got, err := tree.ReadFile("live/f")
+	must(t, err)
+	if string(got) != "next!" {
+		t.Errorf("got %q", got)
+	}
+}
