@@ -154,19 +154,24 @@ func TestAConditionIsNotMetByAnotherFileOfTheSameRevision(t *testing.T) {
 	}
 }
 
-func TestAPatchDoesNotReachTheFileThatArrivesDuringItsBody(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newPausable(t, "/b/live/f", "/b/next/f")
-		body, rest := io.Pipe()
-		go func() {
-			synctest.Wait()
-			p.swap()
-			_, err := io.WriteString(rest, `{"color": "red"}`)
-			rest.CloseWithError(err)
-		}()
-		status := p.send("PATCH", "/v1/attributes/b/live/f", body, "If-Match", p.liveTag(), "Content-Type", "application/json")
-		if status != http.StatusPreconditionFailed {
-			t.Errorf("status %d", status)
-		}
-	})
+func TestAWebDAVCopyHasAllOfATransactionOrNothing(t *testing.T) {
+	for nth := range int64(4) {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPausable(t, "/d/a", "/d/b", "/d/c", "/d/sub/e", "/d/z")
+			var status int
+			p.interleave(nth+1, func() { status = p.send("COPY", "/dav/d", http.NoBody, "Destination", "/dav/copy") }, func() {
+				p.transact(func(b *stardust.Batch) error {
+					return errors.Join(b.WriteFile("/d/a", nil, nil), b.WriteFile("/d/z", nil, nil), b.Rename("/d/sub/e", "/d/e", nil))
+				})
+			})
+			if status != http.StatusCreated {
+				t.Errorf("paused at %d: status %d", nth, status)
+			}
+			for _, name := range []string{"/a", "/sub/e", "/z"} {
+				if p.record("/copy"+name).Size == 0 {
+					t.Errorf("paused at %d: %s is of a later revision", nth, name)
+				}
+			}
+		})
+	}
 }

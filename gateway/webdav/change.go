@@ -148,6 +148,34 @@ func writeXML(w http.ResponseWriter, status int, element, inner string) {
 	_, _ = io.WriteString(w, `<?xml version="1.0" encoding="utf-8"?>`+"\n<D:"+element+` xmlns:D="DAV:">`+inner+"</D:"+element+">") // the client has gone, then
 }
 
+// copy answers COPY. The protocol's library copies file by file, so it is given one revision to read.
+func (f *files) copy(w http.ResponseWriter, r *http.Request, name, destination string) {
+	unpin, err := f.fixSource(name)
+	for isCode(err, stardust.CodeForgotten) { // a later one has replaced it meanwhile
+		unpin, err = f.fixSource(name)
+	}
+	if err != nil {
+		f.refuse(w, "copy", name, err)
+		return
+	}
+	defer unpin()
+	f.write(w, r, name, destination)
+}
+
+// fixSource makes the latest revision the source. The copy of a directory may take long, so it pins that revision.
+func (f *files) fixSource(name string) (unpin func(), _ error) {
+	now, err := f.handler.db.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	f.source = now.Tree().WithContext(f.ctx)
+	top, _ := f.source.Resolve(f.grant.Path(name)) // the copy meets the same error
+	if top.Kind != stardust.KindDirectory {
+		return func() {}, nil
+	}
+	return now.Pin(f.ctx)
+}
+
 // write has the protocol's library make a change that no lock forbids, and makes the locks follow it.
 func (f *files) write(w http.ResponseWriter, r *http.Request, name, destination string) {
 	h := f.handler

@@ -58,7 +58,7 @@ func (f *files) condition(r *http.Request, name string) (c condition, err error)
 		return c, f.fail("condition", name, err)
 	}
 	if match == "" && !absent && !since.IsZero() {
-		about, err := f.info(record)
+		about, err := f.info(f.tree, record)
 		if err != nil {
 			return c, err
 		}

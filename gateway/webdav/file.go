@@ -34,7 +34,7 @@ func (f *file) open() error {
 		return f.files.fail("read", f.record.Name, fs.ErrInvalid)
 	}
 	var err error
-	f.reader, err = f.files.tree.Waiting().Open(f.record.Digest)
+	f.reader, err = f.files.source.Waiting().Open(f.record.Digest)
 	return err
 }
 
@@ -58,12 +58,12 @@ func (f *file) Seek(offset int64, whence int) (int64, error) {
 func (f *file) Write([]byte) (int, error) { return 0, fs.ErrPermission }
 
 // Stat implements fs.File.
-func (f *file) Stat() (os.FileInfo, error) { return f.files.info(f.record) }
+func (f *file) Stat() (os.FileInfo, error) { return f.files.info(f.files.source, f.record) }
 
 // Readdir implements http.File.
 func (f *file) Readdir(count int) ([]os.FileInfo, error) {
 	if f.next == nil {
-		f.next, f.stop = iter.Pull2(f.files.tree.Children(f.record.Entity))
+		f.next, f.stop = iter.Pull2(f.files.source.Children(f.record.Entity))
 	}
 	var infos []os.FileInfo
 	for count <= 0 || len(infos) < count {
@@ -77,7 +77,7 @@ func (f *file) Readdir(count int) ([]os.FileInfo, error) {
 		if err != nil {
 			return infos, f.files.fail("readdir", f.record.Name, err)
 		}
-		one, err := f.files.info(record)
+		one, err := f.files.info(f.files.source, record)
 		if err != nil {
 			return infos, err
 		}
@@ -132,7 +132,7 @@ func (n *newFile) ReadFrom(from io.Reader) (int64, error) {
 
 // copy gives the file the content of another, along with its attributes.
 func (n *newFile) copy(source stardust.Record) (stardust.Record, error) {
-	kept, err := n.files.tree.AttributesToCopy(source.Entity, false)
+	kept, err := n.files.source.AttributesToCopy(source.Entity, false)
 	if err == nil {
 		kept, err = n.files.withTime(kept)
 	}
@@ -168,7 +168,7 @@ func (n *newFile) Stat() (os.FileInfo, error) {
 			return nil, err
 		}
 	}
-	return n.files.info(n.record)
+	return n.files.info(n.files.tree, n.record)
 }
 
 // Close implements io.Closer. A file to which nothing was written is empty.
@@ -186,8 +186,8 @@ type info struct {
 	modified time.Time
 }
 
-func (f *files) info(record stardust.Record) (os.FileInfo, error) {
-	attributes, err := f.tree.FileAttributes(record.Entity)
+func (f *files) info(tree stardust.Tree, record stardust.Record) (os.FileInfo, error) {
+	attributes, err := tree.FileAttributes(record.Entity)
 	if err != nil {
 		return nil, f.fail("stat", record.Name, err)
 	}

@@ -24,6 +24,7 @@ type files struct {
 	method    string
 	ctx       context.Context //nolint:containedctx // of the one request that it serves
 	tree      stardust.Tree   // bound to ctx
+	source    stardust.Tree   // of what is opened for reading: in a COPY one revision, and otherwise tree
 	modified  time.Time       // of the uploaded file; zero if not given
 	expected  condition       // of what the request changes
 	existed   bool            // the request's file, before a PUT or LOCK
@@ -123,7 +124,7 @@ func (f *files) Mkdir(_ context.Context, name string, _ os.FileMode) error {
 	_, _, err := f.parent(name)
 	options := &stardust.MkdirOptions{New: true}
 	if err == nil && f.method == "COPY" {
-		options.Attributes, err = f.tree.AttributesToCopy(f.opened, false)
+		options.Attributes, err = f.source.AttributesToCopy(f.opened, false)
 	}
 	if err != nil {
 		return f.fail("mkdir", name, err)
@@ -144,7 +145,7 @@ func (f *files) OpenFile(_ context.Context, name string, flag int, _ os.FileMode
 		}
 		return &newFile{files: f, name: name, parent: parent, base: base}, nil
 	}
-	record, err := f.resolve(name)
+	record, err := f.source.Resolve(f.grant.Path(name))
 	if err == nil && f.grant.Path(name) == f.expected.path {
 		err = f.expected.check(record)
 	}
@@ -247,7 +248,7 @@ func (f *files) Stat(_ context.Context, name string) (os.FileInfo, error) {
 	if err != nil {
 		return nil, f.fail("stat", name, err)
 	}
-	return f.info(record)
+	return f.info(f.tree, record)
 }
 
 func clean(name string) string { return strings.Trim(name, "/") }

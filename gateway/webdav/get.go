@@ -35,7 +35,7 @@ func (f *files) refuse(w http.ResponseWriter, op, name string, err error) {
 
 // send sends a file. If it returns an error, nothing was sent.
 func (f *files) send(w http.ResponseWriter, r *http.Request, record stardust.Record) error {
-	about, err := f.info(record)
+	about, err := f.info(f.tree, record)
 	if err != nil {
 		return err
 	}

@@ -3,9 +3,9 @@
 //
 // The protocol is implemented by golang.org/x/net/webdav, except for GET, PROPFIND and locks;
 // the rest of this package provides the tree behind it. A listing shows one revision,
-// whole, or fails. A file that is put appears whole or not at all, a copy duplicates no
-// content, and a move over a file is one commit. Names are case-sensitive, so a rename
-// that changes only case is like any other.
+// whole, or fails. A file that is put appears whole or not at all, a copy reads one
+// revision and duplicates no content, and a move over a file is one commit. Names are
+// case-sensitive, so a rename that changes only case is like any other.
 package webdav
 
 import (
@@ -144,6 +144,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		files.lock(w, r, name)
 	case "UNLOCK":
 		files.unlock(w, r)
+	case "COPY":
+		files.copy(w, r, name, destination)
 	default:
 		files.write(w, r, name, destination)
 	}
@@ -161,12 +163,14 @@ func reads(method string) bool {
 // files returns the tree that a request works on. After an error it can only refuse.
 func (h *Handler) files(r *http.Request, g *grant.Grant) (*files, error) {
 	f := &files{handler: h, grant: g, method: r.Method, ctx: r.Context(), tree: h.db.Tree().WithContext(r.Context())}
+	f.source = f.tree
 	if g.At != 0 {
 		past, err := h.db.AsOf(g.At)
 		if err != nil {
 			return f, err
 		}
 		f.tree = past.Tree().WithContext(r.Context())
+		f.source = f.tree
 	}
 	return f, nil
 }
