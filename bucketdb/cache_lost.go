@@ -18,7 +18,8 @@ import (
 // ErrLostCommits says that a [Cache] has commits that were in the bucket, and are not now.
 var ErrLostCommits = errors.New("the bucket lacks commits that it had before, as if it was restored from an older copy")
 
-// errUnusable says that a cached replica is missing or damaged, or does not end where the log does.
+// errUnusable says that a cached replica is missing or damaged, does not end where the log does, or
+// is too old to be compared with it.
 var errUnusable = errors.New("the replica in the cache cannot be used")
 
 // These, followed by the database's identity, begin the directory of a replica that was set aside.
@@ -71,6 +72,8 @@ type standing struct {
 	common, last int64
 	// ahead says that the bucket has nothing newer, and forgot that the replica has then forgotten more than it.
 	ahead, forgot bool
+	// inexact and mayBeBehind are those of a [DivergedError].
+	inexact, mayBeBehind bool
 }
 
 // lost reports whether the replica has commits that the bucket lacks.
@@ -91,7 +94,9 @@ func standingOf(ctx context.Context, store objectstore.Store, dir string) (stand
 	}
 	defer db.Close()
 	s, err := compareLive(ctx, store, rowsOfFile(db))
-	if errors.Is(err, stardust.StatusEvaluationFailed) {
+	// Deleted tombstones show no loss. But one that was seen while they were there is still a loss.
+	unproven := s.mayBeBehind && !strings.HasPrefix(filepath.Base(dir), lostPrefix)
+	if unproven || errors.Is(err, stardust.StatusEvaluationFailed) {
 		return standing{}, errUnusable
 	}
 	return s, err
@@ -123,6 +128,7 @@ func compareLive(ctx context.Context, store objectstore.Store, file database) (s
 	diverged, isDiverged := errors.AsType[*DivergedError](err)
 	if isDiverged {
 		s.common = diverged.Revision // or else they differ only in content without a name
+		s.inexact, s.mayBeBehind = diverged.inexact, diverged.mayBeBehind
 		return s, nil
 	}
 	if err != nil {

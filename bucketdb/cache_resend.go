@@ -105,7 +105,7 @@ func (r *resender) send(ctx context.Context, dir string, s standing) (stays bool
 				return err
 			}
 		}
-		incomplete, err := r.rescue(ctx, lost, s.common)
+		incomplete, err := r.rescue(ctx, lost, s)
 		stays = incomplete > 0
 		if !isOtherCopy(dir) { // whose content is on that copy
 			r.incomplete += incomplete
@@ -116,7 +116,7 @@ func (r *resender) send(ctx context.Context, dir string, s standing) (stays bool
 }
 
 // rescue adds the lost commits to a temporary replica of the bucket, and pushes that.
-func (r *resender) rescue(ctx context.Context, lost *stardust.DB, common int64) (incomplete int64, _ error) {
+func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s standing) (incomplete int64, _ error) {
 	work := filepath.Join(r.cache.dir(), "rescue")
 	if err := errors.Join(os.RemoveAll(work), os.Mkdir(work, 0o700)); err != nil {
 		return 0, err
@@ -130,7 +130,7 @@ func (r *resender) rescue(ctx context.Context, lost *stardust.DB, common int64) 
 		return 0, err
 	}
 	defer db.Close()
-	done, err := rescue.Commits(ctx, lost, db, common)
+	done, err := rescue.Commits(ctx, lost, db, s.common, !s.inexact)
 	if err != nil {
 		return 0, err
 	}

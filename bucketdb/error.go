@@ -51,10 +51,23 @@ type DivergedError struct {
 
 	// inexact says that the two may have had a later revision in common, whose proof is forgotten.
 	inexact bool
+	// mayBeBehind says that the file's last revision may be that one.
+	mayBeBehind bool
 }
+
+// withoutReplay is the advice for a file whose own changes cannot be told from older ones.
+const withoutReplay = "Move the file away and make a new clone. If the file has changes that were never pushed, " +
+	"bring them there with export and import, or push the file to another place"
 
 // Error implements error.
 func (d *DivergedError) Error() string {
+	if d.mayBeBehind {
+		return fmt.Sprintf("%v after revision %d, or the file is only behind: gc has deleted the tombstones that would tell; nothing was changed. %s",
+			ErrDiverged, d.Revision, withoutReplay)
+	}
+	if d.inexact { // a replay would refuse
+		return fmt.Sprintf("%v after revision %d: %s; nothing was changed. %s", ErrDiverged, d.Revision, d.What, withoutReplay)
+	}
 	return fmt.Sprintf("%v after revision %d: %s; nothing was changed. Push to another place, or run stardust pull --replay, which puts the file's own commits after the bucket's",
 		ErrDiverged, d.Revision, d.What)
 }

@@ -341,7 +341,7 @@ func repairHalfway(t *testing.T, b *cachedBucket) {
 	dir := b.cache.setAside(lostPrefix)[0]
 	s, err := standingOf(t.Context(), b.store, dir)
 	must(t, err, withContent(t.Context(), b.store, replicaIn(dir), func(lost *stardust.DB) error {
-		return errOf(rescue.Commits(t.Context(), lost, db, s.common))
+		return errOf(rescue.Commits(t.Context(), lost, db, s.common, true))
 	}))
 	for next := range db.Transactions(before.Revision() + 1) {
 		must(t, errOf(Push(t.Context(), db, b.store, &PushOptions{At: next.ID})))
@@ -359,7 +359,7 @@ func TestAStateThatIsRescuedTwiceRemovesNothing(t *testing.T) {
 	common, err := wentBack.Snapshot()
 	must(t, err)
 	repairHalfway(t, b)
-	report, err := rescue.Commits(t.Context(), mustClone(t, b.store), wentBack, common.Revision())
+	report, err := rescue.Commits(t.Context(), mustClone(t, b.store), wentBack, common.Revision(), true)
 	if err != nil || report.States != 1 {
 		t.Fatalf("%+v, %v", report, err)
 	}

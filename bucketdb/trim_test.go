@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -202,7 +203,10 @@ func TestNoReplayRepeatsACommitWhoseBatchIsTrimmed(t *testing.T) {
 	_, err = Pull(t.Context(), other, s.store, nil)
 	diverged, ok := errors.AsType[*DivergedError](err)
 	if !ok || !diverged.inexact {
-		t.Errorf("%v", err)
+		t.Fatalf("%v", err)
+	}
+	if strings.Contains(err.Error(), "--replay") || !strings.Contains(err.Error(), "new clone") {
+		t.Errorf("the advice does not work: %v", err)
 	}
 }
 

@@ -31,6 +31,12 @@ func (c *comparison) behindOrDiverged(ctx context.Context, r *Relation) error {
 		if r.Exact, err = c.isExact(ctx, common.Transaction); err != nil {
 			return err
 		}
+		if !r.Exact {
+			r.MayBeBehind, err = c.mayBeBehind(ctx, rows, common.Transaction)
+		}
+		if err != nil {
+			return err
+		}
 		r.What, err = c.describe(ctx, rows, common.Transaction)
 		return err
 	}
@@ -161,6 +167,25 @@ func (c *comparison) isExact(ctx context.Context, common int64) (bool, error) {
 	// "Not had" counts only if the journal lists all that the file may have forgotten since.
 	removal, err := c.file.RemovalSince(ctx, next.After)
 	return removal != nil, err
+}
+
+// mayBeBehind reports whether the trim may have taken a batch that ended with the file's last commit,
+// while no transaction that both sides still have differs.
+func (c *comparison) mayBeBehind(ctx context.Context, rows replica.Reader, common int64) (bool, error) {
+	last := c.local.Transaction
+	level, err := c.firstBatch(ctx, func(end replica.Position) bool { return end.Transaction >= last })
+	if err != nil || level.After.Transaction <= last || level.Number == 1 {
+		return false, err
+	}
+	before, err := c.log.Get(ctx, level.Number-1)
+	if err != nil || !before.Trimmed {
+		return false, err
+	}
+	differ := false
+	err = replica.Join(replica.RecordsOf(ctx, c.file, common, last), replica.RecordsOf(ctx, rows, common, last), func(a, b *replica.Record) {
+		differ = differ || a != nil && b != nil && !sameTime(a.Bytes, b.Bytes)
+	})
+	return !differ, err
 }
 
 // ownPayload describes a payload after a row that the file has without a name and the log lacks,

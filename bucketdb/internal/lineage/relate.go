@@ -38,6 +38,9 @@ type Relation struct {
 	Common int64
 	// Exact says that they are known to have had no later one in common.
 	Exact bool
+	// MayBeBehind says that nothing shows a difference: the log has deleted the tombstone that
+	// would tell whether it had the file's last commit.
+	MayBeBehind bool
 	// What describes the first difference.
 	What string
 }

@@ -112,7 +112,8 @@ func (m *merger) roots(ctx context.Context) (base, ours, theirs node, err error)
 		return theirs, theirs, theirs, err
 	}
 	ours, err = m.rootOf(ctx, m.lost, to, m.ofBucket)
-	if err != nil {
+	// A base that is too early is worse than none: a change that the bucket has undone would be made again.
+	if err != nil || from == m.common && !m.exact {
 		return base, ours, theirs, err
 	}
 	base, err = m.rootOf(ctx, m.lost, from, m.ofBucket)

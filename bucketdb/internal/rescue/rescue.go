@@ -37,6 +37,7 @@ type Report struct {
 type rescuer struct {
 	lost, bucket *stardust.DB
 	common       int64 // the last revision that both have
+	exact        bool  // they are known to have had no later one in common
 	report       *Report
 
 	latest int64   // the bucket's revision before any rescue that has not finished
@@ -51,8 +52,11 @@ type rescuer struct {
 // Commits adds to a replica of a bucket what another replica has committed after the last revision that both
 // have. Nothing else may write to either. It returns the errors of reads and commits, after which
 // the bucket's replica must be discarded. The report is never nil.
-func Commits(ctx context.Context, lost, bucket *stardust.DB, common int64) (*Report, error) {
-	r := &rescuer{lost: lost, bucket: bucket, common: common, report: new(Report)}
+//
+// exact says that the two are known to have had no later revision in common. Otherwise the bucket may
+// have had some of these commits, and undone them.
+func Commits(ctx context.Context, lost, bucket *stardust.DB, common int64, exact bool) (*Report, error) {
+	r := &rescuer{lost: lost, bucket: bucket, common: common, exact: exact, report: new(Report)}
 	steps := []func(context.Context) error{
 		r.findLatest, r.findStates, r.findHad, r.findPurges, r.bringStates, r.returnToLatest,
 		r.bringTags, r.listForgets, r.listPurges, r.listPolicies,

@@ -1,0 +1,60 @@
+package bucketdb
+
+import (
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
+)
+
+// awayFromService returns a service, and the cache of another machine that has changed "conf" and removed
+// "doc". The service has undone both since.
+func awayFromService(t *testing.T) (*service, *cachedBucket) {
+	s := newService(t, newStore())
+	restore := func() {
+		mustPull(t, s.db, s.store)
+		put(t, s.db, "conf", []byte("good"))
+		put(t, s.db, "doc", []byte("precious"))
+		mustPush(t, s.db, s.store)
+	}
+	restore()
+	b := &cachedBucket{T: t, store: s.store, cache: &Cache{Dir: need.FastDir(t), URL: "memory:"}}
+	r := b.open(false)
+	must(t, errOf(readFile(r.DB, "picture")), errOf(readFile(r.DB, "doc"))) // so that the cache has their content
+	put(t, r.DB, "conf", []byte("bad"))
+	must(t, errOf(r.Tree().Transact(func(b *stardust.Batch) error { return b.Delete("doc", nil) })), r.Close())
+	restore()
+	return s, b
+}
+
+func latestOf(t *testing.T, db *stardust.DB) picture {
+	now, err := db.Snapshot()
+	must(t, err)
+	return pictureAt(t, db, now.Revision())
+}
+
+func TestACacheThatSleptThroughATrimHasLostNothing(t *testing.T) {
+	s, b := awayFromService(t)
+	s.run(4)
+	b.mustFind(0)
+	must(t, errOf(b.cache.Resend(t.Context(), b.store)), b.open(true).Close())
+	must(t, b.warnings...)
+	s.mustBeRestorable()
+}
+
+func TestARepairWithoutAKnownBaseUndoesNothing(t *testing.T) {
+	s, b := awayFromService(t)
+	s.run(4)
+	must(t, b.cache.putAside(lostPrefix, strings.Repeat("0", 32))) // as if a loss had been seen before the trim
+	b.mustFind(1)
+	report, err := b.cache.Resend(t.Context(), b.store)
+	if report.Commits == 0 || err != nil && !isCode(err, stardust.CodeForgotten) { // the content of the oldest is gone
+		t.Fatalf("%+v, %v", report, err)
+	}
+	want, got := latestOf(t, s.db), latestOf(t, mustClone(t, b.store))
+	if !maps.Equal(got, want) {
+		t.Errorf("the latest revision had\n%v, and has\n%v", want, got)
+	}
+}
