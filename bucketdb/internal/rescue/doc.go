@@ -9,6 +9,7 @@
 //   - A lost state shows the files that it showed, under its own time, less what the bucket has purged since.
 //   - A lost state comes back once. The id of its run identifies it, and a commit without a run is given one.
 //   - A directory into which a newer import went ends as that import left it.
+//   - No lost import takes from the latest tree what the bucket has changed since its own last import.
 //
 // The steps are:
 //

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"path"
 	"slices"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/tree"
@@ -15,12 +17,15 @@ import (
 // merger works out the latest tree, path by path, from three trees. Theirs is the bucket's own latest.
 // Ours is the last lost state. The base is the state before the lost ones.
 //
-// An import is a state, so where the bucket has had one, the later import of the two sides decides
-// alone. Elsewhere our change is taken, unless they have changed that path too.
+// An import is a state, so where both sides have had one, and theirs is the later, it decides alone.
+// If ours is the later, it replaces what theirs left, but nothing that they have changed since.
+// Elsewhere our change is taken, unless they have changed that path too.
 type merger struct {
 	*rescuer
 	// theirImports and ourImports have the last run into each destination since the base.
 	theirImports, ourImports map[string]*state
+	// rootAt returns the root of a revision of the bucket.
+	rootAt func(revision int64) (node, error)
 }
 
 // returnToLatest commits the tree that is to be the latest, if a state was brought back.
@@ -55,7 +60,8 @@ func (r *rescuer) returnToLatest(ctx context.Context) error {
 }
 
 func (r *rescuer) newMerger(ctx context.Context) (*merger, error) {
-	m := &merger{r, make(map[string]*state), make(map[string]*state)}
+	rootAt := func(revision int64) (node, error) { return r.rootOf(ctx, r.bucket, revision) }
+	m := &merger{r, make(map[string]*state), make(map[string]*state), rootAt}
 	ours := make(map[string]bool)
 	for i := range r.states {
 		s := &r.states[i]
@@ -170,7 +176,7 @@ func (m *merger) choose(at string, base, ours, theirs node, same func(a, b node)
 	ourImport, theirImport := lastImport(m.ourImports, at), lastImport(m.theirImports, at)
 	if ourImport != nil && theirImport != nil {
 		if ourImport.time.After(theirImport.time) {
-			return ours, false, nil
+			return m.chooseAfterImports(at, ourImport, theirImport, base, ours, theirs, same)
 		}
 		return theirs, false, nil
 	}
@@ -185,6 +191,45 @@ func (m *merger) choose(at string, base, ours, theirs node, same func(a, b node)
 		return ours, false, err
 	}
 	return theirs, true, err
+}
+
+// chooseAfterImports is choose where our import is later than theirs.
+func (m *merger) chooseAfterImports(at string, ourImport, theirImport *state, base, ours, theirs node, same func(a, b node) (bool, error)) (chosen node, conflict bool, _ error) {
+	agree, err := same(ours, theirs)
+	if err != nil || agree {
+		return theirs, false, err
+	}
+	imported, err := m.nodeAt(theirImport.revision, at)
+	if isForgotten(err) {
+		imported, err = base, nil // so any change of theirs counts as a newer one
+	}
+	asImported, errImported := same(theirs, imported)
+	untouched, errTheirs := same(theirs, base)
+	nothingNew, errOurs := same(ours, base)
+	err = cmp.Or(err, errImported, errTheirs, errOurs)
+	// What an import has added to a directory is not outdated by another import that lacks it.
+	outdated := ourImport.mirrors() && (theirImport.mirrors() || untouched)
+	removes := theirs.exists() && theirs.Kind != ours.Kind
+	if asImported && (outdated || !nothingNew && !removes) {
+		return ours, false, err
+	}
+	return theirs, !nothingNew, err
+}
+
+// mirrors reports whether an import has left nothing in its destination but what its sources had.
+func (s *state) mirrors() bool { return s.mark.Finished && !s.mark.Adds }
+
+// nodeAt returns what a revision of the bucket has at a path.
+func (m *merger) nodeAt(revision int64, at string) (node, error) {
+	root, err := m.rootAt(revision)
+	if err != nil || at == "/" {
+		return root, err
+	}
+	record, err := root.tree.Resolve(at)
+	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) { // or it lies beneath a file
+		return node{}, nil
+	}
+	return node{root.view, record}, err
 }
 
 // stamp returns that of the last commit.
