@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -59,20 +60,42 @@ func warnStillRead(e *env, file string) {
 // mendContent takes damaged content from a copy, or else from the file's bucket, and reports whether
 // the file is whole then.
 func mendContent(ctx context.Context, e *env, file, other string) (whole bool, err error) {
-	if other == "" || open.IsBucket(other) {
-		return refetch(ctx, e, file, other)
+	fromBucket := other == "" || open.IsBucket(other)
+	if !fromBucket {
+		_, err = os.Stat(other)
 	}
-	if _, err := os.Stat(other); err != nil {
+	if err != nil {
 		return false, err
 	}
-	if e.Read(ctx, file, nil, func(*open.Session) error { return nil }) != nil {
+	if makeReadable(ctx, e, file) != nil {
 		return false, ctx.Err() // what cannot be opened is left to salvage
+	}
+	if fromBucket {
+		return refetch(ctx, e, file, other)
 	}
 	err = runHeal(ctx, e, file, other)
 	if _, left := errors.AsType[*unhealedError](err); left || errors.Is(err, stardust.StatusEvaluationFailed) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// makeReadable returns the error of opening a file. One that was cut short first gets zeros for its
+// missing end, which then is damage like any other. Only an open file tells which bucket is its own.
+func makeReadable(ctx context.Context, e *env, file string) error {
+	read := func() error { return e.Read(ctx, file, nil, func(*open.Session) error { return nil }) }
+	err := read()
+	for range 2 { // its head promises one length, and its tables may need more
+		short, ok := errors.AsType[*container.ShortError](err)
+		if !ok {
+			break
+		}
+		err = container.Lengthen(file, short.Want)
+		if err == nil {
+			err = read()
+		}
+	}
+	return err
 }
 
 // refetch reads the damaged content of a file with a bucket, by default its own, which replaces the damaged

@@ -199,8 +199,7 @@ func (c *Container) load() (damaged bool, size int64, err error) {
 		return false, 0, err
 	}
 	if size < s.tail {
-		return false, 0, fmt.Errorf("%w: it has %d bytes, and at least %d are missing",
-			ErrTruncated, size, s.tail-size)
+		return false, 0, &ShortError{s.tail, fmt.Sprintf("it has %d bytes, and at least %d are missing", size, s.tail-size)}
 	}
 	c.super, c.slot = *s, slot
 	c.identity, c.sums, c.reserved = s.identity, newPageSums(s.identity, c.keys), s.reservedBytes()

@@ -134,8 +134,7 @@ func (c *Container) CheckEnd(end int64) error {
 		return err
 	}
 	if size < end {
-		return fmt.Errorf("%w: %s has %d bytes, its records reach to %d",
-			ErrTruncated, c.path, size, end)
+		return &ShortError{end, fmt.Sprintf("%s has %d bytes, its records reach to %d", c.path, size, end)}
 	}
 	return nil
 }

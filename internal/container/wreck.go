@@ -37,7 +37,20 @@ func ReadWreck(path string, with *seal.Credentials) (*Wreck, error) {
 // Overtaken returns an error that wraps ErrLocked if another machine has written the file since it was opened.
 func (w *Wreck) Overtaken() error { return w.c.disk.claim.overtaken() }
 
-func openWreck(path string, with *seal.Credentials, replaces bool) (_ *Wreck, err error) {
+func openWreck(path string, with *seal.Credentials, replaces bool) (*Wreck, error) {
+	w, err := lockWreck(path, replaces)
+	if err != nil {
+		return nil, err
+	}
+	err = w.survey(with)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("open %s: %w", path, err), w.Close())
+	}
+	return w, nil
+}
+
+// lockWreck opens a file and keeps writers out. It reads nothing.
+func lockWreck(path string, replaces bool) (_ *Wreck, err error) {
 	resolved, err := resolve(path)
 	if err != nil {
 		return nil, err
@@ -64,9 +77,6 @@ func openWreck(path string, with *seal.Credentials, replaces bool) (_ *Wreck, er
 		if err := w.c.locks.Set(at, false); err != nil {
 			return nil, &atOnceError{w.c.lockError(err)}
 		}
-	}
-	if err := w.survey(with); err != nil {
-		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
 	return w, nil
 }
