@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/rescue"
 	"github.com/stardustdb/stardust/internal/need"
 )
 
@@ -44,7 +45,7 @@ func TestACacheThatSleptThroughATrimHasLostNothing(t *testing.T) {
 	s.mustBeRestorable()
 }
 
-func TestARepairWithoutAKnownBaseUndoesNothing(t *testing.T) {
+func TestALossThatWasSeenBeforeATrimIsStillRepaired(t *testing.T) {
 	s, b := awayFromService(t)
 	s.run(4)
 	must(t, b.cache.putAside(lostPrefix, strings.Repeat("0", 32))) // as if a loss had been seen before the trim
@@ -54,6 +55,24 @@ func TestARepairWithoutAKnownBaseUndoesNothing(t *testing.T) {
 		t.Fatalf("%+v, %v", report, err)
 	}
 	want, got := latestOf(t, s.db), latestOf(t, mustClone(t, b.store))
+	if !maps.Equal(got, want) {
+		t.Errorf("the latest revision had\n%v, and has\n%v", want, got)
+	}
+}
+
+func TestARescueFromTooEarlyARevisionUndoesNothing(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "conf", []byte("good"))
+	put(t, db, "doc", []byte("precious"))
+	early, _ := rowsOf(t, db)
+	mustPush(t, db, store)
+	lost := mustClone(t, store)
+	put(t, lost, "conf", []byte("bad"))
+	must(t, errOf(lost.Tree().Transact(func(b *stardust.Batch) error { return b.Delete("doc", nil) })))
+	// So does a bucket look that has had those commits, and has undone and forgotten them.
+	want := latestOf(t, db)
+	must(t, errOf(rescue.Commits(t.Context(), lost, db, early.Transaction, false)))
+	got := latestOf(t, db)
 	if !maps.Equal(got, want) {
 		t.Errorf("the latest revision had\n%v, and has\n%v", want, got)
 	}
