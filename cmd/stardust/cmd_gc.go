@@ -44,27 +44,19 @@ type collecting struct {
 	dryRun, json bool
 	keep         time.Duration
 	repack       string
-	tombstones   tombstoneAge
+	tombstones   time.Duration // as bucketdb.GCOptions.KeepTombstones has it
 }
 
-// tombstoneAge is bucketdb.GCOptions.KeepTombstones as a pflag.Value. Without the flag they stay for good.
-type tombstoneAge time.Duration
-
-func (a *tombstoneAge) Set(text string) error {
-	age, err := time.ParseDuration(text)
-	if err != nil {
-		return err
+// tombstoneAge returns a flag as bucketdb.GCOptions.KeepTombstones has it. Without the flag they stay for good.
+func tombstoneAge(cmd *cobra.Command, flag string, age time.Duration) (time.Duration, error) {
+	switch {
+	case !cmd.Flags().Changed(flag):
+		return 0, nil
+	case age < 0:
+		return 0, ui.Usagef("--%s %v: it cannot be negative", flag, age)
 	}
-	if age < 0 {
-		return errors.New("it cannot be negative")
-	}
-	*a = tombstoneAge(graceOf(age))
-	return nil
+	return graceOf(age), nil
 }
-
-func (*tombstoneAge) String() string { return "" }
-
-func (*tombstoneAge) Type() string { return "duration" }
 
 // usualCollecting is gc without flags.
 func usualCollecting() collecting { return collecting{keep: 24 * time.Hour, repack: "thin"} }
@@ -136,12 +128,16 @@ the bucket has locked against deletion stay until a later gc.`,
 			if from.File != "" {
 				return ui.Usagef("%s is not a bucket; stardust compact frees the space of a file", ui.Quote(from.Text))
 			}
+			g.tombstones, err = tombstoneAge(cmd, "keep-tombstones", g.tombstones)
+			if err != nil {
+				return err
+			}
 			return g.run(cmd.Context(), e, from)
 		},
 		ValidArgsFunction: complete(e, completeLocal),
 	}
 	g.addFlags(cmd, "")
-	cmd.Flags().Var(&g.tombstones, "keep-tombstones", "delete the tombstones of batches after this long; unsafe if release 0.5 or earlier uses the bucket (default: never)")
+	cmd.Flags().DurationVar(&g.tombstones, "keep-tombstones", 0, "delete the tombstones of batches after this long; unsafe if release 0.5 or earlier uses the bucket (default: never)")
 	return cmd
 }
 
@@ -149,7 +145,7 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb
 	dryRun, asJSON := g.dryRun, g.json
 	b := e.NewBar("gc", 0)
 	options := &bucketdb.GCOptions{Grace: graceOf(g.keep), Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set, Cache: cache}
-	options.KeepTombstones = time.Duration(g.tombstones)
+	options.KeepTombstones = g.tombstones
 	var final []bucketdb.Forget
 	options.Final = func(f bucketdb.Forget) {
 		switch {

@@ -45,6 +45,10 @@ With --gc-every it also frees the space of what FILE has forgotten, as stardust 
 			if err != nil {
 				return err
 			}
+			r.gcTombstones, err = tombstoneAge(cmd, "gc-keep-tombstones", r.gcTombstones)
+			if err != nil {
+				return err
+			}
 			if err := r.check(cmd); err != nil {
 				return err
 			}
@@ -55,7 +59,7 @@ With --gc-every it also frees the space of what FILE has forgotten, as stardust 
 	r.pace.addFlags(cmd, "")
 	cmd.Flags().DurationVar(&r.gcEvery, "gc-every", 0, "run gc at the start, and then with pauses of this length")
 	cmd.Flags().DurationVar(&r.gcKeep, "gc-keep", 24*time.Hour, "with --gc-every, spare what was forgotten less than this long ago")
-	cmd.Flags().Var(&r.gcTombstones, "gc-keep-tombstones", "with --gc-every, delete tombstones after this long; see gc --help for when that is safe")
+	cmd.Flags().DurationVar(&r.gcTombstones, "gc-keep-tombstones", 0, "with --gc-every, delete tombstones after this long; see gc --help for when that is safe")
 	cmd.Flags().BoolVar(&e.Keys.Encrypt, "encrypt", false, "at a first start, encrypt the database with the passphrase or identity that is given")
 	return cmd
 }

@@ -93,7 +93,7 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "internal/engine/forget.go", Right: "r.Purge.Entities, r.Purge.Notes", Wrong: "r.Purge.Entities, f.also.Notes",
 		},
 		"expiry is silent": {
-			File: root + "maintain.go", Right: "		m.report(&x)\n", Wrong: "",
+			File: root + "maintain.go", Right: "	m.report(&x)\n", Wrong: "",
 		},
 		"new content keeps the old metadata": {
 			File: root + "internal/commit/content.go", Right: "if attributes.WrittenOverS3(etag) {", Wrong: "if len(etag) < 0 {",

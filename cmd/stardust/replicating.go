@@ -27,7 +27,7 @@ type replicating struct {
 	to              open.Place
 	pace            following
 	gcEvery, gcKeep time.Duration
-	gcTombstones    tombstoneAge
+	gcTombstones    time.Duration // as bucketdb.GCOptions.KeepTombstones has it
 }
 
 func (r *replicating) run(ctx context.Context, args []string) error {
@@ -89,7 +89,7 @@ func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions
 	}
 	options.Follow = follow
 	options.Follow.Place = place
-	options.GC = &bucketdb.GCOptions{Grace: graceOf(r.gcKeep), KeepTombstones: time.Duration(r.gcTombstones), Problem: e.Problem, Now: e.Now}
+	options.GC = &bucketdb.GCOptions{Grace: graceOf(r.gcKeep), KeepTombstones: r.gcTombstones, Problem: e.Problem, Now: e.Now}
 
 	// The bar appears with the first bytes, after any prompt for a passphrase.
 	var bar *ui.Bar
