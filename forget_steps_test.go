@@ -221,7 +221,7 @@ func (r *stepsRun) verify(db *stardust.DB) {
 	}
 	report, err := db.Check(r.Context(), nil)
 	if err == nil && report.Damaged > 0 {
-		err = fmt.Errorf("check: %v", report.Problems[0])
+		err = fmt.Errorf("check: %w", report.Problems[0])
 	}
 	r.must(err)
 }
