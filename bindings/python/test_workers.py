@@ -15,6 +15,44 @@ from contextlib import suppress
 
 import stardust
 
+PREFORKED = """
+import os, signal, sys, time
+
+def worker(name):
+    # It forks before the library is loaded, as gunicorn does. The child writes when it is told to.
+    (order, give), (hear, answer) = os.pipe(), os.pipe()
+    pid = os.fork()
+    if pid == 0:
+        import stardust
+        signal.alarm(300)
+        db = stardust.Database(sys.argv[1], shared=True, lock_timeout=120)
+        os.write(answer, b"o")
+        os.read(order, 1)
+        db.write_text(name, name)
+        os.write(answer, b"w")
+        time.sleep(300)
+    os.close(answer)
+    assert os.read(hear, 1) == b"o"
+    return pid, give, hear
+
+holder, *guests = [worker(str(number)) for number in range(13)]
+try:
+    for _, give, hear in guests[:6]:
+        os.write(give, b"w")
+        assert os.read(hear, 1) == b"w"
+    os.kill(holder[0], signal.SIGSTOP)
+    for _, give, _ in guests[6:]:
+        os.write(give, b"w")
+    time.sleep(0.5)  # for the writes to be sent
+    os.kill(holder[0], signal.SIGKILL)
+    for _, _, hear in guests[6:]:
+        assert os.read(hear, 1) == b"w"
+finally:
+    for pid, _, _ in holder, *guests:
+        os.kill(pid, signal.SIGKILL)
+        os.waitpid(pid, 0)
+"""
+
 HOLDER = """
 import os, sys, stardust
 db = stardust.Database(sys.argv[1], shared=True)
@@ -193,6 +231,17 @@ class Forks(Case):
                 over.set()
             busy.result()
         self.assertEqual((int(db.read_text("/count")), len(db.listdir("/jobs")), db.check()["damaged"]), (5 * rounds, 5 * rounds, 0))
+
+
+class Preforked(unittest.TestCase):
+    @unittest.skipUnless(hasattr(os, "fork"), "it forks")
+    def test_no_worker_takes_the_write_of_another_for_its_own(self):
+        with tempfile.TemporaryDirectory() as directory:
+            path = os.path.join(directory, "db")
+            env = {**os.environ, "PYTHONPATH": os.path.dirname(os.path.dirname(stardust.__file__))}
+            subprocess.run([sys.executable, "-c", PREFORKED, path], env=env, check=True, timeout=600)
+            with stardust.Database(path) as db:
+                self.assertEqual(sorted(map(int, db.listdir())), list(range(1, 13)))
 
 
 class Pickles(Case):

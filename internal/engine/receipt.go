@@ -2,9 +2,10 @@ package engine
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"math/rand/v2"
 	"strconv"
 	"sync"
 
@@ -15,7 +16,10 @@ import (
 
 // newLease returns a lease that lives until end is called, or this process ends. See [catalog.Tx.SetLeased].
 func (e *Engine) newLease() (lease int64, end func()) {
-	lease = 1 + rand.Int64N(container.LastPin-1)
+	// math/rand would not do: processes that load the C library after a fork all have the same seed.
+	var random [8]byte
+	_, _ = rand.Read(random[:]) // it never fails
+	lease = 1 + int64(binary.LittleEndian.Uint64(random[:])%uint64(container.LastPin-1))
 	return lease, e.Container.Pin(container.PinLease, lease)
 }
 
