@@ -118,6 +118,7 @@ func TestACachedFileIsNotReadAfterItIsForgotten(t *testing.T) {
 }
 
 func TestNoHandleServesACachedFileThatHasChanged(t *testing.T) {
+	need.NotOnWindows(t, need.NoGuests)
 	path := filepath.Join(need.FastDir(t), "db")
 	var handles []*user // the holder, a guest, and one that only reads
 	for _, options := range []*Options{{Shared: true}, {Shared: true}, {ReadOnly: true}} {
