@@ -21,7 +21,8 @@ const (
 	// If the file has grown by this part since the last pass, it takes only the short rest.
 	maintainGrowth    = 8
 	maintainShortRest = 4
-	maintainRetry     = time.Minute      // the longest short rest, and the longest wait while something is in use or fails
+	maintainShortCap  = time.Minute      // bounds that short rest
+	maintainRetry     = time.Minute      // at most, while something is in use or fails
 	maintainWarning   = 10 * time.Minute // between warnings
 )
 
@@ -116,7 +117,7 @@ func (m *maintenance) run(ctx context.Context) {
 	for rest := time.Duration(0); clock.Sleep(ctx, rest) == nil && !m.db.engine().Orphaned(); {
 		m.db.engine().KeepReserve()
 		took := m.step(ctx) // which includes its waits for pushes
-		rest = max(maintainPoll, min(maintainShortRest*took, maintainRetry))
+		rest = max(maintainPoll, min(maintainShortRest*took, maintainShortCap))
 	}
 }
 

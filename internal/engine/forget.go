@@ -149,7 +149,7 @@ func (f *forgetting) runAtOnce(ctx context.Context) error {
 	e := f.engine
 	keepsFrom := int64(0)
 	if f.options.Policy.Empty() && !f.options.Stored && f.options.Revisions == nil {
-		keepsFrom = 1
+		keepsFrom = 1 // without rules every revision stays, so no reader of one has to wait
 	}
 	defer e.announceForget(keepsFrom)()
 	if e.guest != nil {

@@ -29,7 +29,7 @@ import (
 //
 //  1. The caller's process decides on a snapshot, by its own clock and time zone.
 //  2. The file's holder finds the rows on another snapshot, and commits them step by step.
-//  3. If a reader pins a revision that is to go, the next step waits a moment for that to end.
+//  3. If a reader pins a revision that is to go, the next step waits for that to end: a second, or 30 if it is patient.
 //  4. If it does not, or there is a new tag, policy or forget, the caller decides again.
 //  5. After the third decision, a pass leaves the rest to the next. Any other forget plans within its commit.
 

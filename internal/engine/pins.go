@@ -51,7 +51,7 @@ func (e *Engine) PinAll(ctx context.Context) (unpin func(), err error) {
 	return e.pinAllOf(ctx, func(*catalog.View) error { return nil })
 }
 
-// pinAllOf is PinAll that calls read with the very state that it has pinned.
+// pinAllOf is PinAll, and also calls read with a view of the state that it has pinned.
 func (e *Engine) pinAllOf(ctx context.Context, read func(*catalog.View) error) (unpin func(), err error) {
 	pin := func(revision, payload int64) func() {
 		history := e.Container.Pin(container.PinHistory, revision)
