@@ -174,7 +174,7 @@ func (c *checker) payloads() error {
 				if !errors.Is(err, ErrCorrupt) {
 					return err
 				}
-				c.problem(fmt.Errorf("payload %x: %w", all[i].Digest, err))
+				c.problem(fmt.Errorf("payload %v: %w", all[i].Digest, err))
 			}
 		}
 		if len(all) == 0 {

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -69,7 +70,7 @@ func (c *conn) exec(query string, args ...any) error {
 		return err
 	}
 	s.Step()
-	return c.translate(s.Reset())
+	return c.translate(finish(s))
 }
 
 // query runs a query and calls row for every row until it returns false or an
@@ -91,7 +92,7 @@ func (c *conn) query(query string, row func(s *sqlite3.Stmt) (bool, error), args
 		if found {
 			return nil
 		}
-		return s.Reset()
+		return finish(s)
 	})
 	if !found {
 		return c.translate(err)
@@ -103,7 +104,14 @@ func (c *conn) query(query string, row func(s *sqlite3.Stmt) (bool, error), args
 			return err
 		}
 	}
-	return c.translate(s.Reset())
+	return c.translate(finish(s))
+}
+
+// finish resets a statement that has no more rows, and returns why it has none. Reset alone does not
+// report an interruption between two steps, which would then pass for the end of the rows.
+func finish(s *sqlite3.Stmt) error {
+	stepped := s.Err()
+	return cmp.Or(s.Reset(), stepped)
 }
 
 // whileIndexChanges repeats the start of a read, for about a second. SQLite refuses it to a process that
