@@ -33,6 +33,7 @@ var errDoubted = errors.New("a reader has found wrong bytes in it")
 // again. It reports whether there was one. It does not wait for the download, and may be
 // called concurrently.
 func (m *Mirror) Doubt(path objectstore.Path) bool {
+	m.drafts.Retire(path) // the bytes may have come from there
 	e := m.local.Index.Get(path)
 	if e == nil || !m.discard(path, damaged(e, errDoubted)).had {
 		return false

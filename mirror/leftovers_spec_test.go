@@ -57,6 +57,20 @@ func TestWhatCouldNotBeRemovedIsRemovedLater(t *testing.T) {
 	}
 }
 
+func TestWhatCouldNeverBeRemovedIsNoCopyAtTheNextStart(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.put("a/x", "bytes")
+		e.reopen()
+		e.failOn(vfs.OpRemove, "", syscall.EPERM)
+		err := e.m.Delete(e.Context(), "a/x")
+		if !errors.Is(err, syscall.EPERM) {
+			t.Errorf("delete: %v", err)
+		}
+		e.reopen()
+		e.wantAbsent("a/x")
+	})
+}
+
 func TestWhatCouldNotBeRemovedIsNotRemovedOnceItIsACopyAgain(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.put("a/x", "bytes")

@@ -33,7 +33,7 @@ func (r *reservation) GrowTo(bytes int64) bool {
 		r.bytes = max(r.bytes, bytes)
 		return true
 	}
-	return reserve() || r.m.drafts.RetireIdle(0) && reserve()
+	return reserve() || r.m.drafts.RetireIdle() && reserve()
 }
 
 // Release gives the bytes back, once the file is removed or has become a copy.

@@ -105,6 +105,22 @@ func TestARangeThatNobodyComesBackForLeavesNothing(t *testing.T) {
 	})
 }
 
+// A range cannot be checked. So one that arrived damaged must not be served for as long as it is read.
+func TestARangeThatIsReadAgainAndAgainIsFetchedAnew(t *testing.T) {
+	overSlowLink(t, func(e *env, received *atomic.Int64) {
+		data := big(20 * mib)
+		e.store("x", data)
+		const length = mib / 4
+		for range 18 {
+			e.wantRead("x", objectstore.Bounded(mib, mib+length), data[mib:mib+length])
+			e.sleep(10 * time.Second)
+		}
+		if received.Load() != 2*length {
+			t.Errorf("%d bytes were downloaded in three minutes", received.Load())
+		}
+	})
+}
+
 // openBodies counts the bodies that are open, and the most that were.
 type openBodies struct {
 	mu        sync.Mutex

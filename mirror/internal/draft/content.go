@@ -42,10 +42,7 @@ func (c *content) claim(piece Span, byRead bool) (gaps []Span, total int64) {
 	}
 	c.claimed.add(piece)
 	c.fedByReads = c.fedByReads || byRead && len(gaps) > 0
-	for _, claimed := range c.claimed {
-		total += claimed.To - claimed.From
-	}
-	return gaps, total
+	return gaps, c.claimed.size()
 }
 
 // takeBack forgets wrong bytes of an object of size bytes, and their checksums. It reports false if

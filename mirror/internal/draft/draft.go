@@ -28,7 +28,7 @@ const (
 type Draft struct {
 	table *Table
 	path  objectstore.Path
-	use   use // guarded by Table.mu
+	users int // guarded by Table.mu
 
 	mu      sync.Mutex
 	changed chan struct{} // closed at the next change; nil while nobody waits for one
@@ -120,6 +120,13 @@ func (d *Draft) usable() bool { return d.state == open && !d.retired }
 
 // complete reports whether all bytes are present. d.mu is held.
 func (d *Draft) complete() bool { return d.content.present.skip(0) == d.object.Meta.Size }
+
+// restingSize returns how many bytes are present, and whether the draft is open with nothing at work on it.
+func (d *Draft) restingSize() (size int64, resting bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.content.present.size(), d.usable() && !d.downloaded && len(d.feeds) == 0
+}
 
 // Begin makes sure that the draft is open for the version of an answer; the first answer creates
 // the file. whole says that the answer is about the whole object. The error is ErrReplaced if the

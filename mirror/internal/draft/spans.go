@@ -19,6 +19,14 @@ func (s Span) wholePieces(size int64) Span {
 // spans are a set of bytes, in order. No two of them touch.
 type spans []Span
 
+// size returns how many bytes are in the set.
+func (s spans) size() (total int64) {
+	for _, x := range s {
+		total += x.To - x.From
+	}
+	return total
+}
+
 // after returns the index of the first span that ends after at.
 func (s spans) after(at int64) int {
 	return sort.Search(len(s), func(i int) bool { return s[i].To > at })

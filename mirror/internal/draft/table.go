@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// A draft that nobody uses is kept for draftTimeout, since the next range may be asked for.
+	// A draft that has stopped growing is kept for draftTimeout, since the next range may be asked for.
 	draftTimeout = time.Minute
-	// maxIdleDrafts bounds those drafts: each has an open file.
+	// maxIdleDrafts bounds the drafts without users: each has an open file.
 	maxIdleDrafts = 64
 	// answerTimeout is how long a read waits for the first byte of another's GET, before it asks
 	// the remote itself. It is a third of the time after which SlateDB's client gives up.
@@ -82,12 +82,6 @@ type Table struct {
 	closed  bool
 }
 
-// use is how a draft is held.
-type use struct {
-	users     int
-	idleSince time.Time
-}
-
 // NewTable returns an empty table. The caller closes it.
 func NewTable(config Config) *Table {
 	t := &Table{Config: config, current: map[objectstore.Path]*Draft{}, all: map[*Draft]bool{}}
@@ -117,7 +111,7 @@ func (t *Table) Acquire(path objectstore.Path) *Draft {
 		d = t.newDraft(path)
 		t.current[path], t.all[d] = d, true
 	}
-	d.use.users++
+	d.users++
 	return d
 }
 
@@ -125,7 +119,7 @@ func (t *Table) Acquire(path objectstore.Path) *Draft {
 func (t *Table) share(d *Draft) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	d.use.users++
+	d.users++
 }
 
 // Need says what spares a caller of [Table.Join] its own GET.
@@ -181,11 +175,10 @@ func (t *Table) Release(d *Draft) {
 	keep := d.holds(func() bool { return d.usable() && (d.worthKeeping || awaited) })
 	var unused *Draft
 	t.mu.Lock()
-	d.use.users--
+	d.users--
 	switch {
-	case d.use.users > 0:
+	case d.users > 0:
 	case keep && t.current[d.path] == d:
-		d.use.idleSince = t.Clock.Now()
 		t.idle = append(t.idle, d)
 		if len(t.idle) > maxIdleDrafts {
 			unused = t.idle[0]
@@ -245,23 +238,43 @@ func (t *Table) Retire(path objectstore.Path) {
 	}
 }
 
-// RetireIdle retires the drafts that have had no users for a time, and reports whether there were any.
-func (t *Table) RetireIdle(atLeast time.Duration) bool {
-	since := t.Clock.Now().Add(-atLeast)
+// RetireIdle retires the drafts that have no users, and reports whether there were any.
+func (t *Table) RetireIdle() bool {
 	t.mu.Lock()
-	old := slices.DeleteFunc(slices.Clone(t.idle), func(d *Draft) bool { return d.use.idleSince.After(since) })
+	idle := slices.Clone(t.idle)
 	t.mu.Unlock()
-	for _, d := range old {
+	for _, d := range idle {
 		d.Retire()
 	}
-	return len(old) > 0
+	return len(idle) > 0
 }
 
-// Expire retires the drafts that nobody has come back for, until ctx ends.
+// Expire retires the drafts that have stopped growing, until ctx ends. Reads do not keep a draft:
+// its bytes are checked only once it is complete, so wrong ones would be served for good.
 func (t *Table) Expire(ctx context.Context) {
+	var before map[*Draft]int64
 	for t.Clock.Sleep(ctx, draftTimeout) == nil {
-		t.RetireIdle(draftTimeout)
+		now := make(map[*Draft]int64)
+		for _, d := range t.sorted() {
+			size, resting := d.restingSize()
+			last, known := before[d]
+			switch {
+			case !resting:
+			case known && size == last:
+				d.Retire()
+			default:
+				now[d] = size
+			}
+		}
+		before = now
 	}
+}
+
+// sorted returns all drafts in the order of their paths, so that a simulation can be repeated.
+func (t *Table) sorted() []*Draft {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.SortedFunc(maps.Keys(t.all), func(a, b *Draft) int { return strings.Compare(string(a.path), string(b.path)) })
 }
 
 // CountIdle returns how many drafts have no users.
@@ -275,8 +288,8 @@ func (t *Table) CountIdle() int {
 func (t *Table) Close() {
 	t.mu.Lock()
 	t.closed = true
-	all := slices.SortedFunc(maps.Keys(t.all), func(a, b *Draft) int { return strings.Compare(string(a.path), string(b.path)) })
 	t.mu.Unlock()
+	all := t.sorted()
 	for _, d := range all {
 		d.Fail(objectstore.ErrClosed)
 	}

@@ -227,9 +227,21 @@ func (d *Dir) unlink(path objectstore.Path, name FileName) error {
 			if errs == nil {
 				errs = err // the other file's error is usually the same
 			}
+			if file == name.Meta() && d.Leftovers.lastTry.Load() && !errors.Is(err, stall.ErrStalled) {
+				d.empty(name)
+			}
 		}
 	}
 	return Fail("remove the local copy", path, errs)
+}
+
+// empty empties a .meta that could not be removed, so that the next start does not take its object
+// for a copy. A directory that refuses all changes of names may still allow that.
+func (d *Dir) empty(name FileName) {
+	w, err := d.FS.Create(d.Join(name.Meta()))
+	if err == nil {
+		_ = w.Close() // nothing was written
+	}
 }
 
 // Blocks returns the block checksums of the local copy of path described by e. The error is

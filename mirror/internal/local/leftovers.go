@@ -3,16 +3,21 @@ package local
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/objectstore"
 )
 
 // Leftovers are the paths whose files could not be removed. At the next start
-// they would be local copies again, perhaps of objects that are deleted.
+// they may be local copies again, perhaps of objects that are deleted.
 type Leftovers struct {
-	mu    sync.Mutex
-	paths map[objectstore.Path]bool
+	mu      sync.Mutex
+	paths   map[objectstore.Path]bool
+	lastTry atomic.Bool
 }
+
+// LastTry says that no removal will be tried again. One that fails from now on makes its copy unusable, if it can.
+func (l *Leftovers) LastTry() { l.lastTry.Store(true) }
 
 // set adds a path, or takes it out.
 func (l *Leftovers) set(path objectstore.Path, left bool) {
