@@ -53,6 +53,35 @@ func TestAHolderOnAFullVolumeCanMakeRoom(t *testing.T) {
 	x.put("there is room again", noise.Bytes(1<<32, 512<<10))
 }
 
+func TestAGuestOnAFullVolumeGetsAnError(t *testing.T) {
+	need.Ask(t, need.Mount)
+	disk := t.TempDir()
+	err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=24m")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = syscall.Unmount(disk, 0) })
+	path, filler := filepath.Join(disk, "db"), filepath.Join(disk, "filler")
+	options := withObjects()
+	options.Shared = true
+	openAt(t, path, options) // the first is the holder
+	guest := openAt(t, path, options)
+	for round := range int64(8) {
+		var volume syscall.Statfs_t
+		err := errors.Join(os.WriteFile(filler, nil, 0o600), syscall.Statfs(disk, &volume))
+		free := int64(volume.Bavail) * int64(volume.Bsize) //nolint:unconvert // its type depends on the platform
+		err = errors.Join(err, os.WriteFile(filler, make([]byte, free-(round+2)*500_000), 0o600))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = guest.Tree().Put("file", bytes.NewReader(noise.Bytes(uint64(round), 6<<20)), nil)
+		e, ok := errors.AsType[*stardust.Error](err)
+		if !ok || e.Code != stardust.CodeNoSpace {
+			t.Errorf("round %d: %v", round, err)
+		}
+	}
+}
+
 func TestSideFilesBelongToTheOwnerOfTheDatabase(t *testing.T) {
 	need.AlsoAsRoot(t)
 	const nobody = 65534

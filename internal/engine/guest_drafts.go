@@ -160,10 +160,11 @@ func (c *draftCopies) store(m *message) (draftPart, error) {
 	if c.current == nil || c.current.Size() >= max(spoolBytes, c.bytes/spoolPart) {
 		c.current = &sharedSpool{Spool: c.newSpool()}
 	}
-	part := draftPart{digest: m.Digest, spool: c.current, offset: c.current.Size(), size: int64(len(m.Data))}
+	part := draftPart{digest: m.Digest, spool: c.current, offset: c.current.Size()}
 	part.spool.chunks++
+	written, err := part.spool.Write(m.Data)
+	part.size = int64(written)
 	c.bytes += part.size
-	_, err := part.spool.Write(m.Data)
 	if err != nil {
 		c.current = nil
 		c.free(&part)
