@@ -153,6 +153,20 @@ func TestAPurgeFollowsAFileThroughASwap(t *testing.T) {
 	}
 }
 
+func TestAPurgeTakesNoStrangerForASwappedFile(t *testing.T) {
+	db, tree := openAt(t, newPath(t), nil)
+	write(t, tree, "/alice/log.1", "")
+	write(t, tree, "/alice/log", "hers")
+	write(t, tree, "/bob/log", "his")
+	ok(t, errorOf(tree.Transact(func(b *stardust.Batch) error {
+		ok(t, b.Rename("/alice/log", "/alice/log.1", nil))
+		ok(t, b.Rename("/bob/log", "/bob/log.1", nil))
+		return b.WriteFile("/bob/log", nil, nil) // as empty as the file that Alice has dropped
+	})))
+	ok(t, errorOf(db.Purge(t.Context(), []string{"/alice"}, nil)))
+	ok(t, errorOf(tree.ReadFile("/bob/log")))
+}
+
 func TestTheCallsByPath(t *testing.T) {
 	_, tree := openAt(t, newPath(t), nil)
 	first := write(t, tree, "a/f", "one")

@@ -2,24 +2,27 @@ package tree
 
 import "github.com/stardustdb/stardust/internal/digest"
 
-// swaps finds the files that a swap of names has made anew (docs/decisions/0097-batches.md). One commit
-// removes such a file and gives its name away. It also makes a file with the same content, under a
-// name that another node leaves.
+// swaps finds the files that a swap of names has made anew (docs/decisions/0097-batches.md). In one
+// commit, a new file takes the name of a node, which takes that of another, and so on. The last of them is
+// removed, and has the content of the new file.
 type swaps struct {
-	removed, made map[handover]int64 // entities, or ambiguous
-	first         map[int64]int64    // the first revision of each file
+	taken map[arrival]handover
+	first map[int64]int64 // the first revision of each node
 }
 
+// arrival is a node that gets a path in a revision.
+type arrival struct{ entity, revision int64 }
+
+// handover says which node had that path until then.
 type handover struct {
-	revision int64
-	content  digest.Digest
+	from    int64
+	removed bool
+	// The contents of the node that goes and of the one that comes. That of a directory is zero.
+	left, brought digest.Digest
 }
-
-// ambiguous stands for several files with one handover.
-const ambiguous = -1
 
 func newSwaps() *swaps {
-	return &swaps{removed: make(map[handover]int64), made: make(map[handover]int64), first: make(map[int64]int64)}
+	return &swaps{taken: make(map[arrival]handover), first: make(map[int64]int64)}
 }
 
 // note looks for the commits in which a path went from one node to another.
@@ -33,32 +36,36 @@ func (s *swaps) note(history PathHistory) {
 			continue
 		}
 		last := history[i-1]
-		switch {
-		case last.Entity == next.Entity || last.Until != next.Revision:
-		case last.Removed && last.File:
-			noteHandover(s.removed, handover{last.Until, last.Digest}, last.Entity)
-		case !last.Removed && next.File:
-			noteHandover(s.made, handover{last.Until, next.Digest}, next.Entity)
+		if last.Entity != next.Entity && last.Until == next.Revision {
+			s.taken[arrival{next.Entity, next.Revision}] = handover{last.Entity, last.Removed, last.Digest, next.Digest}
 		}
 	}
-}
-
-func noteHandover(entities map[handover]int64, h handover, entity int64) {
-	if entities[h] != 0 {
-		entity = ambiguous
-	}
-	entities[h] = entity
 }
 
 // sameFiles returns, for each entity, those that its file had just before and after it.
 func (s *swaps) sameFiles() map[int64][]int64 {
 	same := make(map[int64][]int64)
-	for h, made := range s.made {
-		removed := s.removed[h]
-		if removed > 0 && s.first[made] == h.revision {
-			same[made] = append(same[made], removed)
-			same[removed] = append(same[removed], made)
+	for made, h := range s.taken {
+		if h.removed || h.brought == (digest.Digest{}) || s.first[made.entity] != made.revision {
+			continue
+		}
+		last := s.endOfChain(h, made.revision)
+		if last.removed && last.left == h.brought {
+			same[made.entity] = append(same[made.entity], last.from)
+			same[last.from] = append(same[last.from], made.entity)
 		}
 	}
 	return same
+}
+
+// endOfChain follows the nodes that take each other's paths in a revision. It returns the handover
+// of the one that is removed, or the zero value.
+func (s *swaps) endOfChain(h handover, revision int64) handover {
+	for range len(s.taken) { // the bound matters only where the history has gaps
+		if h.removed || h.from == 0 {
+			return h
+		}
+		h = s.taken[arrival{h.from, revision}]
+	}
+	return handover{}
 }
