@@ -2,6 +2,7 @@ package replay
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/readset"
@@ -19,15 +20,33 @@ func (r *replayer) noteReads(t *stardust.Transaction) error {
 	if rest != nil {
 		err = cmp.Or(err, rest.Decode(&set))
 	}
+	if err == nil && !set.Everything {
+		// A forget keeps only the last of the notes between two kept revisions.
+		set.Everything, err = r.followsForgotten(t)
+	}
 	r.reads = cmp.Or(r.reads, new(readset.Set))
 	r.reads.Add(&set)
 	return err
 }
 
+// followsForgotten reports whether the source has forgotten a commit of its own just before another.
+func (r *replayer) followsForgotten(t *stardust.Transaction) (bool, error) {
+	if t.ID-1 <= r.common {
+		return false, nil
+	}
+	_, err := r.from.AsOf(t.ID - 1)
+	e, ok := errors.AsType[*stardust.Error](err)
+	if ok && e.Code == stardust.CodeForgotten {
+		return true, nil
+	}
+	return false, err
+}
+
 // readsAreStale reports whether the target differs from the source in anything that a batch has read. If not,
 // the step carries that along: its commit may have to be replayed again.
 func (s *step) readsAreStale(reads *readset.Set) (stale bool, err error) {
-	stale = reads.Everything
+	stale = reads.Everything && s.targetEdited
+	s.carried.Everything = reads.Everything
 	// check runs a test on a node of the source that the target knows, and returns its entity there.
 	check := func(entity int64, isStale func(source, target int64) (bool, error)) (target int64) {
 		if stale || err != nil {
@@ -50,7 +69,9 @@ func (s *step) readsAreStale(reads *readset.Set) (stale bool, err error) {
 		}
 	}
 	for _, name := range reads.Absent {
-		name.Parent = check(name.Parent, func(_, target int64) (bool, error) { return s.isTaken(readset.Name{Parent: target, Hash: name.Hash}) })
+		name.Parent = check(name.Parent, func(source, target int64) (bool, error) {
+			return s.isTaken(source, readset.Name{Parent: target, Hash: name.Hash})
+		})
 		s.carried.Absent = append(s.carried.Absent, name)
 	}
 	return stale, err
@@ -108,8 +129,8 @@ func (s *step) isListingStale(source, target int64) (bool, error) {
 	return false, nil
 }
 
-// isTaken reports whether the target has a name that the source lacked.
-func (s *step) isTaken(name readset.Name) (bool, error) {
+// isTaken reports whether the target has a name that a directory of the source lacked.
+func (s *step) isTaken(source int64, name readset.Name) (bool, error) {
 	if name.Parent == noEntity {
 		return false, nil
 	}
@@ -118,7 +139,12 @@ func (s *step) isTaken(name readset.Name) (bool, error) {
 		return false, err
 	}
 	occupant, err := s.target.occupant(slot{name.Parent, names[name]})
-	return occupant != nil, err
+	if occupant == nil {
+		return false, err
+	}
+	// The batch itself may have freed the name.
+	c := s.byTarget[occupant.Entity]
+	return c == nil || c.before == nil || slotOf(c.before) != slot{source, occupant.Name}, nil
 }
 
 // theirNames returns the names that a directory of the target had before the replay.

@@ -102,6 +102,8 @@ type replayer struct {
 	root []byte
 	// These say which side has purged since the common revision.
 	sourcePurged, targetPurged bool
+	// targetEdited says that the target may have changed a node since then.
+	targetEdited bool
 
 	// These lead from the source's numbers to the target's. Up to common, both have the same.
 	nodes, revisions map[int64]int64

@@ -87,6 +87,10 @@ func transact(tree stardust.Tree, steps string) error {
 			_, _ = b.Stat(words[1]) // it may be absent
 		case "list":
 			_, _ = b.ReadDir(words[1])
+		case "mkdir":
+			_ = b.Mkdir(words[1], nil)
+		case "claim":
+			_ = b.Mkdir(words[1], &stardust.MkdirOptions{New: true})
 		case "free":
 			_ = b.RequireFree(words[1])
 		}
@@ -185,6 +189,14 @@ func TestBothSidesAreKept(t *testing.T) {
 		"its listing has shrunk":   {"batch list d, put n 2", "rm d/g", "d/ f=0 n~=2", 1},
 		"its path leads elsewhere": {"batch stat d/g, put n 2", "mv d e; put d/g 3", "d/ d/g=3 e/ e/g=0 f=0 n~=2", 1},
 		"its reads still hold":     {"put d/h 1; batch list d, stat x, stat d/h, put n 2", "put f 3; put y 4", "d/ d/g=0 d/h=1 f=3 n=2 y=4", 0},
+		"it read a new directory":  {"batch mkdir e, list e, put n 2", "put e/x 3", "d/ d/g=0 e~/ e/ e/x=3 f=0 n~=2", 2},
+		"it missed a name there":   {"batch put e/a 1, free e/b", "put e/b 3", "d/ d/g=0 e~/ e~/a=1 e/ e/b=3 f=0", 2},
+		"it claimed a directory":   {"batch claim e, put n 2", "put e/x 3", "d/ d/g=0 e~/ e/ e/x=3 f=0 n~=2", 2},
+		"it only made a directory": {"batch mkdir e, put n 2", "put e/x 3", "d/ d/g=0 e/ e/x=3 f=0 n=2", 0},
+		"it required a directory":  {"batch read d, put n 2", "rm d", "f=0 n~=2", 1},
+		"it required a moved path": {"batch read d/g, put n 2", "mv d e; put d/g 3", "d/ d/g=3 e/ e/g=0 f=0 n~=2", 1},
+		"it freed a name itself":   {"batch rm f, stat f, put n 2", "put m 3", "d/ d/g=0 m=3 n=2", 0},
+		"its reads were forgotten": {"batch stat f, put n 2; batch put m 4, put o 5; forget", "put f 3", "d/ d/g=0 f=3 m~=4 n~=2 o~=5", 3},
 		"a batch upon a batch":     {"batch put f 1, put n 2; batch put n 3, put d/g 4", "put f 5", "d/ d/g~=4 d/g=0 f~=1 f=5 n~=3", 3},
 		"a forgotten batch":        {"batch put f 1, put n 2; put m 4; forget", "put f 3", "d/ d/g=0 f~=1 f=3 m~=4 n~=2", 3},
 		"swapped here":             {"batch mv f t, mv d/g f, mv t d/g", "put f 1; put d/g 2", "d/ d/g=1 f=2", 0},

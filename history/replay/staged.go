@@ -146,7 +146,8 @@ func (t *staged) create(like stardust.Record, at slot, attributes *stardust.Docu
 	if like.Kind == stardust.KindFile {
 		err = t.edit().PutPublished(path, like.Digest, &stardust.PutOptions{New: true, Attributes: attributes})
 	} else {
-		err = t.edit().Mkdir(path, &stardust.MkdirOptions{New: true, Attributes: attributes})
+		// Without New, which a later replay would take for a condition of the batch.
+		err = t.edit().Mkdir(path, &stardust.MkdirOptions{Attributes: attributes})
 	}
 	return t.place(like, at), err
 }

@@ -61,12 +61,14 @@ func (s *step) joinSwapped() {
 	s.changes = slices.DeleteFunc(s.changes, func(c *change) bool { return s.bySource[c.entity] == nil })
 }
 
-// findTheirSwaps notes the common nodes that the target's batches have made anew.
+// findTheirSwaps notes whether the target has edited its tree, and the common nodes that its batches have made anew.
 func (r *replayer) findTheirSwaps(ctx context.Context) error {
 	for t, err := range r.to.Transactions(r.common + 1) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
+		edits := slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool { return f.Entity != 0 })
+		r.targetEdited = r.targetEdited || t.Forgotten || edits
 		if t.Forgotten || noteOf(&t, readset.NodesNote) == nil {
 			continue
 		}

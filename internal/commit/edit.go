@@ -90,7 +90,7 @@ func (p *Plan) plan(e *Edit) (catalog.Node, error) {
 	case Patch:
 		return p.patch(e)
 	case Require:
-		return p.require(e)
+		return e.require(p.recorder())
 	case RequireFree:
 		return catalog.Node{}, p.requireFree(&e.At)
 	case Stat, List:
@@ -165,9 +165,9 @@ func (e *Edit) expect(n *catalog.Node, cause error) error {
 }
 
 // require returns the node at an edit's target, which must be as the edit expects.
-func (p *Plan) require(e *Edit) (catalog.Node, error) {
+func (e *Edit) require(v tree.Nodes) (catalog.Node, error) {
 	t := &e.At
-	at, there, err := t.find(p.state())
+	at, there, err := t.find(v)
 	if err == nil && !there {
 		err = tree.Absent(t.Path, t.Names, at.Depth)
 	}

@@ -34,7 +34,7 @@ func (c *Change) UnmarshalBinary(data []byte) error {
 
 // patch plans a merge patch (RFC 7396). The caller has checked the names.
 func (p *Plan) patch(e *Edit) (catalog.Node, error) {
-	n, err := p.require(e)
+	n, err := e.require(p.state())
 	if err != nil {
 		return n, err
 	}

@@ -11,7 +11,7 @@ import (
 // move replaces a node of the same kind, and a directory only if it is empty. A target without names
 // is a directory, in which the node keeps its name.
 func (p *Plan) move(e *Edit) (catalog.Node, error) {
-	n, err := p.require(e)
+	n, err := e.require(p.state())
 	if err != nil {
 		return n, err
 	}

@@ -99,6 +99,9 @@ func (p *Plan) mkdir(e *Edit) (catalog.Node, error) {
 		if err := e.checkParents(at); err != nil {
 			return n, err
 		}
+		if e.New {
+			p.relyOnFree(n.Entity, t.Names[at.Depth])
+		}
 		return p.create(e, at, catalog.Node{})
 	case n.File && t.ByPath:
 		return n, t.refuse(tree.OtherKind, "is a file, not a directory")

@@ -131,26 +131,34 @@ func (p *Plan) recheck(e *Edit) error {
 
 func (p *Plan) isNew(entity int64) bool { return p.overlay != nil && entity >= p.overlay.firstNew }
 
-// recorder is a tree that adds its lookups to some reads.
+// recorder is the tree of a plan, and adds its lookups to the plan's reads.
 type recorder struct {
 	tree.Nodes
-	reads *readset.Set
+	plan *Plan
 }
+
+func (p *Plan) recorder() recorder { return recorder{p.state(), p} }
 
 // Child implements tree.Nodes.
 func (r recorder) Child(parent int64, name string) (catalog.Node, bool, error) {
 	n, found, err := r.Nodes.Child(parent, name)
-	if found {
-		r.reads.Nodes = append(r.reads.Nodes, n.Entity)
+	// What is in a directory that the batch has made depends on nobody else having made one.
+	if !found || !n.File && r.plan.isNew(n.Entity) {
+		r.plan.relyOnFree(parent, name)
 	} else {
-		r.reads.Absent = append(r.reads.Absent, readset.NewName(parent, name))
+		r.plan.reads.Nodes = append(r.plan.reads.Nodes, n.Entity)
 	}
 	return n, found, err
 }
 
+// relyOnFree remembers that the batch depends on no other writer taking a name.
+func (p *Plan) relyOnFree(parent int64, name string) {
+	p.reads.Absent = append(p.reads.Absent, readset.NewName(parent, name))
+}
+
 // lookUp returns the node at a path, and remembers the dependency.
 func (p *Plan) lookUp(t *Target) (catalog.Node, error) {
-	return tree.At(recorder{p.state(), &p.reads}, t.Path, t.Names)
+	return tree.At(p.recorder(), t.Path, t.Names)
 }
 
 // maxNoted bounds each list in the notes of a batch.

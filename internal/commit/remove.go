@@ -8,7 +8,7 @@ import (
 )
 
 func (p *Plan) delete(e *Edit) error {
-	n, err := p.require(e)
+	n, err := e.require(p.state())
 	switch {
 	case e.IfExists && tree.ReasonOf(err) == tree.Missing:
 		return nil
