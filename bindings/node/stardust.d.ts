@@ -289,7 +289,10 @@ export class Database {
   static temporary(options?: OpenOptions): Promise<Database>;
   /** Blocks. Options that are given must enable the plugin: { plugins: { objects: {} } }. */
   constructor(path: LocalPath, options?: Request);
-  /** Closes it after the promises of calls by path have settled, and write streams that were ended. Other streams and long calls fail. */
+  /**
+   * Closes it after the promises of calls by path have settled, and write streams that were ended. Other streams and long calls fail.
+   * In the function of one of its transactions the promise rejects, and the database closes after that transaction.
+   */
   closeAsync(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 

@@ -4,10 +4,11 @@
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
 const { randomBytes } = require("node:crypto");
+const { createReadStream } = require("node:fs");
 const fs = require("node:fs/promises");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
-const { Readable } = require("node:stream");
+const { PassThrough, Readable } = require("node:stream");
 const { buffer } = require("node:stream/consumers");
 const { pipeline } = require("node:stream/promises");
 const { test } = require("node:test");
@@ -318,6 +319,46 @@ withDatabase("a write in a transaction can take its content from reads of the sa
     })());
   });
   assert.equal(await db.readFile("/c", "utf8"), "newhello");
+});
+
+withDatabase("the writes of a transaction can share a source, and keep their order", async (db) => {
+  const pieces = Array.from({ length: 64 }, () => randomBytes(32 << 10));
+  await db.transaction(async (tx) => {
+    const source = Readable.from(pieces);
+    await Promise.all([
+      tx.writeFile("/a", source.pipe(new PassThrough())),
+      tx.writeFile("/b", source.pipe(new PassThrough())),
+      tx.writeFile("/c", Readable.from((async function* copy() {
+        yield await tx.readFile("/b");
+      })())),
+      tx.writeFile("/b", Readable.from(["6c617374"]), "hex"),
+    ]);
+  });
+  for (const path of ["/a", "/c"]) assert.ok(Buffer.concat(pieces).equals(await db.readFile(path)));
+  assert.equal(await db.readFile("/b", "utf8"), "last");
+});
+
+withDatabase("a stream that fails or stalls ends its transaction", async (db, directory) => {
+  await assert.rejects(db.transaction((tx) => {
+    const first = new PassThrough();
+    const missing = createReadStream(join(directory, "none")).on("close", () => first.end());
+    return Promise.all([tx.writeFile("/a", first), tx.writeFile("/b", missing)]);
+  }), { code: "ENOENT" });
+  const [behindFailure, stalled] = [new PassThrough(), new PassThrough()];
+  await assert.rejects(db.transaction((tx) => Promise.all([tx.writeFile("/a", 7), tx.writeFile("/b", behindFailure)])), TypeError);
+  await assert.rejects(db.atomically((tx) => tx.writeFile("/a", stalled), { timeout: 50 }), { status: "canceled" });
+  assert.deepEqual([await db.readdir(), behindFailure.destroyed, stalled.destroyed], [[], true, true]);
+});
+
+withDatabase("a transaction can close its database, but cannot wait for that", async (db, directory) => {
+  await assert.rejects(db.transaction(() => db.closeAsync()), /cannot wait/);
+  await db.closeAsync();
+  const again = await Database.open(join(directory, "db"));
+  assert.ok(await again.transaction((tx) => {
+    again.closeAsync();
+    return tx.mkdir("/d");
+  }));
+  await again.closeAsync();
 });
 
 withDatabase("a listing and a walk read one revision", async (db) => {

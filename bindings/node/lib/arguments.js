@@ -115,6 +115,13 @@ function revisionOf(revision) {
  */
 const isPieces = (data) => !isData(data) && (Symbol.iterator in Object(data) || Symbol.asyncIterator in Object(data));
 
+/**
+ * Reports whether content is a stream of Node's, or of a package that imitates them.
+ * @param {any} data
+ * @returns {data is NodeJS.ReadableStream}
+ */
+const isStream = (data) => isPieces(data) && "pipe" in data && "on" in data;
+
 /** @param {api.Expecting | null} [options] */
 const expectedOf = (options) => integer(options?.expectedRevision ?? 0, "expectedRevision");
 
@@ -123,4 +130,4 @@ function pageOf({ after = "", limit = Number.MAX_SAFE_INTEGER }) {
   return { after: text(after, "after"), limit: Number(integer(limit, "limit", 1)) };
 }
 
-module.exports = { bytesOf, expectedOf, int32, integer, isPieces, localPath, optionsOf, pageOf, patchText, revisionOf, text, writeFlags, wrongType, wrongValue };
+module.exports = { bytesOf, expectedOf, int32, integer, isPieces, isStream, localPath, optionsOf, pageOf, patchText, revisionOf, text, writeFlags, wrongType, wrongValue };

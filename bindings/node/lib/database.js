@@ -73,7 +73,15 @@ class Database extends View {
     }
   }
 
-  async closeAsync() {
+  closeAsync() {
+    const closing = this.#closeOnce();
+    if (!Transaction.around(this)) return closing;
+    const refusal = Promise.reject(wrongValue("the database closes after the open transaction, whose function therefore cannot wait for that"));
+    refusal.catch(() => {}); // a function that does not wait has made no mistake
+    return refusal;
+  }
+
+  async #closeOnce() {
     const handle = this.handle;
     this.handle = 0;
     if (handle !== 0) this.#closing = this.#closeWhenSettled(handle);
@@ -83,6 +91,7 @@ class Database extends View {
   /** @param {number} handle */
   async #closeWhenSettled(handle) {
     c.db_leave(handle);
+    await Promise.resolve(); // a transaction whose function has just begun is not tracked yet
     await Promise.all([this.settled(), ended(this)]);
     this.#endLog?.();
     lifetime.closing(handle);

@@ -44,14 +44,17 @@ class Lane {
   }
 }
 
-/** The calls of one write, stream or transaction, one at a time. It must be closed. */
+/** The calls of one write, stream or transaction. It must be closed. */
 class Writer {
   #lane;
   #signal;
   #cancel = new Cancel();
   #aborted = false;
-  /** @type {(() => void) | undefined} */
-  #leaveQueue;
+  /**
+   * What an abort calls to end each wait.
+   * @type {Set<() => void>}
+   */
+  #waits = new Set();
 
   /**
    * @param {number} database 0 if it is closed: a stream reports that later
@@ -75,7 +78,7 @@ class Writer {
   abort = () => {
     this.#aborted = true;
     this.#cancel.now();
-    this.#leaveQueue?.();
+    for (const end of this.#waits) end();
   };
 
   #canceled() {
@@ -120,10 +123,28 @@ class Writer {
   /** @returns {Promise<void>} */
   #queue() {
     return new Promise((resolve, reject) => {
-      const withdraw = this.#lane.wait(resolve);
-      this.#leaveQueue = () => {
+      const end = () => {
         if (withdraw()) reject(this.#canceled());
       };
+      const withdraw = this.#lane.wait(() => {
+        this.#waits.delete(end);
+        resolve();
+      });
+      this.#waits.add(end);
+    });
+  }
+
+  /**
+   * Waits for the program's code, which may never answer, until an abort.
+   * @param {Promise<void>} work
+   * @returns {Promise<void>}
+   */
+  #unlessAborted(work) {
+    return new Promise((resolve, reject) => {
+      const end = () => reject(this.#canceled());
+      this.#waits.add(end);
+      work.then(resolve, reject).finally(() => this.#waits.delete(end));
+      if (this.#aborted) end();
     });
   }
 
@@ -144,13 +165,18 @@ class Writer {
    * @param {number} stream
    * @param {api.Pieces} pieces
    * @param {api.ReadOptions} options
+   * @param {Promise<unknown>} [turn] what must succeed before it is finished
    */
-  async upload(stream, pieces, { encoding, signal }) {
-    try {
+  async upload(stream, pieces, { encoding, signal }, turn) {
+    const fill = async () => {
       for await (const piece of pieces) {
         signal?.throwIfAborted();
         await this.write(stream, bytesOf(piece, encoding));
       }
+    };
+    try {
+      await this.#unlessAborted(fill());
+      await turn;
       await this.call(c.stream_finish, stream);
     } finally {
       await onPool(c.stream_close, stream);
