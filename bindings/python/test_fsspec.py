@@ -257,6 +257,44 @@ def test_touch_and_copy_know_the_edits_of_their_transaction(fs):
     assert fs.cat(fs.find("/")) == {"/moved": b"a", "/b": b"new", "/c": b"old"}
 
 
+def test_a_call_that_fails_in_a_transaction_commits_no_half(fs):
+    fs.pipe({"in/a/x": b"1", "in/x": b"2"})
+    with fs.transaction:
+        pytest.raises(IsADirectoryError, fs.rm, "in/*")
+        pytest.raises(FileNotFoundError, fs.rm, "none")
+        fs.touch("later")
+    with pytest.raises(ValueError, match="would lose"), fs.transaction:
+        pytest.raises(ValueError, fs.mv, ["in/a/x", "in/x"], "out/")
+    assert fs.find("/") == ["/in/a/x", "/in/x", "/later"]
+
+
+@pytest.mark.parametrize("call", ["put", "cp", "mv"])
+@pytest.mark.parametrize("target, want", [("a/gone", "a/gone/f"), ("a", "a/f"), ("made", "made/src/f"), ("b/gone", "b/gone/src/f")])
+def test_the_edits_of_a_transaction_decide_where_a_directory_goes(fs, tmp_path_factory, call, target, want):
+    local = tmp_path_factory.mktemp("local") / "src"
+    local.mkdir()
+    (local / "f").write_text("new")
+    fs.pipe({"a/gone/old": b"", "src/f": b"new", "taken": b""})
+    with fs.transaction:
+        fs.mv("a", "b", recursive=True)
+        fs.touch("made/old")
+        getattr(fs, call)(str(local) if call == "put" else "src", target, recursive=True)
+        fs.rm("taken")
+        fs.put_file(str(local / "f"), "taken", mode="create")
+    assert fs.cat(want) == fs.cat("taken") == b"new"
+
+
+def test_inside_a_transaction_of_its_database_a_removal_warns_or_is_refused(tmp_path):
+    with stardust.Database(tmp_path / "db") as db:
+        fs = fsspec.filesystem("stardust", database=db)
+        fs.touch("f")
+        with pytest.raises(ValueError, match="not be part"):
+            db.atomically(lambda _: fs.rm("f"))
+        with pytest.warns(UserWarning, match="no part"), db.transaction():
+            fs.rm("f")
+        assert not fs.exists("f")
+
+
 def test_a_transaction_replaces_a_table_whole_or_not_at_all(fs):
     def replace():
         fs.rm("table", recursive=True)

@@ -120,11 +120,24 @@ class Transactions(Case):
             (TypeError, "bytes", swallowed),
             (ValueError, "not finished", given_up),
             (ValueError, "not be part", lambda _: self.db.write_text("/beside", "")),
+            (ValueError, "not be part", lambda _: self.db.atomically(lambda inner: inner.mkdir("/beside"))),
         ):
             with self.assertRaisesRegex(error, pattern), self.db.transaction() as tx:
                 tx.write_text("/first", "text")
                 edit(tx)
         self.assertEqual((self.db.listdir(), self.db.info()["payloads"]), ([], 0))
+
+    def test_a_write_that_a_with_statement_warns_of_is_refused_in_atomically(self):
+        def nested(_):
+            with self.db.transaction() as inner:
+                inner.mkdir("/beside")
+
+        self.db.mkdir("/d")
+        for write in nested, lambda _: self.db.set_tag("tag"), lambda _: self.db.remove_tag("tag"):
+            self.assertRaisesRegex(ValueError, "not be part", self.db.atomically, write)
+            with self.assertWarnsRegex(UserWarning, "no part"), self.db.transaction() as tx:
+                write(tx)
+        self.assertEqual(self.db.listdir(), ["beside", "d"])
 
     def test_writes_moves_and_removals_expect_a_revision(self):
         db = self.db

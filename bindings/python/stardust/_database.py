@@ -40,6 +40,7 @@ from ._waits import Waits
 from ._watch import Cancel, OnProblem, OnProgress, Watch
 
 _WRITES = "create", "update", "move", "remove"  # operations of the objects plugin
+_NO_PART = "this write would not be part of the open transaction; make it on tx of: with db.transaction() as tx"
 
 _T = TypeVar("_T")
 
@@ -169,7 +170,7 @@ class Database(Writable):
             return super().call(operation, request)
         returned = c_uint64()
         with document(request) as given:
-            self._write(self._writer(), c.db_call, b"objects", text(operation, "operation"), given, byref(returned))
+            self._write(self._writable_beside(), c.db_call, b"objects", text(operation, "operation"), given, byref(returned))
         return value_of(returned.value)
 
     def _create_file(self, name: bytes, flags: int, revision: int) -> Upload:
@@ -208,6 +209,7 @@ class Database(Writable):
 
     def transaction(self) -> Transaction:
         """Begins edits that become one revision. Make them on the result: with db.transaction() as tx."""
+        self._writable_beside()
         return Transaction(self)
 
     def atomically(self, function: Callable[[Transaction], _T], *, timeout: float | None = None) -> _T:
@@ -216,13 +218,27 @@ class Database(Writable):
         If another writer has changed what the transaction read, it pauses and calls the function again.
         So that must have no other effect than its edits. After timeout seconds it raises the last
         conflict. The timeout also ends a wait, as write_timeout does. Without one, it tries for 30 seconds.
+        Inside another transaction of this database it raises ValueError, since it would commit by itself.
         """
+        self._writable()
         return atomically(self, function, seconds(timeout, "timeout"))
+
+    def _entered(self) -> list[Transaction]:
+        return [one for one in entered.get() if one._database is self and one._handle]
 
     def _writable(self) -> int:
         """Returns the handle for a write, which in the with statement of a transaction would pass for one of its edits."""
-        if any(one._database is self and one._handle for one in entered.get()):
-            raise invalid("this write would not be part of the open transaction; make it on tx of: with db.transaction() as tx")
+        if self._entered():
+            raise invalid(_NO_PART)
+        return self._writer()
+
+    def _writable_beside(self) -> int:
+        """Is _writable for the writes that programs for release 0.5 may make in a with statement. atomically would repeat them."""
+        inside = self._entered()
+        if any(one._conflicts is not None for one in inside):
+            raise invalid(_NO_PART)
+        if inside:
+            warnings.warn("this write is no part of the open transaction, and stays if that fails", stacklevel=3)
         return self._writer()
 
     def write_bytes(self, path: Path, data: Bytes, *, expected_revision: int = 0, exclusive: bool = False) -> Node:
@@ -380,10 +396,10 @@ class Database(Writable):
 
     def set_tag(self, name: str, revision: Revision = "latest") -> None:
         """Names a revision, which forget then keeps. A tag that exists is moved."""
-        self._write(self._writer(), c.db_set_tag, text(name, "name"), self._revision(revision))
+        self._write(self._writable_beside(), c.db_set_tag, text(name, "name"), self._revision(revision))
 
     def remove_tag(self, name: str) -> None:
-        self._write(self._writer(), c.db_remove_tag, text(name, "name"))
+        self._write(self._writable_beside(), c.db_remove_tag, text(name, "name"))
 
     def tags(self) -> list[Tag]:
         """Returns the tags in the order of their names."""
@@ -413,8 +429,8 @@ class Database(Writable):
         with document(options) as given:
             if is_path(into):
                 target = text(os.fspath(cast(Path, into)), "into")
-                return cast(Report, watch.run(c.db_import_path, self._writer(), source, target, given))
-            return cast(Report, watch.run(c.db_import, self._writer(), source, integer(cast(int, into), "into"), given))
+                return cast(Report, watch.run(c.db_import_path, self._writable_beside(), source, target, given))
+            return cast(Report, watch.run(c.db_import, self._writable_beside(), source, integer(cast(int, into), "into"), given))
 
 
 def _given(**members: object) -> dict[str, object]:

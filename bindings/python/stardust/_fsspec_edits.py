@@ -48,10 +48,38 @@ class Edits(_Protocol):
         self._before = before
         self._steps = self._reads = 0
         self._listed: dict[str, Node] | None = None  # see _reading_once
+        self._count = 0  # of edits
+        self._edited: set[str] = set()  # their paths, and the directories above
+        self._replaced: set[str] = set()  # the paths at which they have changed a whole tree
 
     @property
     def _names(self) -> AbstractFileSystem:
         return self if self._before is None else self._before
+
+    def _editing(self, *paths: str, trees: bool = False) -> Transaction:
+        """Returns the transaction for one edit of some paths, or of the trees at them."""
+        self._count += 1
+        for path in paths:
+            self._edited.update([path, *_above(path)])
+        if trees:
+            self._replaced.update(paths)
+        return self.batch
+
+    @contextmanager
+    def as_a_whole(self) -> Iterator[None]:
+        """Ends the transaction if a call fails after its first edit, which cannot be taken back alone."""
+        count = self._count
+        try:
+            yield
+        except BaseException as failure:
+            if self._count != count:
+                self.batch._fail(failure)
+            raise
+
+    def kind_of_target(self, path: str) -> str | None:
+        """Returns what the edits leave at a path. A read could conflict, so it makes one only if they may have changed that."""
+        is_edited = path in self._edited or not self._replaced.isdisjoint(["/", *_above(path)])
+        return self._kind(path) if is_edited else self._database._kind(path)
 
     def _make_room(self, steps: int = 0, reads: int = 0) -> bool:
         """Commits what a single call has done if no more fits, and reports whether it has."""
@@ -133,7 +161,7 @@ class Edits(_Protocol):
             raise FileExistsError(path)
         if old == "directory":
             raise IsADirectoryError(path)
-        file = self.batch.open(path, mode.replace("a", "w"))
+        file = self._editing(path).open(path, mode.replace("a", "w"))
         if old:
             with self.batch.open(path, "rb") as content:
                 copyfileobj(content, file)
@@ -143,40 +171,37 @@ class Edits(_Protocol):
         if self._kind_in_the_way(path, ("file",)) if exist_ok else self.batch.exists(path):
             raise FileExistsError(path)
         if path != "/":
-            self.batch.mkdir(path, parents=parents, exist_ok=exist_ok)
+            self._editing(path).mkdir(path, parents=parents, exist_ok=exist_ok)
 
     def rm_file(self, path: str) -> None:
         if self._names.info(path)["type"] == "directory":
             raise IsADirectoryError(path)
-        self.batch.remove(path)
+        self._editing(path).remove(path)
 
     def rmdir(self, path: str) -> None:
         self._names.info(path)
-        self.batch.rmdir(path)
+        self._editing(path).rmdir(path)
 
     def rm(self, path: str | list[str], recursive: bool = False, maxdepth: int | None = None) -> None:
         whole = recursive and maxdepth is None
         with self._reading_once():
             paths = self._names.expand_path(path, recursive=recursive and not whole, maxdepth=maxdepth)
             kinds = {one: self._names.info(one)["type"] for one in paths}  # a path that is missing removes nothing
+        _refuse_directories(kinds, recursive)
         for one in sorted(kinds, reverse=True):  # what is in a directory comes before it
             self._make_room(steps=1)
             if kinds[one] == "file":
-                self.batch.remove(one)
-            elif not recursive:
-                raise IsADirectoryError(one)
+                self._editing(one).remove(one)
             elif whole:
-                self.batch.rmtree(one)
+                self._editing(one, trees=True).rmtree(one)
             elif not self._children(one):
-                self.batch.rmdir(one)
+                self._editing(one).rmdir(one)
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
         with self._reading_once():
             pairs = self._pairs(path1, path2, recursive, maxdepth)
             kinds = {source: self._names.info(source)["type"] for source, _ in pairs}
-        for source, kind in kinds.items():
-            if kind == "directory" and not recursive:
-                raise IsADirectoryError(source)
+        _refuse_directories(kinds, recursive)
         moved: set[str] = set()
         for source, target in pairs:
             self._move(source, kinds[source], target, maxdepth, moved)
@@ -216,13 +241,19 @@ class Edits(_Protocol):
                 self._move(child, its_kind, posixpath.join(target, posixpath.basename(child)), depth and depth - 1, moved)
             if depth != 0 and not self._children(source):
                 self.make_directory(target, parents=True, exist_ok=True)
-                self.batch.rmdir(source)
+                self._editing(source).rmdir(source)
             return
         if not moved.isdisjoint([target, *_above(target)]) and self.isfile(target) or source in moved:
             raise invalid(f"mv: moving {source} to {target} would lose another file of the same call")
         self.make_directory(posixpath.dirname(target), parents=True, exist_ok=True)
-        self.batch.rename(source, target)
+        self._editing(source, target, trees=True).rename(source, target)
         moved.add(target)
+
+
+def _refuse_directories(kinds: dict[str, str], recursive: bool) -> None:
+    for path, kind in kinds.items():
+        if kind == "directory" and not recursive:
+            raise IsADirectoryError(path)
 
 
 def _above(path: str) -> list[str]:

@@ -129,9 +129,13 @@ class Transaction(Opener):
             with tree_path(path) as name:
                 yield name
         except BaseException as failure:
-            self._failure = failure
-            self.close()
+            self._fail(failure)
             raise
+
+    def _fail(self, failure: BaseException) -> None:
+        """Drops the edits, and has the commit raise an error."""
+        self._failure = failure
+        self.close()
 
     def write_bytes(self, path: Path, data: Bytes, *, expected_revision: int = 0, exclusive: bool = False) -> None:
         """Stores a file, with missing directories. exclusive requires that the name is free."""

@@ -34,6 +34,7 @@ from ._fsspec_output import Output
 from ._lending import Loan, before_exit, borrow
 from ._opening import seconds
 from ._snapshot import Snapshot, View
+from ._transaction import atomically
 from ._types import Node, Path, Revision
 
 _COPIED = 1 << 20  # bytes at a time
@@ -103,6 +104,29 @@ class _Transaction(Transaction):  # type: ignore[misc]
                 super().complete(commit)
                 if commit and edits:
                     edits.batch.commit()
+
+
+class _Placing:
+    """A file system for fsspec's put and copy in a transaction, whose edits decide what is at their target."""
+
+    def __init__(self, fs: StardustFileSystem, target: str) -> None:
+        self._fs = fs
+        self._target = target
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._fs, name)
+
+    def _kind(self, path: str) -> str | None:
+        if normalize(path) != self._target:
+            return self._fs._kind(path)
+        with self._fs._in_transaction() as edits:
+            return edits.kind_of_target(self._target)
+
+    def exists(self, path: str) -> bool:
+        return self._kind(path) is not None
+
+    def isdir(self, path: str) -> bool:
+        return self._kind(path) == "directory"
 
 
 class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
@@ -177,7 +201,7 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def _edit(self, change: Callable[[Edits], None]) -> None:
         """Makes a change in the open transaction, or else in one of its own."""
         if self._intrans:
-            with self._in_transaction() as edits:
+            with self._in_transaction() as edits, edits.as_a_whole():
                 return change(edits)
         if not self._has_file():
             raise FileNotFoundError(self._database)  # and none is made
@@ -187,7 +211,8 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
                 change(Edits(batch, before))
 
         with self._borrow(write=True) as db:
-            db.atomically(attempt)
+            db._writable_beside()
+            atomically(db, attempt, None)
 
     def _has_file(self) -> bool:
         return not isinstance(self._database, str) or os.path.exists(self._database)
@@ -220,26 +245,35 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         with self._at_one_revision() as fixed:
             return getattr(AbstractFileSystem, name)(fixed, *arguments, **options)
 
-    def _write_many(self, name: str, *arguments: Any, **options: Any) -> Any:
+    def _placing(self, target: Any) -> StardustFileSystem | _Placing:
+        is_one_path = isinstance(target, (str, os.PathLike))
+        return _Placing(self, normalize(target)) if self._intrans and is_one_path else self
+
+    def _write_many(self, name: str, target: Any, /, *arguments: Any, **options: Any) -> Any:
         """Calls a method of fsspec's own that makes several writes, with the database open for all."""
         with ExitStack() as loans:
             if self._has_file():
                 loans.enter_context(self._borrow(write=True))
-            return getattr(AbstractFileSystem, name)(self, *arguments, **options)
+            return getattr(AbstractFileSystem, name)(self._placing(target), *arguments, **options)
 
     glob = partialmethod(_read_many, "glob")
     du = partialmethod(_read_many, "du")
     expand_path = partialmethod(_read_many, "expand_path")
     get = partialmethod(_read_many, "get")
-    pipe = partialmethod(_write_many, "pipe")
-    put = partialmethod(_write_many, "put")
+    pipe = partialmethod(_write_many, "pipe", None)
+
+    def put(self, lpath: Any, rpath: Any, *more: Any, **options: Any) -> None:
+        self._write_many("put", rpath, lpath, rpath, *more, **options)
+
+    def put_file(self, lpath: Any, rpath: Any, *more: Any, **options: Any) -> None:
+        AbstractFileSystem.put_file(self._placing(rpath), lpath, rpath, *more, **options)
 
     def copy(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, *more: Any, **options: Any) -> None:
         with ExitStack() as held:
             if self._intrans:
                 edits = held.enter_context(self._in_transaction())
                 held.enter_context(edits.copying(path1, recursive, maxdepth))
-            self._write_many("copy", path1, path2, recursive, maxdepth, *more, **options)
+            self._write_many("copy", path2, path1, path2, recursive, maxdepth, *more, **options)
 
     def cat(self, path: Any, recursive: bool = False, on_error: str = "raise", **options: Any) -> Any:
         if isinstance(path, str) and not has_magic(path) and not recursive:
