@@ -87,7 +87,8 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 			DisableSplice:     true,                    // reads are answered from memory
 			Logger:            slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		},
-		EntryTimeout: &second, AttrTimeout: &second, NullPermissions: true,
+		// No EntryTimeout: another writer may move a node, and a path must not follow it.
+		AttrTimeout: &second, NullPermissions: true,
 		UID: s.uid, GID: s.gid,
 		RootStableAttr: &fs.StableAttr{Ino: number(0, 0)},
 	})

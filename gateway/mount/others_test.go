@@ -80,10 +80,28 @@ func TestAPathDoesNotFollowADirectoryThatAnotherWriterMoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.put("d/a", "new")
-	got := []string{f.sh("sleep 0.05; cat d/a; printf edit >d/a"), f.content("d/a"), f.content("archive/a")} // after a tick of the kernel
+	got := []string{f.sh("cat d/a; printf edit >d/a"), f.content("d/a"), f.content("archive/a")}
 	want := []string{"new", "edit", "old"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAWriteDoesNotReachWhatAnotherWriterMovedAway(t *testing.T) {
+	for moved, kept := range map[string]string{"d/report": "old", "d": "old/report"} {
+		f := mounted(t, nil)
+		f.put("d/report", "precious")
+		finish := f.hold("sh", "cat d/report >/dev/null; echo; read line; printf mine >d/report")
+		_, err := f.db.Tree().Rename(moved, "old", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.put("d/report", "fresh")
+		got := []string{finish(), f.content("d/report"), f.content(kept)}
+		want := []string{"", "mine", "precious"}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s was moved: got %q, want %q", moved, got, want)
+		}
 	}
 }
 

@@ -219,8 +219,6 @@ func (v *view) node(ctx context.Context, parent *fusefs.Inode, who *identity, m 
 	switch {
 	case m.directory:
 		ops = &directory{view: v, entity: who.number}
-		// Another writer may move it, and a path must not follow. Zero would mean the default.
-		out.SetEntryTimeout(time.Nanosecond)
 	case m.symlink:
 		ops = &link{view: v, entity: who.number}
 	default:
