@@ -68,15 +68,19 @@ func (f *files) changeOf(r *http.Request, name, destination string) (*change, er
 			c.tokens = append(c.tokens, term.token)
 		}
 	}
-	if !slices.ContainsFunc(lists, func(list ifList) bool { return f.holds(list, name, c, held) }) {
+	holds := func(look lookup) bool {
+		return slices.ContainsFunc(lists, func(list ifList) bool { return f.holds(list, name, c, held, look) })
+	}
+	if !holds(f.tree.Resolve) {
 		return c, errIfFails
 	}
+	f.conditions = append(f.conditions, holds)
 	return c, nil
 }
 
-// holds evaluates a list of the header If. An entity tag of the request's own file is checked
-// again within the commit.
-func (f *files) holds(list ifList, own string, c *change, held []lock) bool {
+// holds evaluates a list of the header If. It looks at a file only for an entity tag, so that a
+// commit depends on nothing else.
+func (f *files) holds(list ifList, own string, c *change, held []lock, look lookup) bool {
 	name, served := own, true
 	if list.resource != "" {
 		u, err := url.Parse(list.resource)
@@ -85,16 +89,11 @@ func (f *files) holds(list ifList, own string, c *change, held []lock) bool {
 			served = err == nil
 		}
 	}
-	var record stardust.Record
-	if served {
-		record, _ = f.resolve(name) // what is missing has no entity tag
-	}
-	compared := false
 	for _, term := range list.terms {
 		var is bool
-		if term.token == "" {
+		if term.token == "" && served {
+			record, _ := look(f.grant.Path(name)) // what is missing has no entity tag
 			is = record.Entity != 0 && strings.TrimPrefix(term.etag, "W/") == tag(record)
-			compared = compared || is
 		} else if i := slices.IndexFunc(held, func(one lock) bool { return one.Token == term.token }); i >= 0 && served {
 			// Clients name the locks of a destination or a directory without their URLs, too.
 			is = held[i].covers(f.place(name)) || list.resource == "" && c.touches(held[i].scope)
@@ -102,12 +101,6 @@ func (f *files) holds(list ifList, own string, c *change, held []lock) bool {
 		if is == term.not {
 			return false
 		}
-	}
-	if compared && f.place(name) == f.place(own) {
-		if f.expected.check(record) != nil { // it has changed since If-Match was compared
-			return false
-		}
-		f.expected.revision, f.expected.entity = record.Revision, record.Entity
 	}
 	return true
 }

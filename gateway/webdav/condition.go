@@ -1,6 +1,7 @@
 package webdav
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"strings"
@@ -8,74 +9,88 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// condition is what If-Match, If-None-Match and If-Unmodified-Since ask of the file that a request changes.
-// The protocol's library supports them only for reads.
-type condition struct {
-	path     string // in the database
-	revision int64  // that the file must still have, when not zero
-	entity   int64  // that it must be then: the move of a directory can bring another file of that revision
-	absent   bool   // nothing may be there
-}
+// lookup returns the node at a path of the database.
+type lookup func(path string) (stardust.Record, error)
 
-// set reports whether anything is asked.
-func (c condition) set() bool { return c.revision != 0 || c.absent }
-
-// check refuses a record of the request's file that is not the one which the headers were compared with.
-func (c condition) check(record stardust.Record) error {
-	if c.revision == 0 || c.revision == record.Revision && c.entity == record.Entity {
-		return nil
-	}
-	return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeStaleRevision, Op: "webdav", Message: errPrecondition.Error()}
-}
-
-// require makes the commit of a batch depend on the file's being the same, and unchanged.
-func (c condition) require(b *stardust.Batch) error {
-	if c.revision == 0 {
-		return nil
-	}
-	found, err := b.Stat(c.path)
-	if err != nil && !errors.Is(err, stardust.StatusNotFound) && !errors.Is(err, stardust.StatusInvalidArgument) {
-		return err
-	}
-	return c.check(found.Record)
-}
+// condition is what a header asks of the tree. It is evaluated when the request arrives, and again within
+// its commit. The protocol's library supports conditions only for reads.
+type condition func(lookup) bool
 
 // errPrecondition says that a file is not as the client knows it.
 var errPrecondition = errors.New("the file does not satisfy If-Match, If-None-Match or If-Unmodified-Since: read it again")
 
-// condition reads the headers and compares them with the current file. The request's commit
-// checks the condition again.
-func (f *files) condition(r *http.Request, name string) (c condition, err error) {
-	c.path = f.grant.Path(name)
+// check returns a conflict unless all conditions of the request hold.
+func (f *files) check(look lookup) error {
+	for _, holds := range f.conditions {
+		if !holds(look) {
+			return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeStaleRevision, Op: "webdav", Message: "a condition of the request does not hold: read the file again"}
+		}
+	}
+	return nil
+}
+
+// commit makes edits one revision, if the conditions of the request hold then. Only the first commit
+// of a request depends on them, since it may itself make them false.
+func (f *files) commit(edit func(*stardust.Batch) error) (result stardust.BatchResult, _ error) {
+	b := f.tree.NewBatch(&stardust.BatchOptions{Separable: true})
+	defer func() { _ = b.Close() }() // always nil
+
+	err := f.check(func(path string) (stardust.Record, error) {
+		found, err := b.Stat(path)
+		return found.Record, err
+	})
+	err = cmp.Or(b.Err(), err) // a read that failed says nothing of a condition
+	if err == nil {
+		err = edit(b)
+	}
+	if err == nil {
+		result, err = b.Commit()
+	}
+	if err == nil {
+		f.conditions = nil
+	}
+	failed, ok := errors.AsType[*stardust.EditError](err)
+	if ok {
+		err = failed.Err
+	}
+	return result, err
+}
+
+// expect adds the condition of If-Match, If-None-Match and If-Unmodified-Since, if it holds now.
+func (f *files) expect(r *http.Request, name string) error {
 	match, none := r.Header.Get("If-Match"), r.Header.Get("If-None-Match")
 	since, _ := http.ParseTime(r.Header.Get("If-Unmodified-Since")) // one that is not valid is ignored
 	if reads(r.Method) || match == "" && none == "" && since.IsZero() {
-		return c, nil
+		return nil
 	}
-	record, err := f.resolve(name)
-	absent := errors.Is(err, stardust.StatusNotFound)
-	if err != nil && !absent {
-		return c, f.fail("condition", name, err)
+	first, err := f.resolve(name)
+	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
+		return f.fail("condition", name, err)
 	}
-	if match == "" && !absent && !since.IsZero() {
-		about, err := f.info(f.tree, record)
+	dated := err == nil && match == "" && !since.IsZero()
+	if dated {
+		about, err := f.info(f.tree, first)
 		if err != nil {
-			return c, err
+			return err
 		}
 		if about.ModTime().Unix() > since.Unix() {
-			return c, errPrecondition
+			return errPrecondition
 		}
-		c.revision, c.entity = record.Revision, record.Entity
 	}
-	switch {
-	case match != "" && (absent || !names(match, record)), none != "" && !absent && names(none, record):
-		return c, errPrecondition
-	case match != "":
-		c.revision, c.entity = record.Revision, record.Entity
-	case strings.TrimSpace(none) == "*":
-		c.absent = true
+	holds := func(look lookup) bool {
+		record, err := look(f.grant.Path(name))
+		if err != nil {
+			return match == "" && !dated
+		}
+		// The move of a directory can bring another file of the same revision.
+		modified := dated && (record.Revision != first.Revision || record.Entity != first.Entity)
+		return !modified && (match == "" || names(match, record)) && !names(none, record)
 	}
-	return c, nil
+	if !holds(f.tree.Resolve) {
+		return errPrecondition
+	}
+	f.conditions = append(f.conditions, holds)
+	return nil
 }
 
 // names reports whether a list of entity tags includes the file's tag.

@@ -19,6 +19,7 @@ import (
 // file is a file or directory open for reading.
 type file struct {
 	files  *files
+	name   string
 	record stardust.Record
 	reader *stardust.Reader
 	// next and stop go through a directory's children.
@@ -117,17 +118,34 @@ func (n *newFile) ReadFrom(from io.Reader) (int64, error) {
 			return 0, &fs.PathError{Op: "copy", Path: n.name, Err: err}
 		}
 	} else {
-		expected := n.files.expected
-		options := &stardust.PutOptions{New: expected.absent, ExpectedRevision: expected.revision, ExpectedEntity: expected.entity}
-		if options.File, err = n.files.timed(n.name); err == nil {
-			n.record, err = n.files.tree.Put(n.files.grant.Path(n.name), from, options)
-		}
-		if expected.set() && (errors.Is(err, stardust.StatusConflict) || errors.Is(err, stardust.StatusNotFound)) {
-			n.files.failed = http.StatusPreconditionFailed
-			return 0, &fs.PathError{Op: "write", Path: n.name, Err: err}
-		}
+		n.record, err = n.put(from)
 	}
 	return n.record.Size, n.files.fail("write", n.name, err)
+}
+
+// put stores a body. The commit begins after its last byte, so that conditions meet the tree as it is then.
+func (n *newFile) put(body io.Reader) (none stardust.Record, _ error) {
+	f := n.files
+	timed, err := f.timed(n.name)
+	if err != nil {
+		return none, err
+	}
+	options := &stardust.PutOptions{File: timed}
+	path := f.grant.Path(n.name)
+	err = f.tree.CheckPut(path, options) // before anything is read
+	if err != nil {
+		return none, err
+	}
+	upload, err := f.tree.Waiting().Upload()
+	if err != nil {
+		return none, err
+	}
+	defer func() { _ = upload.Close() }() // always nil
+	_, err = upload.ReadFrom(body)
+	if err != nil {
+		return none, err
+	}
+	return f.replace(n.name, stardust.KindFile, func(b *stardust.Batch, path string) error { return b.PutUpload(path, upload, options) })
 }
 
 // copy gives the file the content of another, along with its attributes.

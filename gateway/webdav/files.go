@@ -26,10 +26,11 @@ type files struct {
 	tree      stardust.Tree   // bound to ctx
 	source    stardust.Tree   // of what is opened for reading: in a COPY one revision, and otherwise tree
 	modified  time.Time       // of the uploaded file; zero if not given
-	expected  condition       // of what the request changes
 	existed   bool            // the request's file, before a PUT or LOCK
 	overwrite bool            // what is at the destination of a move or copy
 
+	// conditions are what the next commit depends on.
+	conditions []condition
 	// replaced is the path of a node that the request has removed to put another
 	// there, and that is still there: the new one replaces it in one commit.
 	replaced string
@@ -57,7 +58,7 @@ func (f *files) fail(op, name string, err error) error {
 		return &fs.PathError{Op: op, Path: name, Err: fs.ErrNotExist}
 	case errors.Is(err, stardust.StatusInvalidArgument):
 		f.failed = http.StatusConflict
-	case isCode(err, stardust.CodeStaleRevision) && f.expected.set():
+	case isCode(err, stardust.CodeStaleRevision) && len(f.conditions) > 0:
 		f.failed = http.StatusPreconditionFailed
 	case errors.Is(err, stardust.StatusConflict):
 		f.failed = http.StatusConflict
@@ -146,14 +147,14 @@ func (f *files) OpenFile(_ context.Context, name string, flag int, _ os.FileMode
 		return &newFile{files: f, name: name, parent: parent, base: base}, nil
 	}
 	record, err := f.source.Resolve(f.grant.Path(name))
-	if err == nil && f.grant.Path(name) == f.expected.path {
-		err = f.expected.check(record)
+	if err == nil && f.method == "COPY" {
+		err = f.check(f.source.Resolve) // what is copied may be older than what the commit sees
 	}
 	if err != nil {
 		return nil, f.fail("open", name, err)
 	}
 	f.opened = record.Entity
-	return &file{files: f, record: record}, nil
+	return &file{files: f, name: name, record: record}, nil
 }
 
 // RemoveAll implements webdav.FileSystem. When a move or copy will put another node in
@@ -169,13 +170,26 @@ func (f *files) RemoveAll(_ context.Context, name string) error {
 		f.replaced = clean(name)
 		return nil
 	case err == nil:
-		options := &stardust.DeleteOptions{Recursive: true, ExpectedRevision: f.expected.revision, ExpectedEntity: f.expected.entity}
-		err = f.tree.Delete(f.grant.Path(name), options)
+		err = f.remove(f.grant.Path(name), record)
 	}
 	if errors.Is(err, stardust.StatusNotFound) {
 		f.failed = http.StatusNotFound // another request has removed it first
 	}
 	return f.fail("remove", name, err)
+}
+
+// remove removes a node with all that is in it. If that takes several commits, a conditional
+// request can only require that the node is still the one which it has found.
+func (f *files) remove(path string, found stardust.Record) error {
+	options := &stardust.DeleteOptions{Recursive: true}
+	if len(f.conditions) > 0 {
+		_, err := f.commit(func(b *stardust.Batch) error { return b.Delete(path, options) })
+		if !isCode(err, stardust.CodeTooLarge) {
+			return err
+		}
+		options.ExpectedRevision, options.ExpectedEntity = found.Revision, found.Entity
+	}
+	return f.tree.Delete(path, options)
 }
 
 // replace commits an edit that puts a node at a name. If that takes the removal which RemoveAll has put
@@ -188,25 +202,12 @@ func (f *files) replace(name string, kind stardust.RecordKind, edit func(b *star
 		old, err := f.resolve(name)
 		removes = err == nil && old.Kind != stardust.KindFile
 	}
-	b := f.tree.NewBatch(&stardust.BatchOptions{Separable: true})
-	defer func() { _ = b.Close() }() // always nil
-
-	err := f.expected.require(b) // of the source of a move or copy
-	if err != nil {
-		return stardust.Record{}, err
-	}
-	if removes {
-		_ = b.Delete(path, &stardust.DeleteOptions{Recursive: true, IfExists: true}) // the next edit returns its error
-	}
-	var result stardust.BatchResult
-	err = edit(b, path)
-	if err == nil {
-		result, err = b.Commit()
-	}
-	failed, ok := errors.AsType[*stardust.EditError](err)
-	if ok {
-		err = failed.Err
-	}
+	result, err := f.commit(func(b *stardust.Batch) error {
+		if removes {
+			_ = b.Delete(path, &stardust.DeleteOptions{Recursive: true, IfExists: true}) // the next edit returns its error
+		}
+		return edit(b, path)
+	})
 	if err != nil {
 		return stardust.Record{}, err
 	}

@@ -11,6 +11,7 @@ package webdav
 import (
 	"cmp"
 	"errors"
+	"io"
 	"log/slog"
 	"net/http"
 
@@ -100,6 +101,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, h.options.MaxUpload)
+	default:
+		r.Body = struct{ io.ReadCloser }{r.Body} // without a WriteTo, which would bypass [newFile.ReadFrom]
 	}
 	name, destination, status, err := h.namesOf(r)
 	if err != nil {
@@ -120,7 +123,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	switch files.expected, err = files.condition(r, name); {
+	err = files.expect(r, name)
+	switch {
 	case errors.Is(err, errPrecondition):
 		http.Error(w, err.Error(), http.StatusPreconditionFailed)
 		return

@@ -34,7 +34,7 @@ func (f *file) DeadProps() (map[xml.Name]webdav.Property, error) {
 
 // Patch implements webdav.DeadPropsHolder.
 func (f *file) Patch(patches []webdav.Proppatch) ([]webdav.Propstat, error) {
-	return f.files.patch(f.record, patches)
+	return f.files.patch(f.name, f.record, patches)
 }
 
 // liveProperties returns what the server itself says of a node (RFC 4918, section 15).
@@ -96,7 +96,7 @@ func (f *files) properties(record stardust.Record) (map[xml.Name]webdav.Property
 }
 
 // patch sets and removes properties, all or none.
-func (f *files) patch(record stardust.Record, patches []webdav.Proppatch) ([]webdav.Propstat, error) {
+func (f *files) patch(name string, record stardust.Record, patches []webdav.Proppatch) ([]webdav.Propstat, error) {
 	changes := map[string]any{}
 	members := map[string]any{attribute: changes}
 	done := webdav.Propstat{Status: http.StatusOK}
@@ -127,7 +127,7 @@ func (f *files) patch(record stardust.Record, patches []webdav.Proppatch) ([]web
 	if done.Status != http.StatusOK {
 		return []webdav.Propstat{done}, nil
 	}
-	err := f.merge(record, members)
+	err := f.merge(name, members)
 	switch {
 	case errors.Is(err, stardust.StatusInvalidArgument): // too much, or no text
 		done.Status = http.StatusInsufficientStorage
@@ -147,15 +147,12 @@ func document(members any) (*stardust.Document, error) {
 }
 
 // merge merges members into the attributes of a node.
-func (f *files) merge(record stardust.Record, members any) error {
+func (f *files) merge(name string, members any) error {
 	patch, err := document(members)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = patch.Close() }() // always nil
-	result, err := f.handler.db.PatchContext(f.ctx, record.Entity, patch, f.expected.revision)
-	if err == nil {
-		_ = result.Close() // always nil
-	}
+	_, err = f.commit(func(b *stardust.Batch) error { return b.Patch(f.grant.Path(clean(name)), patch, 0) })
 	return err
 }
