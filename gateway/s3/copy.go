@@ -178,6 +178,7 @@ type copying struct {
 	replace     bool               // put's attributes, not those of the source
 	replaceTags bool               // put's tags
 	asked       checksum.Algorithm // to be computed, unless the source has it
+	rewrite     bool               // the write must replace the very object that was read
 }
 
 // plain reports whether a Store's own Copy does everything that was asked for.
@@ -220,12 +221,45 @@ func (x copies) inStore(c copying) error {
 // from one read under the conditions into one write. So it is with a Store that
 // keeps versions, since Copy does not tell which version it wrote.
 func (x copies) run(c copying) (version string, err error) {
-	ctx := x.r.Context()
 	if !x.options.Versioned && c.plain(x.bucket, sourceConditions(x.header)) {
 		if err := x.inStore(c); !errors.Is(err, objectstore.ErrUnsupported) {
 			return "", err
 		}
 	}
+	if c.from == x.bucket && c.path == x.path && c.get.Version == "" && c.put.Mode != objectstore.Create {
+		return x.ontoItself(c)
+	}
+	return x.through(c)
+}
+
+// maxRewrites bounds how often a copy onto itself begins again because others write the object.
+const maxRewrites = 32
+
+// ontoItself replaces only the object that it has read, or else it would undo another client's write.
+// After such a write it reads again, under the conditions of the request.
+func (x copies) ontoItself(c copying) (version string, err error) {
+	if c.put.Mode == objectstore.Update { // the request itself names what it replaces
+		c.rewrite = true
+		return x.through(c)
+	}
+	for range maxRewrites {
+		try := c
+		try.get, try.put, try.rewrite = new(*c.get), new(*c.put), true
+		version, err = x.through(try)
+		if errors.Is(err, objectstore.ErrUnsupported) { // a Store without conditional writes
+			return x.through(c)
+		}
+		_, ofSource := errors.AsType[*Failure](err)
+		if ofSource || !errors.Is(err, objectstore.ErrPrecondition) {
+			return version, err
+		}
+	}
+	return "", s3err.ConditionalConflict.Wrap(err)
+}
+
+// through makes the copy with one read and one write.
+func (x copies) through(c copying) (version string, err error) {
+	ctx := x.r.Context()
 	sum, err := x.computeSum(c)
 	if err != nil {
 		return "", err
@@ -243,6 +277,12 @@ func (x copies) run(c copying) (version string, err error) {
 		return "", sourceFailure(err, c.get)
 	}
 	defer result.Body.Close()
+	if c.rewrite {
+		if c.put.Mode == objectstore.Update && !objectstore.MatchETag(c.put.UpdateVersion.ETag, result.Meta.ETag) {
+			return "", objectstore.ErrPrecondition
+		}
+		c.put.Mode, c.put.UpdateVersion = objectstore.Update, objectstore.UpdateVersion{ETag: result.Meta.ETag, Version: result.Meta.Version}
+	}
 	if !c.replaceTags && tagged {
 		c.put.Tags = tags
 	}
