@@ -32,10 +32,15 @@ directory.`,
 				if err != nil {
 					return err
 				}
-				for _, source := range sources {
-					if err := moveNodes(s, cleanPath(source), d, replace); err != nil {
+				moved := filled{}
+				for _, given := range sources {
+					source := cleanPath(given)
+					err := moveNodes(s, source, d, replace)
+					if err != nil {
 						return err
 					}
+					_, name := splitPath(source)
+					moved.add(e, d.at(name), given)
 				}
 				return nil
 			})

@@ -108,8 +108,12 @@ func (p *putting) run(ctx context.Context, e *env, file string, locals []string,
 		}
 		b := e.NewBar("put", total)
 		failed := 0
+		stored := filled{}
 		for _, local := range locals {
 			err = p.put(ctx, e, s, b, local, d)
+			if err == nil {
+				stored.add(e, d.at(localname.Escape(filepath.Base(local))), local)
+			}
 			if errors.Is(err, errOwnFile) && len(locals) > 1 {
 				e.Notice("%s", ui.Explain(err)) // as tar leaves out its own archive
 				continue

@@ -47,6 +47,18 @@ func (d destination) at(name string) string {
 	return join(d.directory, name)
 }
 
+// filled has the source that one command has last placed at each path.
+type filled map[string]string
+
+// add records that a source is now at a path, and warns if it has replaced another of the same command.
+func (f filled) add(e *env, path, source string) {
+	earlier, taken := f[path]
+	if taken && earlier != source {
+		e.Warn("warning: %s has replaced %s at %s, since they have the same name", ui.Quote(source), ui.Quote(earlier), absolute(path))
+	}
+	f[path] = source
+}
+
 // existing returns the record that has that name already, if any.
 func (d destination) existing(s *open.Session, name string) (r stardust.Record, found bool, err error) {
 	if d.name != "" {
