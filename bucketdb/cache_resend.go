@@ -39,7 +39,8 @@ type ResendReport struct {
 //
 // It only adds. It repeats no forget or purge, and brings back nothing that the bucket has purged since.
 // Each lost run comes back with the files and the time that it had, and once, however many machines call this.
-// Where the bucket has newer changes, its latest revision keeps them.
+// Where the bucket has newer changes, its latest revision keeps them. A node is touched only if a lost commit
+// changed its path, or a lost run has it in a destination. Elsewhere the revisions that come back show newer files.
 //
 // It returns the errors of [Clone] and [Push]. If the content of some commits is gone, it sends the others, and
 // returns StatusNotFound with [stardust.CodeForgotten]. After any error the commits stay in the cache. The
@@ -98,7 +99,7 @@ func (r *resender) send(ctx context.Context, dir string, s standing) (stays bool
 			return err
 		}
 		if s.ahead && !s.forgot && onlyAdds { // so they can keep their revisions
-			pushed, err := Push(ctx, lost, r.store, &PushOptions{unaudited: true})
+			pushed, err := Push(ctx, lost, r.store, &PushOptions{unaudited: true, together: true})
 			r.report.Commits += pushed.Transactions
 			stays = dir == r.cache.tables()
 			if !hasCode(err, stardust.CodeForgotten) {
@@ -134,7 +135,8 @@ func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s standing) (i
 	if err != nil {
 		return 0, err
 	}
-	if _, err := Push(ctx, db, r.store, &PushOptions{unaudited: true}); err != nil {
+	_, err = Push(ctx, db, r.store, &PushOptions{unaudited: true, together: true})
+	if err != nil {
 		return 0, err
 	}
 	all := r.report

@@ -56,6 +56,9 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 		if s := (&EncryptedStore{store: store}); s.takeSpare(ctx) && errors.Is(bucket.CheckUnused(ctx, store), ErrDamaged) {
 			return s.unlock(ctx, with)
 		}
+		if !errors.Is(err, ErrNoDatabase) && check.IsPlain(ctx, store) {
+			g, err = bucketformat.Genesis{}, nil
+		}
 	}
 	switch {
 	case errors.Is(err, ErrNoDatabase):

@@ -70,6 +70,8 @@ type PushOptions struct {
 	differenceBytes int
 	// unaudited leaves out the search for lost objects.
 	unaudited bool
+	// together lets the bucket take all commits or none.
+	together bool
 	// sizes are those of bundles; nil means the log's own.
 	sizes []int64
 	// random is where names and nonces come from; nil means crypto/rand.

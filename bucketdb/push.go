@@ -77,7 +77,7 @@ type pusher struct {
 func newPusher(db database, o PushOptions) *pusher {
 	report := new(Report)
 	return &pusher{
-		sender:  sender{db: db, revision: o.At, differenceBytes: o.differenceBytes, tally: &tally{report: report, progress: o.Progress}},
+		sender:  sender{db: db, revision: o.At, differenceBytes: o.differenceBytes, together: o.together, tally: &tally{report: report, progress: o.Progress}},
 		options: o, report: report,
 	}
 }

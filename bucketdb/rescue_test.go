@@ -1,6 +1,7 @@
 package bucketdb
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -51,6 +52,7 @@ type past struct {
 	jobs      map[int64][]int64 // the revisions that end a job, by the job's number
 	tags      map[string]int64
 	latest    picture
+	notes     map[string]int64 // the entities of what was put, in the latest revision
 }
 
 // timeline is what the test knows of the bucket's history. It goes back with the bucket.
@@ -82,7 +84,7 @@ type rescueWorld struct {
 var rescueEpoch = time.Date(2024, 3, 1, 0, 0, 0, 0, time.UTC)
 
 func (w *rescueWorld) pastOf(db *stardust.DB) past {
-	p := past{make(map[int64]picture), make(map[int64][]int64), make(map[string]int64), nil}
+	p := past{make(map[int64]picture), make(map[int64][]int64), make(map[string]int64), nil, make(map[string]int64)}
 	for t, err := range db.Transactions(0) {
 		must(w, err)
 		if t.Forgotten {
@@ -96,6 +98,11 @@ func (w *rescueWorld) pastOf(db *stardust.DB) past {
 		if job <= w.job && (run == nil && changes || run != nil && run.Finished) {
 			p.jobs[job] = append(p.jobs[job], t.ID)
 		}
+	}
+	for path := range p.latest.only(func(path string) bool { return strings.HasPrefix(path, "/note") }) {
+		record, err := db.Tree().Resolve(path)
+		must(w, err)
+		p.notes[path] = record.Entity
 	}
 	tags, err := db.Tags()
 	must(w, err)
@@ -227,6 +234,11 @@ func (w *rescueWorld) repair(host int) {
 			w.Fatalf("revision %d showed\n%v, and shows\n%v", revision, want, after.revisions[revision])
 		}
 	}
+	for path, entity := range before.notes {
+		if after.notes[path] != entity {
+			w.Fatalf("%s was the entity %d, and is %d", path, entity, after.notes[path])
+		}
+	}
 	for name, revision := range before.tags {
 		if after.tags[name] != revision {
 			w.Fatalf("the tag %s was moved", name)
@@ -256,8 +268,11 @@ func (w *rescueWorld) mustBeBack(job int64, pictures []picture, before, after pa
 		w.Fatalf("job %d has the revisions %v", job, got)
 	}
 	w.had[job] = true
+	own := func(path string) bool {
+		return path == fmt.Sprint("/note", job) || w.imports[job] != "" && strings.HasPrefix(path, w.imports[job])
+	}
 	exact := slices.ContainsFunc(pictures, func(want picture) bool {
-		return maps.Equal(after.revisions[got[0]], want.only(func(path string) bool { return !w.purged[path] }))
+		return maps.Equal(after.revisions[got[0]].only(own), want.only(func(path string) bool { return own(path) && !w.purged[path] }))
 	})
 	if !exact {
 		w.Fatalf("job %d was\n%v, and came back as\n%v", job, pictures, after.revisions[got[0]])
@@ -333,47 +348,68 @@ func lostAndNewer(t *testing.T, lose func(*stardust.DB)) *cachedBucket {
 	return b
 }
 
-// repairHalfway leaves the bucket as a repair does that is killed after it has sent the lost state.
-func repairHalfway(t *testing.T, b *cachedBucket) {
+// A state that came back may lack newer files, and the commit after it may change nothing.
+func TestARepairThatIsLostComesBackWhole(t *testing.T) {
+	for _, destinations := range [][]string{nil, {"/"}} {
+		b := lostAndNewer(t, func(db *stardust.DB) {
+			must(t, db.Run(t.Context(), &stardust.RunOptions{Destinations: destinations}, func(ctx context.Context) error {
+				return errOf(db.Tree().WithContext(ctx).Put("lost", bytes.NewReader(contentFor("lost")), nil))
+			}))
+		})
+		wentBack := mustClone(t, b.store)
+		common, err := wentBack.Snapshot()
+		must(t, err, errOf(b.cache.Resend(t.Context(), b.store)))
+		must(t, errOf(rescue.Commits(t.Context(), mustClone(t, b.store), wentBack, common.Revision(), true)))
+		b.mustHave(wentBack, "first", "lost", "newer")
+	}
+}
+
+func TestAWriteDuringALargeRepairRemovesNothing(t *testing.T) {
+	need.SlowUnderWine(t)
+	need.NoRace(t)
+	b := lostAndNewer(t, func(db *stardust.DB) {
+		must(t, db.Run(t.Context(), &stardust.RunOptions{Destinations: []string{"/"}}, func(ctx context.Context) error {
+			const each = 32 << 10 // the names follow "newer", so the first commit of the repair removes that
+			for i := range batchBytes/each + 8 {
+				attributes, err := stardust.Parse(fmt.Appendf(nil, `{"a/b": "%x"}`, noise.Bytes(uint64(i), each/2)), stardust.JSON)
+				must(t, err, errOf(db.Tree().WithContext(ctx).Put(fmt.Sprint("z", i), strings.NewReader(""), &stardust.PutOptions{Attributes: attributes})))
+			}
+			return nil
+		}))
+	})
+	other := &cachedBucket{T: t, store: b.store, cache: &Cache{Dir: need.FastDir(t), URL: "memory:"}}
+	store := &racing{Store: b.store}
+	second := &racing{Store: store}
+	store.first = func() { second.first = func() { other.write("between") } }
+	must(t, errOf(b.cache.Resend(t.Context(), second)))
 	db := mustClone(t, b.store)
-	before, err := db.Snapshot()
-	must(t, err)
-	dir := b.cache.setAside(lostPrefix)[0]
-	s, err := standingOf(t.Context(), b.store, dir)
-	must(t, err, withContent(t.Context(), b.store, replicaIn(dir), func(lost *stardust.DB) error {
-		return errOf(rescue.Commits(t.Context(), lost, db, s.common, true))
-	}))
-	for next := range db.Transactions(before.Revision() + 1) {
-		must(t, errOf(Push(t.Context(), db, b.store, &PushOptions{At: next.ID})))
-		break
-	}
-	if errOf(mustClone(t, b.store).Tree().Resolve("newer")) == nil {
-		t.Fatal("the bucket does not end with the lost state")
-	}
+	b.mustHave(db, "first", "newer")
+	must(t, errOf(db.Tree().Resolve("z0")))
 }
 
-// Such a state lacks what came after it. That must not pass for a removal.
-func TestAStateThatIsRescuedTwiceRemovesNothing(t *testing.T) {
-	b := lostAndNewer(t, func(db *stardust.DB) { put(t, db, "lost", contentFor("lost")) })
-	wentBack := mustClone(t, b.store)
-	common, err := wentBack.Snapshot()
-	must(t, err)
-	repairHalfway(t, b)
-	report, err := rescue.Commits(t.Context(), mustClone(t, b.store), wentBack, common.Revision(), true)
-	if err != nil || report.States != 1 {
-		t.Fatalf("%+v, %v", report, err)
+func TestARepairLeavesAloneWhatTheLostCommitsDidNotTouch(t *testing.T) {
+	for _, forgets := range []bool{false, true} {
+		b := lostAndNewer(t, func(db *stardust.DB) {
+			put(t, db, "lost", contentFor("lost"))
+			if forgets { // the revision that both had
+				must(t, errOf(db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1, Unnamed: true})))
+			}
+		})
+		r := b.open(false)
+		must(t, errOf(r.DB.Tree().Put("first", strings.NewReader("changed"), nil)), r.Close())
+		before := mustClone(t, b.store)
+		must(t, errOf(b.cache.Resend(t.Context(), b.store)))
+		after := mustClone(t, b.store)
+		b.mustHave(after, "lost")
+		for _, name := range []string{"first", "newer"} {
+			want, errWant := before.Tree().Resolve(name)
+			got, errGot := after.Tree().Resolve(name)
+			must(t, errWant, errGot)
+			if got != want {
+				t.Errorf("%s was %+v, and is %+v", name, want, got)
+			}
+		}
 	}
-	must(t, errOf(wentBack.Tree().Resolve("newer")))
-}
-
-func TestARepairThatIsKilledBetweenItsBatchesIsFinished(t *testing.T) {
-	b := lostAndNewer(t, func(db *stardust.DB) { put(t, db, "lost", contentFor("lost")) })
-	repairHalfway(t, b)
-	report, err := b.cache.Resend(t.Context(), b.store)
-	if err != nil || report.Commits != 0 {
-		t.Errorf("%+v, %v", report, err)
-	}
-	b.mustHave(mustClone(t, b.store), "first", "lost", "newer")
 }
 
 func TestALostStateTooLargeForOneCommitComesBackAsOneRun(t *testing.T) {

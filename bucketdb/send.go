@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/bucketformat"
@@ -26,7 +27,9 @@ type sender struct {
 	revision int64
 	// differenceBytes is the size of the rows from which a forget is sent as a whole state.
 	differenceBytes int
-	tally           *tally
+	// together puts all transactions into one step, however large.
+	together bool
+	tally    *tally
 }
 
 // step is one commit of a receiver under way: a batch, or a transaction of a file.
@@ -146,7 +149,12 @@ func (s *sender) addNames(ctx context.Context, u *update) (err error) {
 		u.to.Payload = p.Row
 	}
 	if entries < maxEntries || u.to.Payload == s.goal.Payload {
-		if u.rows.Records, err = s.db.Records(ctx, u.to.Transaction, s.goal.Transaction, batchBytes); err != nil {
+		room := batchBytes
+		if s.together {
+			room = math.MaxInt
+		}
+		u.rows.Records, err = s.db.Records(ctx, u.to.Transaction, s.goal.Transaction, room)
+		if err != nil {
 			return err
 		}
 		u.to.Payload = s.goal.Payload

@@ -71,7 +71,7 @@ that were deleted just before it.`,
 				if err != nil {
 					return err
 				}
-				at.copying(path).warnUnfinished(s.DB, revision, &e.Terminal)
+				at.copying(path).warn(s.DB, revision, &e.Terminal)
 				return runRestore(ctx, s, e, path, revision, cleanPath(to))
 			})
 			return ui.Stopped(ctx, err, "what was restored so far is kept; run the same command again to continue")

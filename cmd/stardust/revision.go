@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/tree"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -178,27 +179,57 @@ func (r *revision) View(db *stardust.DB, t *ui.Terminal) (view *stardust.Snapsho
 		view, err = db.Snapshot()
 	}
 	if err == nil {
-		r.warnUnfinished(db, view.Revision(), t)
+		r.warn(db, view.Revision(), t)
 	}
 	return view, err
 }
 
-// warnUnfinished says if a revision lies in the middle of a run into what the command reads,
-// unless it was named by its number.
-func (r *revision) warnUnfinished(db *stardust.DB, number int64, t *ui.Terminal) {
+// warn says if what the command reads at a revision may not be a whole backup, unless the revision was named by its number.
+func (r *revision) warn(db *stardust.DB, number int64, t *ui.Terminal) {
 	if _, exact := history.Number(r.text); exact && r.set || len(r.paths) == 0 {
 		return
 	}
+	say := t.Notice
+	if r.copies {
+		say = t.Warn
+	}
+	r.warnUnfinished(db, number, say)
+	r.warnRescued(db, number, say)
+}
+
+// warnRescued says if a repair has brought a revision back, unless the command reads only where its run wrote.
+func (r *revision) warnRescued(db *stardust.DB, number int64, say func(string, ...any)) {
+	note, _ := db.Replica().Note(context.Background(), tree.AttributeRescuing, number) // damage is the command's to find
+	if note.Value == nil {
+		return
+	}
+	var destinations []string
+	for t := range db.Transactions(number) {
+		run := t.Run()
+		if run != nil {
+			destinations = run.Destinations
+		}
+		break
+	}
+	outside := func(path string) bool {
+		return !slices.ContainsFunc(destinations, func(top string) bool {
+			return top == "/" || strings.HasPrefix("/"+cleanPath(path)+"/", top+"/")
+		})
+	}
+	if slices.ContainsFunc(r.paths, outside) {
+		say("warning: %s is revision %d, which a repair brought back, so what the lost commits did not change may be newer there; "+
+			"stardust log lists the earlier revisions", cmp.Or(r.text, history.Latest), number)
+	}
+}
+
+// warnUnfinished says if a revision lies in the middle of a run into what the command reads.
+func (r *revision) warnUnfinished(db *stardust.DB, number int64, say func(string, ...any)) {
 	runs, _ := db.UnfinishedRuns(number) // damage is the command's to find
 	runs = slices.DeleteFunc(runs, func(run stardust.UnfinishedRun) bool {
 		return !slices.ContainsFunc(r.paths, func(path string) bool { return overlap(cleanPath(path), cleanPath(run.Destination)) })
 	})
 	if len(runs) > 0 {
 		r.unfinished = number
-	}
-	say := t.Notice
-	if r.copies {
-		say = t.Warn
 	}
 	for len(runs) > 0 { // one line for the destinations of a run
 		last := runs[0].LastFinished

@@ -42,6 +42,9 @@ type RunMark struct {
 	RunCounts
 }
 
+// AttributeRescuing is set in the revisions that a repair has brought back.
+const AttributeRescuing = "stardust/rescuing"
+
 // MaxRunFiles bounds a mark's Files, which each later commit of the run repeats.
 const MaxRunFiles = 16
 

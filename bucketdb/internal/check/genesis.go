@@ -55,6 +55,16 @@ func IsLostGenesis(err error) bool {
 	return errors.Is(err, bucket.ErrNoDatabase) || errors.Is(err, damage.Err) || errors.Is(err, bucketformat.ErrNewer)
 }
 
+// IsPlain reports whether the spare of the first object, or else the log, shows a database to be unencrypted.
+func IsPlain(ctx context.Context, store objectstore.Store) bool {
+	spare, err := bucket.ReadGenesis(ctx, store, bucket.SpareGenesisPath)
+	if err == nil {
+		return !spare.Encrypted()
+	}
+	_, found, _ := identityInLog(ctx, store) // an error shows nothing
+	return found
+}
+
 func (c *checker) foundInGenesis(path objectstore.Path, cause error) {
 	c.BadGenesis = append(c.BadGenesis, path)
 	switch {

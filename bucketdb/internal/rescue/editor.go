@@ -5,13 +5,16 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"path"
+	"slices"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/treepath"
 )
 
 const (
@@ -56,13 +59,18 @@ func (r *rescuer) newEditor() *editor {
 	return &editor{rescuer: r, content: make(map[stardust.Digest]stardust.Tree)}
 }
 
-// reach plans the way to a goal for the root, by a walk of the whole tree.
-func (e *editor) reach(ctx context.Context, want goal) error {
+// present returns the root that the edits apply to.
+func (e *editor) present(ctx context.Context) (node, error) {
 	now, err := e.bucket.Snapshot()
 	if err != nil {
-		return err
+		return node{}, err
 	}
-	have, err := e.rootOf(ctx, e.bucket, now.Revision())
+	return e.rootOf(ctx, e.bucket, now.Revision())
+}
+
+// reach plans the way to a goal for the root, by a walk of the whole tree.
+func (e *editor) reach(ctx context.Context, want goal) error {
+	have, err := e.present(ctx)
 	if err != nil {
 		return err
 	}
@@ -86,31 +94,27 @@ func (e *editor) walk(at string, have node, want goal) error {
 	return nil
 }
 
-// advance plans the way from a lost revision, which the bucket shows, to a later one. It visits only what differs.
-func (e *editor) advance(ctx context.Context, from int64, to node) error {
-	shown, err := e.rootOf(ctx, e.lost, from, e.ofBucket)
+// take plans the edits that give a scope what another root has there. It visits nothing else.
+func (e *editor) take(ctx context.Context, paths scope, from node) error {
+	root, err := e.present(ctx)
 	if err != nil {
 		return err
 	}
-	removed := "" // the last directory that went, with all that was in it
-	for pair, err := range to.tree.Compare(shown.tree, "/") {
-		if err != nil {
-			return err
-		}
-		at := "/" + pair.Path
-		if removed != "" && isAtOrBeneath(at, removed) {
+	done := "" // the last path that was taken with all that is in it
+	for _, at := range slices.SortedFunc(maps.Keys(paths), treepath.Compare) {
+		if done != "" && isAtOrBeneath(at, done) {
 			continue
 		}
-		have, errHave := shown.nodeOf(at, pair.Before)
-		want, errWant := to.nodeOf(at, pair.After)
-		if err := cmp.Or(errHave, errWant); err != nil {
-			return err
-		}
-		if have.isDirectory() && want.isDirectory() {
-			err = e.replace(at, have, want)
-		} else {
-			removed = at
+		have, errHave := root.find(at)
+		want, errWant := from.find(at)
+		err = cmp.Or(errHave, errWant)
+		switch {
+		case err != nil:
+		case paths[at] == throughout, paths[at] == itself && !want.isDirectory():
+			done = at
 			err = e.walk(at, have, whole(want))
+		case paths[at] == itself, want.isDirectory() && !have.isDirectory():
+			err = e.replace(at, have, want)
 		}
 		if err != nil {
 			return err

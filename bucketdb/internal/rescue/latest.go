@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"path"
 	"slices"
 
-	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/tree"
@@ -17,13 +15,15 @@ import (
 // merger works out the latest tree, path by path, from three trees. Theirs is the bucket's own latest.
 // Ours is the last lost state. The base is the state before the lost ones.
 //
-// An import is a state, so where both sides have had one, and theirs is the later, it decides alone.
-// If ours is the later, it replaces what theirs left, but nothing that they have changed since.
-// Elsewhere our change is taken, unless they have changed that path too.
+// An import that mirrors is a state, so where both sides have imported, and theirs is a later mirror, it decides alone.
+// If ours is the later import, it replaces what theirs left, but nothing that they have changed since.
+// Elsewhere our change is taken, unless they have changed that path too. It removes nothing where they have imported.
 type merger struct {
 	*rescuer
 	// theirImports and ourImports have the last run into each destination since the base.
 	theirImports, ourImports map[string]*state
+	// theirMirrors is theirImports without the runs that only add.
+	theirMirrors map[string]*state
 	// rootAt returns the root of a revision of the bucket.
 	rootAt func(revision int64) (node, error)
 }
@@ -61,7 +61,7 @@ func (r *rescuer) returnToLatest(ctx context.Context) error {
 
 func (r *rescuer) newMerger(ctx context.Context) (*merger, error) {
 	rootAt := func(revision int64) (node, error) { return r.rootOf(ctx, r.bucket, revision) }
-	m := &merger{r, make(map[string]*state), make(map[string]*state), rootAt}
+	m := &merger{r, make(map[string]*state), make(map[string]*state), make(map[string]*state), rootAt}
 	ours := make(map[string]bool)
 	for i := range r.states {
 		s := &r.states[i]
@@ -73,8 +73,12 @@ func (r *rescuer) newMerger(ctx context.Context) (*merger, error) {
 	theirs, err := statesOf(ctx, r.bucket, r.common, true)
 	for i := range theirs {
 		s := &theirs[i]
-		if s.revision <= r.latest && !ours[s.mark.ID] {
-			noteImport(m.theirImports, s)
+		if s.revision > r.latest || ours[s.mark.ID] {
+			continue
+		}
+		noteImport(m.theirImports, s)
+		if s.mirrors() {
+			noteImport(m.theirMirrors, s)
 		}
 	}
 	return m, err
@@ -122,13 +126,9 @@ func (m *merger) roots(ctx context.Context) (base, ours, theirs node, err error)
 	if err != nil || from == m.common && !m.exact {
 		return base, ours, theirs, err
 	}
-	base, err = m.rootOf(ctx, m.lost, from, m.ofBucket)
-	if isForgotten(err) {
-		// What we have purged must not pass for something that we have removed.
-		base, err = m.rootOf(ctx, m.bucket, from, m.ofBucket, m.ofLost)
-	}
 	// Without a base, nothing is removed, and what both have stays theirs.
-	return base, ours, theirs, unlessForgotten(err)
+	base, err = m.baseAt(ctx, from)
+	return base, ours, theirs, err
 }
 
 // merged returns the goal of a path at which both sides have a directory, and which gets the attributes of one.
@@ -171,14 +171,17 @@ func (m *merger) goalOf(at string, base, ours, theirs node) (goal, error) {
 }
 
 // choose returns ours or theirs. conflict says that a change of ours is left out, other than for a
-// later run of the same kind.
+// later mirror.
 func (m *merger) choose(at string, base, ours, theirs node, same func(a, b node) (bool, error)) (chosen node, conflict bool, _ error) {
 	ourImport, theirImport := lastImport(m.ourImports, at), lastImport(m.theirImports, at)
+	theirMirror := lastImport(m.theirMirrors, at)
 	if ourImport != nil && theirImport != nil {
 		if ourImport.time.After(theirImport.time) {
 			return m.chooseAfterImports(at, ourImport, theirImport, base, ours, theirs, same)
 		}
-		return theirs, false, nil
+		if theirMirror != nil && !ourImport.time.After(theirMirror.time) {
+			return theirs, false, nil
+		}
 	}
 	for _, other := range []node{base, theirs} {
 		nothingNew, err := same(ours, other)
@@ -187,7 +190,9 @@ func (m *merger) choose(at string, base, ours, theirs node, same func(a, b node)
 		}
 	}
 	untouched, err := same(theirs, base)
-	if untouched && theirImport == nil {
+	removes := theirs.exists() && theirs.Kind != ours.Kind
+	onlyAdded := theirMirror == nil || ourImport != nil // whose import is later than their mirror
+	if untouched && (theirImport == nil || onlyAdded && !removes) {
 		return ours, false, err
 	}
 	return theirs, true, err
@@ -222,14 +227,10 @@ func (s *state) mirrors() bool { return s.mark.Finished && !s.mark.Adds }
 // nodeAt returns what a revision of the bucket has at a path.
 func (m *merger) nodeAt(revision int64, at string) (node, error) {
 	root, err := m.rootAt(revision)
-	if err != nil || at == "/" {
-		return root, err
+	if err != nil {
+		return node{}, err
 	}
-	record, err := root.tree.Resolve(at)
-	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) { // or it lies beneath a file
-		return node{}, nil
-	}
-	return node{root.view, record}, err
+	return root.find(at)
 }
 
 // stamp returns that of the last commit.

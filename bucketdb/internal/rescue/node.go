@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"path"
 	"slices"
@@ -52,6 +53,21 @@ func (v *view) nodeOf(at string, record *stardust.Record) (node, error) {
 		}
 	}
 	return node{v, *record}, nil
+}
+
+// find returns what a root has at a path.
+func (n node) find(at string) (node, error) {
+	if at == "/" {
+		return n, nil
+	}
+	record, err := n.tree.Resolve(at)
+	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) { // or it lies beneath a file
+		return node{}, nil
+	}
+	if err != nil {
+		return node{}, err
+	}
+	return n.nodeOf(at, &record)
 }
 
 // children returns those of a node at a path, by name. Only a directory has any.

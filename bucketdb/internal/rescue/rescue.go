@@ -3,7 +3,6 @@ package rescue
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"math"
 	"strconv"
@@ -12,12 +11,13 @@ import (
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // The notes that a rescue writes; see docs/formats-catalog.md.
 const (
 	noteRescued  = "stardust/rescued"
-	noteRescuing = "stardust/rescuing"
+	noteRescuing = tree.AttributeRescuing
 )
 
 // Report says what a rescue did, and what it left out.
@@ -40,13 +40,11 @@ type rescuer struct {
 	exact        bool  // they are known to have had no later one in common
 	report       *Report
 
-	latest int64   // the bucket's revision before any rescue that has not finished
+	latest int64   // the bucket's revision before the rescue
 	states []state // in the order of their commits
 	had    []hadRun
 	// ofBucket and ofLost are what each side has purged since the common revision.
 	ofBucket, ofLost *purges
-
-	shown *state // the one that the bucket's tree equals just now, or nil
 }
 
 // Commits adds to a replica of a bucket what another replica has committed after the last revision that both
@@ -75,32 +73,24 @@ func (r *rescuer) findLatest(ctx context.Context) error {
 		return err
 	}
 	r.latest = now.Revision()
-	note, err := r.bucket.Replica().Note(ctx, noteRescuing, r.latest)
-	if err != nil || note.Value == nil || note.Revision != r.latest {
-		return err
-	}
-	var before int64
-	if err := json.Unmarshal(note.Value, &before); err != nil {
-		return err
-	}
-	_, err = r.bucket.AsOf(before)
-	if err == nil {
-		r.latest = before
-	}
-	return unlessForgotten(err)
+	return nil
 }
 
 func (r *rescuer) bringStates(ctx context.Context) error {
+	from := r.common
 	for i := range r.states {
 		s := &r.states[i]
 		if s.present {
+			if r.report.States == 0 {
+				from = s.revision
+			}
 			continue
 		}
 		if s.detour && r.report.Incomplete > 0 {
 			r.report.Incomplete++ // it waits for the commit that took it into the latest tree
 			continue
 		}
-		err := r.bring(ctx, s)
+		err := r.bring(ctx, from, s)
 		if isForgotten(err) {
 			r.report.Incomplete++
 			continue
@@ -108,24 +98,25 @@ func (r *rescuer) bringStates(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		r.shown = s
+		from = s.revision
 		r.report.States++
 	}
 	return nil
 }
 
-// bring commits one state. It commits nothing if some content is missing, and then returns CodeForgotten.
-func (r *rescuer) bring(ctx context.Context, s *state) error {
+// bring commits one state, with what has changed since an earlier lost revision. It commits nothing if some
+// content is missing, and then returns CodeForgotten.
+func (r *rescuer) bring(ctx context.Context, from int64, s *state) error {
 	want, err := r.rootOf(ctx, r.lost, s.revision, r.ofBucket)
 	if err != nil {
 		return err
 	}
-	e := r.newEditor()
-	if r.shown == nil {
-		err = e.reach(ctx, whole(want))
-	} else {
-		err = e.advance(ctx, r.shown.revision, want)
+	paths, err := r.scopeOf(ctx, from, want, s.mark.Destinations)
+	if err != nil {
+		return err
 	}
+	e := r.newEditor()
+	err = e.take(ctx, paths, want)
 	if err != nil {
 		return err
 	}
@@ -133,9 +124,9 @@ func (r *rescuer) bring(ctx context.Context, s *state) error {
 	if err != nil {
 		return err
 	}
-	pending := strconv.AppendInt(nil, r.latest, 10)
-	last.Notes[noteRescuing] = pending
-	part.Notes[noteRescuing] = pending
+	latest := strconv.AppendInt(nil, r.latest, 10)
+	last.Notes[noteRescuing] = latest
+	part.Notes[noteRescuing] = latest
 	if err := r.noteRoot(ctx, last, want); err != nil {
 		return err
 	}

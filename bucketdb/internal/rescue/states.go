@@ -23,7 +23,7 @@ type state struct {
 	// detour says that an earlier rescue brought it back. It was then never meant to be the latest.
 	detour bool
 
-	// present says that the bucket has had it, and settled that its latest tree takes account of it.
+	// present says that the bucket has had it, and settled that it had before this rescue.
 	present, settled bool
 	// copy is the bucket's revision for it, or zero if that is not known.
 	copy int64
@@ -41,15 +41,26 @@ const maxHad = 4096
 // markOf returns the mark of a commit's run. One that stands alone gets a run of its own, whose id every
 // replica derives alike. It reports false for a commit that is no state, such as that of a tag.
 func markOf(t *stardust.Transaction) (mark tree.RunMark, isState bool, _ error) {
+	adds := false // in any of its destinations, each of which has a note
 	for _, f := range t.Facts {
 		value, set := f.Value.(*stardust.Document)
-		if set && f.Entity == 0 && tree.IsRunAttribute(f.Attribute) {
-			return mark, true, decode(value, &mark)
+		if !set || f.Entity != 0 || !tree.IsRunAttribute(f.Attribute) {
+			continue
 		}
+		err := decode(value, &mark)
+		if err != nil {
+			return mark, true, err
+		}
+		adds = adds || mark.Adds
+	}
+	if mark.ID != "" {
+		mark.Adds = adds
+		return mark, true, nil
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d", t.ID, t.Time.UnixNano()))
 	mark = tree.RunMark{ID: fmt.Sprintf("%.8x", sum), Finished: true, Stepwise: true, RunCounts: tree.RunCounts{Commits: 1}}
-	return mark, slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool { return f.Entity != 0 }), nil
+	// The last commit of a rescue makes the tree the latest, even if it changes nothing.
+	return mark, slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool { return f.Entity != 0 || f.Attribute == noteRescued }), nil
 }
 
 func decode(value *stardust.Document, into any) error {
@@ -128,16 +139,13 @@ func (r *rescuer) findHad(ctx context.Context) error {
 		s := &r.states[i]
 		commits, known := remembered[s.mark.ID]
 		s.settled = known && commits >= s.mark.Commits
-		s.present = s.settled
 		for _, other := range byRun[s.mark.ID] {
 			if other.mark.Commits == s.mark.Commits {
 				s.copy = other.revision
 			}
-			if other.mark.Commits >= s.mark.Commits {
-				s.present = true
-				s.settled = s.settled || other.revision <= r.latest
-			}
+			s.settled = s.settled || other.mark.Commits >= s.mark.Commits
 		}
+		s.present = s.settled
 	}
 	return err
 }

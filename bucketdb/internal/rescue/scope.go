@@ -1,0 +1,78 @@
+package rescue
+
+import (
+	"cmp"
+	"context"
+	"path"
+)
+
+// scope has the paths that the commit of a lost state may touch. Every other node keeps its identity and
+// its history, on which share links, replays and restores depend.
+type scope map[string]extent
+
+// extent says how much of a path is in a scope.
+type extent int
+
+const (
+	onTheWay   extent = iota // it need only be a directory
+	itself                   // the node, without the children of a directory
+	throughout               // the node, and all that is in it
+)
+
+func (s scope) add(at string, e extent) {
+	s[at] = max(s[at], e)
+	if at != "/" {
+		s.add(path.Dir(at), onTheWay)
+	}
+}
+
+// scopeOf returns the destinations of a lost state's run, and what has changed since an earlier lost revision.
+func (r *rescuer) scopeOf(ctx context.Context, from int64, to node, destinations []string) (scope, error) {
+	s := make(scope)
+	for _, at := range destinations {
+		s.add(at, throughout)
+	}
+	base, err := r.baseAt(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	if !base.exists() || base.db != to.db {
+		return s, s.addChanges("/", base, to)
+	}
+	// Within one file, only what differs is visited.
+	for pair, err := range to.tree.Compare(base.tree, "/") {
+		if err != nil {
+			return nil, err
+		}
+		s.add("/"+pair.Path, itself)
+	}
+	return s, nil
+}
+
+// addChanges adds the paths at which two trees differ.
+func (s scope) addChanges(at string, before, after node) error {
+	same, errSame := alike(before, after)
+	if !same {
+		s.add(at, itself)
+	}
+	befores, errBefore := before.children(at)
+	afters, errAfter := after.children(at)
+	err := cmp.Or(errSame, errBefore, errAfter)
+	for _, name := range namesOf(befores, afters) {
+		if err != nil {
+			break
+		}
+		err = s.addChanges(path.Join(at, name), befores[name], afters[name])
+	}
+	return err
+}
+
+// baseAt returns the root of a lost or common revision, or nothing if both sides have forgotten it.
+func (r *rescuer) baseAt(ctx context.Context, revision int64) (node, error) {
+	base, err := r.rootOf(ctx, r.lost, revision, r.ofBucket)
+	if isForgotten(err) {
+		// What we have purged must not pass for something that we have removed.
+		base, err = r.rootOf(ctx, r.bucket, revision, r.ofBucket, r.ofLost)
+	}
+	return base, unlessForgotten(err)
+}
