@@ -382,8 +382,8 @@ func (s *sweep) all(in *scene) {
 
 // successors returns what a successor may do in a scene without dying.
 func (in *scene) successors() []string {
-	if in.company == lateReader { // once it has recovered the log, it is an idle reader
-		return []string{stayAway}
+	if in.company == lateReader { // once it has let a writer in, it is an idle reader
+		return []string{stayAway, commitOnly}
 	}
 	if in.company == batchGuest {
 		return []string{idle, commitOnly, closeOnly}
@@ -427,6 +427,10 @@ func (s *sweep) sampleAndSweep(t *testing.T, scenes []*scene) {
 		const lastMoments = 8
 		for dies := in.moments - lastMoments; in.job.name == "a compaction" && in.company == nobody && dies <= in.moments; dies++ {
 			s.add(sweepCase{scene: in, firstDies: dies, successor: idle}, 0)
+		}
+		// Nor these: the log has ended, and is still there.
+		for dies := 1; in.job.name == "a close" && in.company == lateReader && dies <= in.moments; dies++ {
+			s.add(sweepCase{scene: in, firstDies: dies, successor: commitOnly}, 0)
 		}
 		if LongTests() && s.ctx.Err() == nil {
 			s.all(in)

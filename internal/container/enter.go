@@ -78,6 +78,9 @@ func (c *Container) enterReader(o Options) error {
 			return cmp.Or(c.disk.claim.overtaken(), err)
 		}
 		fate := c.side.fate
+		if c.side.skipped {
+			fate = logAbsent
+		}
 		pinned := fate == logForeign || fate == logSpent || fate == logAbsent && c.side.names != usualNames
 		if c.disk.claim.standsBy() {
 			pinned = true

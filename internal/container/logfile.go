@@ -51,6 +51,10 @@ func (f *logFile) ReadAt(p []byte, off int64) (int, error) {
 	n, ok := framePage(off)
 	if !ok || len(p) != PageSize || n >= f.loose {
 		read, err := f.sideLog.ReadAt(p, off)
+		if off == 0 && isEOF(err) && f.c.readOnly && f.c.side.skipped {
+			clear(p) // the next writer has emptied the spent log since SQLite asked for its size
+			return len(p), nil
+		}
 		if read == len(p) {
 			f.beforeRecovery(p, off)
 		}

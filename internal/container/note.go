@@ -22,6 +22,9 @@ type note struct {
 	moved    bool // the trailer has a new place; this one is out of date
 }
 
+// hasSpent reports whether the log with these salts has ended, and no later one has a commit.
+func (n *note) hasSpent(salts [8]byte) bool { return n.log.frames == 0 && n.spent.salts == salts }
+
 // mark is a position in a write-ahead log. Without salts there is no log.
 type mark struct {
 	salts  [8]byte // of the log's header, as they are there

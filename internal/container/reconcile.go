@@ -214,7 +214,7 @@ func (f *logFile) beforeRecovery(p []byte, off int64) {
 	case off == 0 && len(p) == logHeader && c.readOnly:
 		// A writer may have ended the log, and died before it was gone.
 		n, kind, _ := c.readNote(holderOff) // the open has read it once
-		if kind == noteWhole && n.log.frames == 0 && n.spent.salts == [8]byte(p[logSalts:]) {
+		if kind == noteWhole && n.hasSpent([8]byte(p[logSalts:])) {
 			clear(p)
 		}
 	case isFrame && len(p) == frameSize:

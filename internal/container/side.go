@@ -17,6 +17,7 @@ type side struct {
 	names    logNames
 	fate     logFate
 	hidden   bool   // SQLite must not see the existing log
+	skipped  bool   // the log is spent, and a reader's recovery takes it for empty: see beforeRecovery
 	closed   bool   // according to its notes, the file has no log
 	named    bool   // its notes name a writer, which did not close it
 	accepted error  // what is missing, if the caller accepted the older state
@@ -156,6 +157,7 @@ func (c *Container) examine(accept bool) error {
 		c.side.fate = logAbsent
 	}
 	c.side.hidden = c.side.fate != logOurs
+	c.side.skipped = c.side.fate == logSpent && e.headKind == noteWhole && e.head.hasSpent(e.log.salts)
 	c.side.closed = err == nil && c.side.fate == logAbsent && kind == noteWhole && !known.log.exists()
 	c.side.named = known.holder.PID != 0
 	c.log0 = note{draft: known.draft, sequence: max(e.head.sequence, e.trailer.sequence), names: c.side.names}
