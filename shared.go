@@ -53,6 +53,13 @@ func openOrJoin(path string, o Options) (db *DB, err error) {
 	if o.Shared {
 		timeout = cmp.Or(timeout, sharedLockTimeout)
 	}
+	// The wait begins after the first try. That may derive a key for seconds, and lose the file to another process.
+	if timeout > 0 {
+		db, err = hold(path, o, false)
+		if !errors.Is(err, container.ErrLocked) || container.RefusedAtOnce(err) {
+			return db, err
+		}
+	}
 	// A holder that is stopped takes the connection, and never answers.
 	patience := max(cmp.Or(timeout, sharedLockTimeout), time.Second)
 	answer, cancel := context.WithTimeout(context.Background(), patience)

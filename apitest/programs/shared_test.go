@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
@@ -195,4 +197,23 @@ func TestKilledHoldersLoseAndDoubleNothing(t *testing.T) {
 	wantContent(t, tree, "/a", receipts)
 	wantContent(t, tree, "/b", receipts)
 	wantSound(t, db)
+}
+
+func TestAWorkerThatLosesTheFileWhileItGetsItsKeyJoinsTheWinner(t *testing.T) {
+	need.NotOnWindows(t, need.NoGuests)
+	const timeout = 3 * time.Second
+	path := newPath(t)
+	quick := &stardust.Options{Shared: true, Encryption: &stardust.Encryption{Passphrase: "correct horse"}}
+	db, _ := openAt(t, path, quick)
+	ok(t, db.Close())
+	lose := sync.OnceFunc(func() {
+		openAt(t, path, quick)
+		ok(t, clock.Sleep(t.Context(), timeout))
+	})
+	slow := &stardust.Encryption{AskPassphrase: func(bool) (string, error) {
+		lose()
+		return quick.Encryption.Passphrase, nil
+	}}
+	_, tree := openAt(t, path, &stardust.Options{Shared: true, LockTimeout: timeout, Encryption: slow})
+	write(t, tree, "/f", "text")
 }
