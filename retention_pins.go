@@ -55,7 +55,10 @@ func (db *DB) KeepNeeded(reason string, needs func() []Need) (stop func(), err e
 		return list
 	})
 	update := func() {
-		if err := db.engine().UpdateNeeds(context.WithoutCancel(ctx)); err != nil {
+		last, stop := db.engine().Outlast(ctx)
+		defer stop()
+		err := db.engine().UpdateNeeds(last)
+		if err != nil {
 			db.options.Logger.Warn("cannot store which revisions are needed", "reason", reason, "error", err)
 		}
 	}

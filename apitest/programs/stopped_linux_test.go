@@ -1,14 +1,20 @@
 package programs
 
 import (
+	"archive/tar"
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -31,9 +37,13 @@ func stopHolder(t *testing.T, path string) (holder *os.Process, guest *stardust.
 	ok(t, errorOf(bufio.NewReader(out).ReadString('\n')))
 	guest, tree := openAt(t, path, &stardust.Options{Shared: true})
 	write(t, tree, "/f", "first")
-	ok(t, cmd.Process.Signal(syscall.SIGSTOP))
-	ok(t, errorOf(syscall.Wait4(cmd.Process.Pid, nil, syscall.WUNTRACED, nil)))
+	suspend(t, cmd.Process)
 	return cmd.Process, guest
+}
+
+func suspend(t *testing.T, p *os.Process) {
+	ok(t, p.Signal(syscall.SIGSTOP))
+	ok(t, errorOf(syscall.Wait4(p.Pid, nil, syscall.WUNTRACED, nil)))
 }
 
 func TestAWaitForAStoppedHolderEndsAtItsDeadline(t *testing.T) {
@@ -77,4 +87,66 @@ func TestOpenAndCloseEndBesideAStoppedHolder(t *testing.T) {
 	wantCode(t, errorOf(stardust.Open(path, &stardust.Options{Shared: true, LockTimeout: time.Second})), stardust.CodeInUse)
 	ok(t, db.Close())
 	wantCode(t, <-waiting, stardust.CodeUnknownOutcome)
+}
+
+// interruption cancels an import when that comes to read it.
+type interruption context.CancelFunc
+
+func (cancel interruption) Read([]byte) (int, error) {
+	cancel()
+	return 0, context.Canceled
+}
+
+// interruptedFS cancels an import when that comes to the file a/b/last.
+type interruptedFS struct {
+	fstest.MapFS
+	cancel context.CancelFunc
+}
+
+func (f interruptedFS) Open(name string) (fs.File, error) {
+	if name == "a/b/last" {
+		f.cancel()
+	}
+	return f.MapFS.Open(name)
+}
+
+func TestAnInterruptedImportKeepsItsWorkUnlessTheHolderIsStopped(t *testing.T) {
+	for name, run := range map[string]func(context.Context, context.CancelFunc, stardust.Tree) error{
+		"files": func(ctx context.Context, cancel context.CancelFunc, tree stardust.Tree) error {
+			return errorOf(tree.Import(ctx, interruptedFS{fstest.MapFS{"a/b/last": {}}, cancel}, 0, nil))
+		},
+		"an archive": func(ctx context.Context, cancel context.CancelFunc, tree stardust.Tree) error {
+			var archive bytes.Buffer
+			ok(t, tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: "a/", Typeflag: tar.TypeDir, Mode: 0o755}))
+			return errorOf(tree.ImportTar(ctx, io.MultiReader(&archive, interruption(cancel)), 0, nil))
+		},
+	} {
+		holder, db := stopHolder(t, newPath(t))
+		interrupt := func() {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			err := run(ctx, cancel, db.Tree())
+			if !errors.Is(err, context.Canceled) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		interrupt()
+		ok(t, holder.Signal(syscall.SIGCONT))
+		wantCode(t, errorOf(db.Tree().Stat("/a")), "not_found")
+		interrupt()
+		ok(t, errorOf(db.Tree().Stat("/a")))
+		wantSound(t, db)
+	}
+}
+
+func TestKeepingRevisionsEndsBesideAStoppedHolder(t *testing.T) {
+	holder, db := stopHolder(t, newPath(t))
+	ok(t, holder.Signal(syscall.SIGCONT))
+	var needs atomic.Pointer[[]stardust.Need]
+	needs.Store(new([]stardust.Need))
+	stop, err := db.KeepNeeded("a test", func() []stardust.Need { return *needs.Load() })
+	ok(t, err)
+	suspend(t, holder)
+	needs.Store(&[]stardust.Need{{Revision: 1}})
+	stop()
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/url"
 	"path/filepath"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -15,6 +16,10 @@ import (
 	"github.com/stardustdb/stardust/gateway/mount"
 	"github.com/stardustdb/stardust/internal/container"
 )
+
+// mountGrace is how long a mount that is told to stop waits for a stopped holder. It is as long as a
+// server's, since the writes that are not committed by then are lost.
+const mountGrace = 30 * time.Second
 
 // mountFlags are the flags of mount.
 type mountFlags struct {
@@ -91,6 +96,7 @@ func (f *mountFlags) run(ctx context.Context, e *env, file, dir string) error {
 		return errors.Join(show(db.DB, nil, true), db.Close())
 	}
 	return e.WriteForOthers(ctx, file, true, container.JobMount, func(s *open.Session) error {
+		defer open.LeaveAfter(ctx, mountGrace, s.DB)()
 		defer e.Hold(ctx, s.DB)()
 		return show(s.DB, nil, false)
 	})

@@ -58,6 +58,7 @@ func (w *watchSession) open(ctx context.Context, create bool) {
 
 // serve stores the first batch, and further ones for as long as there are guests.
 func (w *watchSession) serve(ctx context.Context, s *open.Session, batches <-chan watchBatch) {
+	defer open.LeaveAfter(w.dismissing, 0, s.DB)()
 	dismiss := w.e.AcceptGuests(ctx, s.DB)
 	store := func(batch watchBatch) { batch.done <- open.OnFullDisk(w.file, batch.store(s)) }
 	store(<-batches)

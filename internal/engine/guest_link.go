@@ -165,7 +165,7 @@ func (l *link) ask(ctx context.Context, m *message) (answer *message, err error)
 	return answer, err
 }
 
-// While an engine closes, its holder must answer so often and so soon.
+// Once a guest has been told to stop, its holder must answer so often and so soon.
 const (
 	leavingPoll     = 100 * time.Millisecond
 	leavingPatience = 2 * time.Second
@@ -177,10 +177,35 @@ func (e *Engine) Leaving() (stop func()) {
 	if e.guest == nil {
 		return func() {}
 	}
-	l := &e.guest.link
+	now := make(chan struct{})
+	close(now)
+	return e.guest.link.onSilence(now, e.guest.link.close)
+}
+
+// Outlast returns the context for a write that is made even if ctx ends. It ends only when ctx has, and a
+// guest's holder does not answer. A slow disk does not end it. The caller calls stop after the write.
+func (e *Engine) Outlast(ctx context.Context) (_ context.Context, stop func()) {
+	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	if e.guest == nil {
+		return later, cancel
+	}
+	unwatch := e.guest.link.onSilence(ctx.Done(), cancel)
+	return later, func() {
+		unwatch()
+		cancel()
+	}
+}
+
+// onSilence greets the holder again and again, from when begin is closed until stop is called. It calls giveUp
+// if the holder does not answer.
+func (l *link) onSilence(begin <-chan struct{}, giveUp func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	work.Go(func() {
+		select {
+		case <-begin:
+		case <-ctx.Done():
+		}
 		for clock.Sleep(ctx, leavingPoll) == nil {
 			patient, cancel := context.WithTimeout(ctx, leavingPatience)
 			to, _, _ := l.state()
@@ -188,7 +213,7 @@ func (e *Engine) Leaving() (stop func()) {
 				_, _ = to.ask(patient, &message{Op: opHello}) // any answer will do
 			}
 			if errors.Is(patient.Err(), context.DeadlineExceeded) {
-				l.close()
+				giveUp()
 			}
 			cancel()
 		}

@@ -52,6 +52,11 @@ func (e *Engine) NewImportTarget(into int64, run *commit.Run, endsRun bool) *Imp
 	return &ImportTarget{engine: e, into: into, dry: run == nil, own: e.ownFiles(), run: run, endsRun: endsRun && run != nil}
 }
 
+// Outlast is [Engine.Outlast].
+func (t *ImportTarget) Outlast(ctx context.Context) (_ context.Context, stop func()) {
+	return t.engine.Outlast(ctx)
+}
+
 // Ending lets the next commit finish the run.
 func (t *ImportTarget) Ending(failed int64) {
 	if !t.dry {

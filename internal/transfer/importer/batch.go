@@ -56,13 +56,15 @@ func (im *importer) isFull(p *nextCommit) bool {
 // has less to do.
 func (im *importer) batch(ctx, caller context.Context) error {
 	var next nextCommit
+	last, stop := im.to.Outlast(caller)
+	defer stop()
 	for {
 		item, ok := <-im.stored
 		if ok {
 			next.add(item)
 		}
 		if !ok && caller.Err() != nil {
-			ctx = context.WithoutCancel(caller)
+			ctx = last
 		}
 		if !ok || item.endsBatch || im.isFull(&next) {
 			if err := im.commitLast(ctx, next.items, !ok && caller.Err() == nil); err != nil {

@@ -143,4 +143,6 @@ func TestATagOfCachesIsAFile(t *testing.T) {
 
 func (*swapTarget) Ending(int64) {}
 
+func (*swapTarget) Outlast(ctx context.Context) (context.Context, func()) { return ctx, func() {} }
+
 func (*swapTarget) Finish(context.Context, int64) error { return nil }

@@ -43,6 +43,9 @@ type Target interface {
 	// beneath the import's directory: a new file with the content of such a file is
 	// moved from there, rather than made. Afterward, nodes are removed as by Remove.
 	Commit(ctx context.Context, items []*Item, gone func(path string) bool, nodes []Gone) error
+	// Outlast returns the context for a Commit that is made even if ctx ends. It ends only if that
+	// might then wait for ever. The caller calls stop after the Commit.
+	Outlast(ctx context.Context) (_ context.Context, stop func())
 	// Remove removes nodes, children before their directory, all in one commit, and
 	// sets the result fields of each Gone.
 	Remove(ctx context.Context, nodes []Gone) error

@@ -50,7 +50,9 @@ func ReadTar(ctx context.Context, to Target, from io.Reader, into int64, options
 		err = &transfer.SourceError{Err: fmt.Errorf("the archive is incomplete: %w", err)}
 	}
 	if err != nil { // earlier entries are kept
-		err = errors.Join(err, t.flush(context.WithoutCancel(ctx)))
+		last, stop := to.Outlast(ctx)
+		err = errors.Join(err, t.flush(last))
+		stop()
 	}
 	if err == nil {
 		err = to.Finish(ctx, t.failures())

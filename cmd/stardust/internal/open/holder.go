@@ -30,6 +30,24 @@ func (o *Opener) Hold(ctx context.Context, db *stardust.DB) (end func()) {
 	}
 }
 
+// LeaveAfter is for a command that goes on writing when ctx has ended. Once grace has passed too, it hangs up on
+// a holder that does not answer, and so those writes fail. The caller calls stop after them.
+func LeaveAfter(ctx context.Context, grace time.Duration, db *stardust.DB) (stop func()) {
+	patient, cancel := clock.Linger(ctx, grace)
+	done := make(chan struct{})
+	var work sync.WaitGroup
+	work.Go(func() {
+		<-patient.Done()
+		defer db.Leaving()()
+		<-done
+	})
+	return func() {
+		cancel()
+		close(done)
+		work.Wait()
+	}
+}
+
 // AcceptGuests is [stardust.DB.AcceptGuests] where a failure is only logged. A replica without
 // all of its content accepts none: they could not keep what they fetch.
 func (o *Opener) AcceptGuests(ctx context.Context, db *stardust.DB) (stop func(context.Context)) {
