@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/stardustdb/stardust"
 )
@@ -83,6 +84,7 @@ func ChangesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, op
 	}
 	after.exact = now.Revision() == t.ID
 	moved := false
+	told := make(map[int64]bool)
 	for _, c := range actions(t, old.Revision()) {
 		moved = moved || c.Action == Moved
 		listed := o.Limit == 0 || len(all.List) < o.Limit
@@ -102,28 +104,41 @@ func ChangesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, op
 		if listed {
 			all.List = append(all.List, c)
 		}
+		if !o.Scope.whole() {
+			told[c.Record.Entity] = true
+		}
 		all.Counts[c.Action]++
 		all.Total++
 	}
-	if all.Total == 0 && moved && !t.Forgotten {
-		return carried(all, before, after)
+	if moved && !t.Forgotten && (all.Total == 0 || before.visible == after.visible) {
+		err = all.addCarried(before, after, told, o.Limit)
 	}
-	return all, nil
+	return all, err
 }
 
-// carried adds the scope's own node, if the move of a directory above it brought it or took it away.
-func carried(all Changes, before, after *view) (Changes, error) {
+// addCarried adds the scope's own node, if the move of a directory above it has brought it or taken it
+// away. told has the entities whose changes are counted already.
+func (all *Changes) addCarried(before, after *view, told map[int64]bool, limit int) error {
 	old, errOld := before.top()
 	now, errNow := after.top()
-	if err := cmp.Or(errOld, errNow); err != nil || (old == nil) == (now == nil) {
-		return all, err
+	err := cmp.Or(errOld, errNow)
+	if err != nil || old != nil && now != nil && old.Entity == now.Entity {
+		return err
 	}
-	c := Change{Action: Removed, Record: *cmp.Or(old, now)}
-	if now != nil {
-		c.Action = Created
+	if old != nil && !told[old.Entity] {
+		all.List = slices.Insert(all.List, 0, Change{Action: Removed, Record: *old})
+		all.Counts[Removed]++
+		all.Total++
 	}
-	all.List, all.Counts[c.Action], all.Total = []Change{c}, 1, 1
-	return all, nil
+	if now != nil && !told[now.Entity] {
+		all.List = append(all.List, Change{Action: Created, Record: *now})
+		all.Counts[Created]++
+		all.Total++
+	}
+	if limit > 0 {
+		all.List = all.List[:min(len(all.List), limit)]
+	}
+	return nil
 }
 
 // unknownParent is that of a change whose facts name none.

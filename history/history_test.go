@@ -100,6 +100,26 @@ func TestChangesOfCommits(t *testing.T) {
 	}
 }
 
+func TestAFileChangesWhenADirectoryAboveItIsReplaced(t *testing.T) {
+	for name, free := range map[string]func(*stardust.Batch) error{
+		"moved away": func(b *stardust.Batch) error { return b.Rename("site", "old", nil) },
+		"removed":    func(b *stardust.Batch) error { return b.Delete("site", &stardust.DeleteOptions{Recursive: true}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			db := empty(t)
+			play(t, db, "put site/a 1", "put next/a 2")
+			result, err := db.Tree().Transact(func(b *stardust.Batch) error {
+				return errors.Join(free(b), b.Rename("next", "site", nil))
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			options := &history.ChangesOptions{Scope: history.Scope{Path: "site/a"}}
+			want(t, changesFrom(t, db, result.Revision, options), "removed", "created")
+		})
+	}
+}
+
 func TestVersionsFollowThePath(t *testing.T) {
 	for name, c := range map[string]struct{ steps, want string }{
 		"written in place":   {"put f 1,put f 22", "/f 1,/f 2"},
