@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -88,8 +89,11 @@ type follower struct {
 	options FollowOptions
 	// persistent makes it try again after every failure that somebody can mend while it runs.
 	persistent bool
+	// confirms makes it look for lost objects after the last push.
+	confirms bool
 
 	pushed  replica.Position // what the last successful push reached at least
+	keys    string           // the file's, when that push began; a change of keys is no commit
 	began   bool             // there was one
 	since   time.Time        // when something to push was first seen; zero when there is nothing
 	audited time.Time        // when a push last looked for lost objects
@@ -139,7 +143,7 @@ func (f *follower) finish(ctx context.Context) error {
 	for ctx.Err() == nil {
 		err := f.look(ctx)
 		if err == nil {
-			return nil
+			return f.confirm(ctx)
 		}
 		if !f.current.Again && ctx.Err() == nil {
 			return fmt.Errorf("%w: %w", ErrNotPushed, err)
@@ -153,6 +157,37 @@ func (f *follower) finish(ctx context.Context) error {
 	return err
 }
 
+// confirm makes sure that the bucket still has what was pushed, since the file may be gone soon. A bucket that
+// does not answer is only a problem: nothing is known to be missing.
+func (f *follower) confirm(ctx context.Context) error {
+	if !f.confirms {
+		return nil
+	}
+	options := f.options.PushOptions
+	report, err := f.push(ctx, &options)
+	switch {
+	case err == nil:
+	case errors.Is(err, ErrDamaged), parted(err), report.Progress != Progress{}:
+		return fmt.Errorf("%w: %w", ErrNotPushed, err)
+	case f.options.Problem != nil:
+		f.options.Problem(fmt.Errorf("everything was pushed, but the bucket could not be checked for lost objects: %w", err))
+	}
+	return nil
+}
+
+// keysOfFile returns a text that changes with a file's keys.
+func keysOfFile(db *stardust.DB) string {
+	sealing := db.Sealing()
+	if sealing == nil {
+		return ""
+	}
+	var all strings.Builder
+	for i := range sealing.Slots {
+		all.WriteString(sealing.Slots[i].Fingerprint())
+	}
+	return all.String()
+}
+
 // look pushes when there is something new. After an error, f.current.Again says whether to try again.
 func (f *follower) look(ctx context.Context) error {
 	local, err := f.db.Replica().Position(ctx)
@@ -160,7 +195,8 @@ func (f *follower) look(ctx context.Context) error {
 		f.current.Again = false
 		return err
 	}
-	if f.began && local == f.pushed {
+	keys := keysOfFile(f.db)
+	if f.began && local == f.pushed && keys == f.keys {
 		if err := f.db.Replica().Placed(); err != nil {
 			f.current.Again = false
 			return fmt.Errorf("%w, or follow the file that is there now", err)
@@ -184,7 +220,7 @@ func (f *follower) look(ctx context.Context) error {
 		f.current.Pushed = report.Revision
 	}
 	if err == nil {
-		f.began, f.pushed, f.since = true, local, time.Time{}
+		f.began, f.pushed, f.keys, f.since = true, local, keys, time.Time{}
 		if !options.unaudited {
 			f.audited = now
 		}

@@ -56,6 +56,25 @@ func TestFollowPushesALastTime(t *testing.T) {
 	}
 }
 
+func TestFollowPushesAChangeOfKeys(t *testing.T) {
+	db, store, first := keyedFile(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	second := first
+	options := FollowOptions{StopTimeout: time.Hour}
+	options.Sleep = func(ctx context.Context, _ time.Duration) error {
+		second = addIdentity(t, db)
+		cancel()
+		return errors.Join(db.RemoveKey(1), ctx.Err())
+	}
+	err := Follow(ctx, db, store, &options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustOpenWith(t, store, true, second)
+	mustOpenWith(t, store, false, first)
+}
+
 func TestFollowFailsIfItStaysBehind(t *testing.T) {
 	for name, test := range map[string]struct {
 		fault   storetest.Fault

@@ -57,8 +57,8 @@ type ReplicateOptions struct {
 // context then ends, and Replicate returns that cause. The context also ends with ctx.
 //
 // It returns the errors of [Clone] and [Pull] before the service runs. Afterwards it returns the
-// service's error, joined with one that wraps ErrNotPushed if the last push failed. Status and
-// Collected are called from goroutines of their own.
+// service's error, joined with one that wraps ErrNotPushed if the last push failed, or if the bucket
+// then lacks an object. Status and Collected are called from goroutines of their own.
 func Replicate(ctx context.Context, path string, connect ConnectFunc, service func(context.Context) error, options *ReplicateOptions) (err error) {
 	r := &replication{path: path, connector: connect, options: *cmp.Or(options, new(ReplicateOptions))}
 	r.options.Follow = r.options.Follow.normalize()
@@ -112,7 +112,7 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 
 	var work sync.WaitGroup
 	var collecting sync.Once
-	f := follower{db: db, options: r.options.Follow, persistent: true}
+	f := follower{db: db, options: r.options.Follow, persistent: true, confirms: true}
 	f.push = func(ctx context.Context, options *PushOptions) (*Report, error) {
 		report, err := r.push(ctx, db, options)
 		if err == nil && r.options.GCEvery > 0 {

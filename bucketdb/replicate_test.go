@@ -258,6 +258,32 @@ func TestAServiceOutlastsAnOutageAndARefusal(t *testing.T) {
 	newDeployment(t, store).mustServe("a", "b")
 }
 
+func TestReplicateDoesNotEndWellWithABucketThatHasLostAPack(t *testing.T) {
+	store := newStore()
+	d := newDeployment(t, store)
+	err := d.run(func(_ context.Context, db *stardust.DB) { put(t, db, "large", noise.Bytes(1, 1<<20)) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	pushed, tell := context.WithCancel(t.Context())
+	defer tell()
+	d.options.Follow.Status = func(s Status) {
+		if s.Report != nil {
+			tell()
+		}
+	}
+	err = d.run(func(ctx context.Context, _ *stardust.DB) {
+		<-pushed.Done()
+		err := store.Delete(ctx, pathsUnder(t, store, "packs/")[0])
+		if err != nil {
+			t.Error(err)
+		}
+	})
+	if !errors.Is(err, ErrNotPushed) || !errors.Is(err, ErrDamaged) {
+		t.Errorf("it ended with %v", err)
+	}
+}
+
 func TestAServiceIsStoppedIfItsFileTurnsOutToBeBehind(t *testing.T) {
 	store := newStore()
 	d := newDeployment(t, store)
