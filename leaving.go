@@ -1,5 +1,7 @@
 package stardust
 
+import "context"
+
 // IsGuest reports whether the database writes through another process at present. See [Options.Shared].
 func (db *DB) IsGuest() bool { return db != nil && db.engine().IsGuest() }
 
@@ -7,3 +9,9 @@ func (db *DB) IsGuest() bool { return db != nil && db.engine().IsGuest() }
 // calls first. Until stop is called, it hangs up on a holder that does not answer. It is for use within
 // this module.
 func (db *DB) Leaving() (stop func()) { return db.opened.Leaving() }
+
+// Outlast returns the context for a write that is made even if ctx ends. It ends only when ctx has, and
+// a guest's holder does not answer. The caller calls stop after the write. It is for use within this module.
+func (db *DB) Outlast(ctx context.Context) (_ context.Context, stop func()) {
+	return db.engine().Outlast(ctx)
+}

@@ -55,7 +55,7 @@ func (db *DB) KeepNeeded(reason string, needs func() []Need) (stop func(), err e
 		return list
 	})
 	update := func() {
-		last, stop := db.engine().Outlast(ctx)
+		last, stop := db.Outlast(ctx)
 		defer stop()
 		err := db.engine().UpdateNeeds(last)
 		if err != nil {

@@ -117,7 +117,9 @@ func runCopies(ctx context.Context, db *stardust.DB, jobs []copyJob, options Cop
 	})
 	if err != nil && !options.Merge && len(c.made) > 0 {
 		// Part of a copy is of no use, even when the caller has gone.
-		err = errors.Join(err, c.now.WithContext(context.WithoutCancel(ctx)).RemoveAll(c.made...))
+		last, stop := db.Outlast(ctx)
+		defer stop()
+		err = errors.Join(err, c.now.WithContext(last).RemoveAll(c.made...))
 	}
 	return c.report, err
 }
