@@ -34,6 +34,9 @@ func (h Handle) Entries() iter.Seq[objectstore.ObjectMeta] { return h.m.entries(
 // Remote returns the wrapped store. Calls made there skip the policy.
 func (h Handle) Remote() objectstore.Store { return h.m.remote }
 
+// Identity returns the name under which the directory knows the remote; see [Options].Identity.
+func (h Handle) Identity() string { return h.m.options.Identity }
+
 // GetRemote reads a whole object from the remote into memory, and retries
 // transient errors. It skips the policy and makes no local copy.
 func (h Handle) GetRemote(ctx context.Context, path objectstore.Path) ([]byte, error) {

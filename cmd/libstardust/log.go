@@ -10,7 +10,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/stardustdb/stardust/cmd/libstardust/internal/logqueue"
+	"github.com/stardustdb/stardust/internal/logqueue"
 )
 
 //export libstardust_db_set_log

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -94,12 +95,20 @@ func (f *mirrorFlags) look(ctx context.Context, e *env, fn func(sidecar.Maintain
 		return open.AboutStore(f.dir, errors.New("is not the directory of a mirror"))
 	}
 	err := f.open(ctx, e, &mirror.KeepAll{WithoutWarming: true}, func(m *mirror.Mirror) error { return fn(sidecar.Maintain(m)) })
-	if errors.Is(err, vfs.ErrLocked) {
-		if running, unreachable := sidecar.DialControl(f.dir); unreachable == nil {
-			return fn(running)
-		}
+	if !errors.Is(err, vfs.ErrLocked) {
+		return err
 	}
-	return err
+	return e.WithStore(ctx, f.upstream, func(store objectstore.Store) error {
+		running, failed := sidecar.DialControlFor(f.dir, cmp.Or(f.identity, store.String()))
+		_, ofAnotherRemote := errors.AsType[*mirror.InvalidConfig](failed)
+		switch {
+		case ofAnotherRemote:
+			return open.AboutStore(f.dir, failed)
+		case failed != nil:
+			return err
+		}
+		return fn(running)
+	})
 }
 
 // open opens the mirror and calls fn with it.

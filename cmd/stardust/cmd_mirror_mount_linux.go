@@ -72,6 +72,7 @@ func (f *mirrorMountFlags) keep(e *env) (mirror.Policy, error) {
 }
 
 func (f *mirrorMountFlags) run(ctx context.Context, e *env, dir string) error {
+	e.QueueErr()
 	policy, err := f.keep(e)
 	if err != nil {
 		return err

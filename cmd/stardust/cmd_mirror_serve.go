@@ -112,6 +112,7 @@ active requests and exits.`,
 }
 
 func serveMirror(ctx context.Context, e *env, f *serveFlags) (err error) {
+	e.QueueErr()
 	credentials, err := f.credentials(e)
 	if err != nil {
 		return err
@@ -161,6 +162,7 @@ func serveMirror(ctx context.Context, e *env, f *serveFlags) (err error) {
 		fmt.Fprintln(e.Err, "in an outage of the upstream, copies answer HEADs, so a move can lose a file that another client has changed; "+
 			"--no-outage-fallback prevents that, and --write-once says that no other client changes objects")
 	}
+	e.FlushErr() // the keys and warnings are out before the first answer
 	return s3.NewServer(s, serverOptions).Serve(ctx, listener)
 }
 

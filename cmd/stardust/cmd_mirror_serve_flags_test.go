@@ -1,12 +1,20 @@
 package main
 
 import (
+	"bytes"
+	"fmt"
+	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
+	"path"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
 // unsigned returns the status of a request without a signature or a body.
@@ -67,6 +75,46 @@ func TestASidecarSaysAtItsStartIfCopiesAnswerInAnOutage(t *testing.T) {
 		s.stop()
 		if strings.Contains(s.said.String(), "--no-outage-fallback prevents that") != risky {
 			t.Errorf("with %s it said %q; a warning: want %v", flag, &s.said, risky)
+		}
+	}
+}
+
+func TestACommandMustNameTheRemoteOfARunningSidecar(t *testing.T) {
+	dir := upstreamDir(t, "dir/object")
+	s := serve(t, dir, "--upstream", "./up", "--identity", "s3://old")
+	s.waitReady()
+	for _, c := range []struct{ command, want string }{
+		{"evict --all --upstream ./up/dir", `mirrors "s3://old", not`},
+		{"evict --all --upstream ./up --identity s3://other", `mirrors "s3://old", not`},
+		{"status --upstream ./up", "1 object, "},
+		{"status --upstream ./up/dir --identity s3://old/", "1 object, "},
+	} {
+		_, stdout, stderr := stardustCommand(t, dir, strings.Fields("mirror "+c.command+" --dir m")...)
+		if !strings.Contains(stdout+stderr, c.want) {
+			t.Errorf("%s: %q, %q; want %q", c.command, stdout, stderr, c.want)
+		}
+	}
+}
+
+func TestABucketThatGetsHalfAnUploadIsNotBlamedOnTheClient(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", serveAccess)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", serveSecret)
+	bucket := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if path.Base(r.URL.Path) == "dropped" {
+			panic(http.ErrAbortHandler)
+		}
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", path.Base(r.URL.Path))
+	}))
+	defer bucket.Close()
+	s := serve(t, t.TempDir(), "--upstream", "s3://bucket?region=us-east-1&path-style=true&endpoint="+bucket.URL, "--policy", "lru", "--limit", "1MiB")
+	for _, key := range []string{"dropped", "IncompleteBody", "RequestTimeout"} {
+		_, err := s.client(s.secret).PutObject(t.Context(), &awss3.PutObjectInput{
+			Bucket: aws.String("mirror"), Key: aws.String(key), Body: bytes.NewReader(make([]byte, 3<<20)),
+		})
+		if err == nil || !strings.Contains(err.Error(), "StatusCode: 500") {
+			t.Errorf("%s: %v, want 500", key, err)
 		}
 	}
 }

@@ -28,6 +28,7 @@ func run(ctx context.Context, e *env, args []string) int {
 	}
 	ctx, stop := stopOnSignal(ctx, signals...)
 	defer stop()
+	defer e.FlushErr()
 
 	root := newRootCommand(e)
 	root.SetArgs(args)

@@ -3,7 +3,6 @@ package s3
 import (
 	"context"
 	"errors"
-	"io"
 	"os"
 
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
@@ -21,6 +20,9 @@ var ErrBusy = errors.New("the store is busy")
 
 // asFailure turns an error of a Store, of a body or of this package into what
 // the client is told. Its cause stays in the chain for the log.
+//
+// A connection that broke or timed out is the Store's. The errors of the client's own are
+// made Failures where it is read and written.
 func asFailure(err error) *Failure {
 	if failure, ok := errors.AsType[*Failure](err); ok {
 		return failure
@@ -55,8 +57,7 @@ func asFailure(err error) *Failure {
 		{ErrBusy, s3err.BehindTooSlow},
 		{objectstore.ErrClosed, s3err.ShuttingDown},
 		{context.DeadlineExceeded, s3err.BehindTooSlow},
-		{os.ErrDeadlineExceeded, s3err.RequestTimeout},
-		{io.ErrUnexpectedEOF, s3err.IncompleteBody},
+		{os.ErrDeadlineExceeded, s3err.BehindTooSlow},
 	} {
 		if errors.Is(err, known.err) {
 			row = known.row

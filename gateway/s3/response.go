@@ -2,6 +2,7 @@ package s3
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
+	"github.com/stardustdb/stardust/gateway/s3/s3err"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -119,7 +121,7 @@ func (w *response) sendFile(file *os.File, n int64) error {
 		w.sent += sent
 		n -= sent
 		if err != nil {
-			return fmt.Errorf("sending the body: %w", err)
+			return fmt.Errorf("sending the body: %w", ofClient(err))
 		}
 	}
 	return nil
@@ -149,7 +151,15 @@ func (w *response) write(p []byte) error {
 	n, err := w.w.Write(p)
 	w.sent += int64(n)
 	if err != nil {
-		return fmt.Errorf("sending the body: %w", err)
+		return fmt.Errorf("sending the body: %w", ofClient(err))
 	}
 	return nil
+}
+
+// ofClient marks a write that timed out as the client's failure.
+func ofClient(err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return s3err.RequestTimeout.Wrap(err)
+	}
+	return err
 }

@@ -12,9 +12,11 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -34,7 +36,12 @@ const (
 type control struct {
 	Address string `json:"address"`
 	Token   string `json:"token"`
+	// Remotes are the mirror's identity and its upstream, as remoteName spells them. Release 0.5 writes none.
+	Remotes []string `json:"remotes,omitempty"`
 }
+
+// remoteName returns an identity without what LOCK's check ignores: credentials, and a slash at the end.
+func remoteName(identity string) string { return strings.TrimRight(redact.URL(identity), "/") }
 
 // controlRequest has the arguments of all methods of a Maintainer; the URL's path names one.
 type controlRequest struct {
@@ -57,7 +64,8 @@ func ServeControl(ctx context.Context, m *mirror.Mirror, dir string, logger *slo
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	c, name := control{listener.Addr().String(), rand.Text()}, filepath.Join(dir, controlName)
+	remotes := []string{remoteName(m.Handle().Identity()), remoteName(m.Handle().Remote().String())}
+	c, name := control{listener.Addr().String(), rand.Text(), remotes}, filepath.Join(dir, controlName)
 	server := &http.Server{
 		Handler: c.handler(maintainer{m}), ReadHeaderTimeout: time.Minute,
 		BaseContext: func(net.Listener) context.Context { return ctx },

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -17,7 +18,12 @@ import (
 
 // DialControl returns the Maintainer of the process that has dir open and runs [ServeControl].
 // It fails if the directory names none. Errors of that process arrive as their messages.
-func DialControl(dir string) (Maintainer, error) {
+func DialControl(dir string) (Maintainer, error) { return DialControlFor(dir, "") }
+
+// DialControlFor is [DialControl] for a caller that expects the mirror of one remote. It fails with
+// [*mirror.InvalidConfig] if remote is neither the mirror's identity nor the name of its upstream.
+// It checks nothing if remote is empty, or if the process is of release 0.5 or earlier.
+func DialControlFor(dir, remote string) (Maintainer, error) {
 	name := filepath.Join(dir, controlName)
 	data, err := os.ReadFile(name)
 	if err != nil {
@@ -29,6 +35,11 @@ func DialControl(dir string) (Maintainer, error) {
 	}
 	if address, err := netip.ParseAddrPort(c.Address); err != nil || !address.Addr().IsLoopback() {
 		return nil, fmt.Errorf("%s: %q is no loopback address", name, c.Address)
+	}
+	if remote != "" && len(c.Remotes) > 0 && !slices.Contains(c.Remotes, remoteName(remote)) {
+		return nil, &mirror.InvalidConfig{Message: fmt.Sprintf(
+			"the directory mirrors %q, not %q; choose another directory, or give that identity if it is the same remote at another address",
+			c.Remotes[0], remoteName(remote))}
 	}
 	return controlClient{c}, nil
 }

@@ -149,6 +149,9 @@ func (w *osWriter) Close() error {
 
 // Lock implements FS.
 func (OS) Lock(name string) (Lock, error) {
+	if isLocked(name) {
+		return nil, &fs.PathError{Op: "lock", Path: name, Err: ErrLocked}
+	}
 	f, err := openForOwner(name, 0)
 	if err != nil {
 		return nil, err
@@ -161,6 +164,25 @@ func (OS) Lock(name string) (Lock, error) {
 		return nil, errors.Join(&fs.PathError{Op: "lock", Path: name, Err: err}, f.Close())
 	}
 	return &osLock{f}, nil
+}
+
+// isLocked reports whether a file is seen to be locked. It only reads, since a frozen disk holds
+// whoever opens a file for writing.
+func isLocked(name string) bool {
+	info, err := os.Stat(name)
+	if err != nil || !info.Mode().IsRegular() { // opening a pipe would wait
+		return false
+	}
+	f, err := system.OpenFile(name, os.O_RDONLY, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	err = system.TryLock(f)
+	if err == nil {
+		_ = system.Unlock(f) // closing is not enough while a child process is being started
+	}
+	return errors.Is(err, system.ErrLocked)
 }
 
 type osLock struct{ f *os.File }

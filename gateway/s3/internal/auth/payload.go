@@ -10,6 +10,7 @@ import (
 	"hash"
 	"io"
 	"net/http"
+	"os"
 	"strconv"
 	"strings"
 
@@ -224,6 +225,8 @@ func (p *Payload) Read(b []byte) (int, error) {
 		err = p.verify()
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		err = p.cut().Wrap(err)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		err = s3err.RequestTimeout.Wrap(err)
 	}
 	p.err = err
 	return n, err

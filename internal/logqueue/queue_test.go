@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/stardustdb/stardust/cmd/libstardust/internal/logqueue"
+	"github.com/stardustdb/stardust/internal/logqueue"
 )
 
 func TestTheNewestEntriesWaitAndTheRestAreCounted(t *testing.T) {

@@ -1,10 +1,12 @@
-// Package logqueue keeps the log of a database until its program asks for it.
+// Package logqueue keeps a log until its reader takes it.
 //
-// Messages arise on any thread, and within commits. Python and Node cannot be called there, so they
+// A database's messages arise on any thread, and within commits. Python and Node cannot be called there, so they
 // take the messages from a queue. A C program can have them passed on at once.
+// A server logs through a [Writer].
 package logqueue
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -28,6 +30,8 @@ type Entry struct {
 
 // Queue has the entries that nobody has taken. The zero value is empty. It may be used concurrently.
 type Queue struct {
+	capacity int // 0 means Capacity
+
 	mu      sync.Mutex
 	entries []Entry
 	dropped int
@@ -75,7 +79,7 @@ func (q *Queue) add(entry Entry) {
 		q.receive(entry)
 		return
 	}
-	if len(q.entries) == Capacity {
+	if len(q.entries) == cmp.Or(q.capacity, Capacity) {
 		q.entries = q.entries[1:]
 		q.dropped++
 	}
