@@ -10,19 +10,20 @@ import (
 
 // noteReads remembers what a commit has read, if it is a batch, for the step that it is part of.
 func (r *replayer) noteReads(t *stardust.Transaction) error {
-	nodes := noteOf(t, readset.NodesNote)
-	if nodes == nil {
+	nodes, rest := noteOf(t, readset.NodesNote), noteOf(t, readset.Note)
+	if nodes == nil && rest == nil {
 		return nil
 	}
 	var set readset.Set
-	err := nodes.Decode(&set.Nodes)
-	rest := noteOf(t, readset.Note)
-	if rest != nil {
-		err = cmp.Or(err, rest.Decode(&set))
+	var err error
+	if nodes != nil {
+		err = nodes.Decode(&set.Nodes)
 	}
-	if err == nil && !set.Everything {
-		// A forget keeps only the last of the notes between two kept revisions.
-		set.Everything, err = r.followsForgotten(t)
+	if rest != nil {
+		// Between two kept revisions, a forget leaves only the last note of each kind.
+		hidesOthers, failed := r.followsForgotten(t)
+		err = cmp.Or(err, failed, rest.Decode(&set))
+		set.Everything = set.Everything || hidesOthers || nodes == nil
 	}
 	r.reads = cmp.Or(r.reads, new(readset.Set))
 	r.reads.Add(&set)
@@ -80,15 +81,35 @@ func (s *step) readsAreStale(reads *readset.Set) (stale bool, err error) {
 // noEntity stands for the entity of a node that the target lacks.
 const noEntity = -1
 
+// targetEntity returns the entity that a node of the source has in the target. For a directory that the
+// step makes, it is that of the directory with which it would be merged.
 func (s *step) targetEntity(entity int64) (int64, error) {
 	if entity == 0 {
 		return 0, nil
 	}
 	now, err := s.counterpart(entity)
-	if now == nil {
+	if now != nil {
+		return now.Entity, nil
+	}
+	if err != nil || !s.makes(entity) {
+		return noEntity, err
+	}
+	made := s.bySource[entity].after
+	parent, err := s.targetEntity(made.Parent)
+	if parent == noEntity {
+		return noEntity, err
+	}
+	now, err = s.target.occupant(slot{parent, made.Name})
+	if now == nil || now.Kind == stardust.KindFile || s.byTarget[now.Entity] != nil {
 		return noEntity, err
 	}
 	return now.Entity, nil
+}
+
+// makes reports whether a node of the source is new in this step.
+func (s *step) makes(entity int64) bool {
+	c := s.bySource[entity]
+	return c != nil && c.before == nil
 }
 
 // isStale reports whether a node is not in the target what it was for the source.
@@ -107,10 +128,13 @@ func (s *step) isStale(entity int64) (bool, error) {
 // isListingStale reports whether a directory has other children in the target than it had for the source.
 func (s *step) isListingStale(source, target int64) (bool, error) {
 	if target == noEntity {
-		return false, nil // the directory itself is stale, or the batch has made it
+		return false, nil // the directory itself is stale, or only the batch has made it
 	}
 	ours := 0
 	for child, err := range s.before.Children(source) {
+		if s.makes(source) {
+			break // it had none
+		}
 		stale := false
 		if err == nil {
 			stale, err = s.isStale(child.Entity)

@@ -142,11 +142,10 @@ func (p *Plan) recorder() recorder { return recorder{p.state(), p} }
 // Child implements tree.Nodes.
 func (r recorder) Child(parent int64, name string) (catalog.Node, bool, error) {
 	n, found, err := r.Nodes.Child(parent, name)
-	// What is in a directory that the batch has made depends on nobody else having made one.
-	if !found || !n.File && r.plan.isNew(n.Entity) {
-		r.plan.relyOnFree(parent, name)
-	} else {
+	if found {
 		r.plan.reads.Nodes = append(r.plan.reads.Nodes, n.Entity)
+	} else {
+		r.plan.relyOnFree(parent, name)
 	}
 	return n, found, err
 }
@@ -176,25 +175,32 @@ func (p *Plan) noteBatch(nodes []catalog.Node, carried *readset.Set) {
 			s.Nodes = append(s.Nodes, nodes[i].Entity)
 		}
 	}
-	relied := slices.DeleteFunc(p.known(s.Nodes), func(entity int64) bool { return entity == catalog.Root })
-	s.Listed = p.known(s.Listed)
-	s.Absent = slices.DeleteFunc(s.Absent, func(name readset.Name) bool { return p.isNew(name.Parent) })
+	relied := distinct(slices.DeleteFunc(s.Nodes, func(entity int64) bool { return entity == catalog.Root || p.isNew(entity) }))
 	slices.SortFunc(s.Absent, readset.Name.Compare)
 	s.Absent = slices.Compact(s.Absent)
+	if len(s.Absent) > maxNoted { // the listing of a new directory stands for all names that it lacked
+		for _, name := range s.Absent {
+			if p.isNew(name.Parent) {
+				s.Listed = append(s.Listed, name.Parent)
+			}
+		}
+		s.Absent = slices.DeleteFunc(s.Absent, func(name readset.Name) bool { return p.isNew(name.Parent) })
+	}
+	s.Listed = distinct(s.Listed)
 	if max(len(relied), len(s.Listed), len(s.Absent)) > maxNoted {
 		*s = readset.Set{Everything: true}
 	}
 	text, _ := json.Marshal(relied[:min(len(relied), maxNoted)]) // never fails for numbers
 	p.Note(readset.NodesNote, text)
-	if s.Everything || len(s.Listed)+len(s.Absent) > 0 {
+	if s.Everything || len(relied)+len(s.Listed)+len(s.Absent) > 0 {
 		text, _ := json.Marshal(s) // as above
 		p.Note(readset.Note, text)
 	}
 }
 
-// known returns the entities that the tables have, in order and each once. The result is not nil.
-func (p *Plan) known(entities []int64) []int64 {
-	entities = slices.DeleteFunc(append([]int64{}, entities...), p.isNew)
+// distinct returns some entities in order, and each once. The result is not nil.
+func distinct(entities []int64) []int64 {
+	entities = append([]int64{}, entities...)
 	slices.Sort(entities)
 	return slices.Compact(entities)
 }
