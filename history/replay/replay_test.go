@@ -87,6 +87,8 @@ func transact(tree stardust.Tree, steps string) error {
 			_, _ = b.Stat(words[1]) // it may be absent
 		case "list":
 			_, _ = b.ReadDir(words[1])
+		case "rmtree":
+			_ = b.Delete(words[1], &stardust.DeleteOptions{Recursive: true})
 		case "mkdir":
 			_ = b.Mkdir(words[1], nil)
 		case "claim":
@@ -194,6 +196,7 @@ func TestBothSidesAreKept(t *testing.T) {
 		"it missed another there":  {"batch put e/a 1, free e/b, stat e/a", "put e/c 3", "d/ d/g=0 e/ e/a=1 e/c=3 f=0", 0},
 		"forgotten, with no reads": {"put n 1; batch put n 2, rm f; forget", "put m 3", "d/ d/g=0 m=3 n=2", 0},
 		"one read hides another":   {"batch stat f, put n 2; batch stat d/g, put m 4; forget", "put f 3", "d/ d/g=0 f=3 m~=4 n~=2", 2},
+		"one edit of many nodes":   {"batch rmtree d", "put d/n 1", "d/ d/g=0 d/n=1 f=0", 2},
 		"it claimed a directory":   {"batch claim e, put n 2", "put e/x 3", "d/ d/g=0 e~/ e/ e/x=3 f=0 n~=2", 2},
 		"it only made a directory": {"batch mkdir e, put n 2", "put e/x 3", "d/ d/g=0 e/ e/x=3 f=0 n=2", 0},
 		"it required a directory":  {"batch read d, put n 2", "rm d", "f=0 n~=2", 1},

@@ -19,6 +19,11 @@ type Edits struct {
 	Describe bool
 }
 
+// isBatch reports whether a replay could repeat a part of the edits, and must not.
+func (s *Edits) isBatch() bool {
+	return s.Together && (len(s.List) > 1 || s.Carried != nil || len(s.List) == 1 && s.List[0].Recursive)
+}
+
 // Frees reports whether the edits are a step towards free space; see [Write.Frees].
 func (s *Edits) Frees() bool {
 	removes := false
@@ -72,7 +77,7 @@ func (e *EditError) Unwrap() error { return e.Err }
 // Apply plans edits, and nothing else. The caller publishes the content that they bring, and calls
 // [Result.Committed] afterwards. The refusal of an edit is an [*EditError].
 func (p *Plan) Apply(edits *Edits) (Result, error) {
-	if len(edits.List) == 1 && !edits.Describe && edits.Carried == nil { // it needs no overlay
+	if len(edits.List) == 1 && !edits.Describe && edits.Carried == nil && !edits.isBatch() { // it needs no overlay
 		n, err := p.planAt(0, &edits.List[0])
 		if len(p.facts) > 0 {
 			n.Revision = 0
@@ -91,7 +96,7 @@ func (p *Plan) Apply(edits *Edits) (Result, error) {
 	for i := range r.Nodes {
 		r.Nodes[i] = o.final(r.Nodes[i])
 	}
-	if edits.Together && len(p.facts) > 0 && (len(r.Nodes) > 1 || edits.Carried != nil) {
+	if edits.isBatch() && len(p.facts) > 0 {
 		p.noteBatch(r.Nodes, edits.Carried)
 	}
 	if edits.Describe {
