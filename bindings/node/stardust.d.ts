@@ -271,6 +271,9 @@ export class Snapshot {
  *
  * Its reads see one revision, with its own edits. The commit fails with the reason "stale_revision" if
  * another writer has changed what they saw. Finish reading a stream before the callback ends.
+ *
+ * Its writes read their sources one after the other, so a source must not wait for a later write or edit.
+ * A source that reads the transaction sees it without the file that is being written.
  */
 export interface Transaction extends Reader, Pick<Database, "writeFile" | "mkdir" | "rename" | "rm" | "rmdir" | "unlink"> {
   attributes(path: string): Promise<Attributes>;
@@ -291,7 +294,7 @@ export class Database {
   constructor(path: LocalPath, options?: Request);
   /**
    * Closes it after the promises of calls by path have settled, and write streams that were ended. Other streams and long calls fail.
-   * In the function of one of its transactions the promise rejects, and the database closes after that transaction.
+   * It waits for open transactions too, so the function of one must not wait for it.
    */
   closeAsync(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;

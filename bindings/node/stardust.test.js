@@ -4,6 +4,7 @@
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
 const { randomBytes } = require("node:crypto");
+const { EventEmitter, once } = require("node:events");
 const { createReadStream } = require("node:fs");
 const fs = require("node:fs/promises");
 const { tmpdir } = require("node:os");
@@ -315,27 +316,47 @@ withDatabase("a write in a transaction can take its content from reads of the sa
     await tx.writeFile("/c", (async function* join() {
       yield await tx.readFile("/a");
       yield* tx.createReadStream("/b");
-      await assert.rejects(tx.mkdir("/d"), /cannot edit/);
     })());
   });
   assert.equal(await db.readFile("/c", "utf8"), "newhello");
 });
 
-withDatabase("the writes of a transaction can share a source, and keep their order", async (db) => {
-  const pieces = Array.from({ length: 64 }, () => randomBytes(32 << 10));
-  await db.transaction(async (tx) => {
-    const source = Readable.from(pieces);
-    await Promise.all([
-      tx.writeFile("/a", source.pipe(new PassThrough())),
-      tx.writeFile("/b", source.pipe(new PassThrough())),
-      tx.writeFile("/c", Readable.from((async function* copy() {
-        yield await tx.readFile("/b");
-      })())),
-      tx.writeFile("/b", Readable.from(["6c617374"]), "hex"),
-    ]);
+withDatabase("a transaction reads its sources one after the other", async (db) => {
+  const digits = [..."012345"];
+  const part = function* () {
+    for (let i = 0; i < 3; i++) yield digits.shift();
+  };
+  await db.transaction((tx) => {
+    tx.writeFile("/a", Readable.from(part()));
+    tx.writeFile("/b", Readable.from(part()));
+    tx.writeFile("/paused", Readable.from(["x"]).on("readable", () => {}));
   });
-  for (const path of ["/a", "/c"]) assert.ok(Buffer.concat(pieces).equals(await db.readFile(path)));
-  assert.equal(await db.readFile("/b", "utf8"), "last");
+  assert.deepEqual([await db.readFile("/a", "utf8"), await db.readFile("/b", "utf8")], ["012", "345"]);
+  await db.transaction((tx) => Promise.all([
+    tx.writeFile("/c", Readable.from(["c"])),
+    tx.writeFile("/c.gz", tx.createReadStream("/c").pipe(createGzip())),
+  ]));
+  assert.equal(String(await buffer(db.createReadStream("/c.gz").pipe(createGunzip()))), "c");
+});
+
+withDatabase("the code that supplies content can add edits, and its later reads see them", async (db) => {
+  let seen;
+  await db.transaction(async (tx) => {
+    await tx.writeFile("/a", (function* content() {
+      yield "a";
+      tx.writeFile("/count", "1");
+      seen = tx.readFile("/count", "utf8");
+    })());
+    assert.equal(await seen, "1");
+    const parser = new EventEmitter();
+    await tx.writeFile("/b", (function* content() {
+      yield "b";
+      seen = once(parser, "entry").then(() => tx.exists("/c"));
+    })());
+    tx.writeFile("/c", Readable.from(["c"]));
+    parser.emit("entry");
+    assert.ok(await seen);
+  });
 });
 
 withDatabase("a stream that fails or stalls ends its transaction", async (db, directory) => {
@@ -344,21 +365,24 @@ withDatabase("a stream that fails or stalls ends its transaction", async (db, di
     const missing = createReadStream(join(directory, "none")).on("close", () => first.end());
     return Promise.all([tx.writeFile("/a", first), tx.writeFile("/b", missing)]);
   }), { code: "ENOENT" });
-  const [behindFailure, stalled] = [new PassThrough(), new PassThrough()];
-  await assert.rejects(db.transaction((tx) => Promise.all([tx.writeFile("/a", 7), tx.writeFile("/b", behindFailure)])), TypeError);
-  await assert.rejects(db.atomically((tx) => tx.writeFile("/a", stalled), { timeout: 50 }), { status: "canceled" });
-  assert.deepEqual([await db.readdir(), behindFailure.destroyed, stalled.destroyed], [[], true, true]);
+  const twice = (tx) => {
+    const source = Readable.from(Array(64).fill(randomBytes(32 << 10)));
+    return Promise.all(["/a", "/b"].map((path) => tx.writeFile(path, source.pipe(new PassThrough()))));
+  };
+  await assert.rejects(db.atomically(twice, { timeout: 50 }), { status: "canceled" });
+  const stop = new AbortController();
+  setTimeout(() => stop.abort(), 50);
+  await assert.rejects(db.transaction(twice, { signal: stop.signal }), { name: "AbortError" });
+  assert.deepEqual(await db.readdir(), []);
 });
 
-withDatabase("a transaction can close its database, but cannot wait for that", async (db, directory) => {
-  await assert.rejects(db.transaction(() => db.closeAsync()), /cannot wait/);
-  await db.closeAsync();
-  const again = await Database.open(join(directory, "db"));
-  assert.ok(await again.transaction((tx) => {
-    again.closeAsync();
+withDatabase("a database that is closed in a transaction closes after it", async (db) => {
+  let closing;
+  assert.ok(await db.transaction((tx) => {
+    closing = db.closeAsync();
     return tx.mkdir("/d");
   }));
-  await again.closeAsync();
+  await closing;
 });
 
 withDatabase("a listing and a walk read one revision", async (db) => {

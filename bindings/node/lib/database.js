@@ -73,15 +73,7 @@ class Database extends View {
     }
   }
 
-  closeAsync() {
-    const closing = this.#closeOnce();
-    if (!Transaction.around(this)) return closing;
-    const refusal = Promise.reject(wrongValue("the database closes after the open transaction, whose function therefore cannot wait for that"));
-    refusal.catch(() => {}); // a function that does not wait has made no mistake
-    return refusal;
-  }
-
-  async #closeOnce() {
+  async closeAsync() {
     const handle = this.handle;
     this.handle = 0;
     if (handle !== 0) this.#closing = this.#closeWhenSettled(handle);

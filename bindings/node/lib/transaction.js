@@ -6,7 +6,6 @@
 
 const { AsyncLocalStorage } = require("node:async_hooks");
 const { performance } = require("node:perf_hooks");
-const { PassThrough, pipeline } = require("node:stream");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { bytesOf, expectedOf, integer, isPieces, isStream, optionsOf, patchText, text, writeFlags, wrongValue } = require("./arguments");
 const { doneAsync, onPool, output, outputAsync, withRequestAsync } = require("./calls");
@@ -24,11 +23,29 @@ const RETRY_TIMEOUT = 30_000; // milliseconds
  */
 const entered = new AsyncLocalStorage();
 /**
- * The transaction whose writeFile is asking the code that is running for content, and the call before that write.
- * @type {AsyncLocalStorage<{transaction: Transaction, turn: Promise<unknown>}>}
+ * The transaction whose writeFile is asking the code that is running for content. A parser's later events
+ * inherit the store, so it is emptied when that write ends.
+ * @type {AsyncLocalStorage<{transaction?: Transaction}>}
  */
 const feeding = new AsyncLocalStorage();
 let building = 0; // callbacks under way; without any, entered costs the program's promises nothing
+
+/**
+ * Returns the pieces of a stream that must wait for its turn. An error until then is kept for their reader,
+ * since one that nobody hears ends the process.
+ * @param {NodeJS.ReadableStream} stream
+ */
+function heard(stream) {
+  /** @type {unknown} */
+  let failure;
+  stream.on("error", (error) => {
+    failure ??= error;
+  });
+  return (async function* pieces() {
+    if (failure) throw failure;
+    yield* stream;
+  })();
+}
 
 /** @implements {api.Transaction} */
 class Transaction extends Reader {
@@ -42,11 +59,6 @@ class Transaction extends Reader {
    * @type {Promise<unknown>}
    */
   #last = Promise.resolve();
-  /**
-   * What its writes read streams through. To destroy one ends its stream as a failed pipeline does.
-   * @type {Set<PassThrough>}
-   */
-  #relays = new Set();
 
   /**
    * @param {object} database
@@ -69,7 +81,7 @@ class Transaction extends Reader {
     try {
       return (await transaction.#run(build)).revision;
     } finally {
-      await transaction.#release();
+      await onPool(c.batch_release, transaction.handle);
     }
   }
 
@@ -99,7 +111,7 @@ class Transaction extends Reader {
           if (pause < 0 || performance.now() + pause >= deadline) throw error;
           last = error;
         } finally {
-          if (transaction) await transaction.#release();
+          if (transaction) await onPool(c.batch_release, transaction.handle);
         }
         await sleep(pause);
         signal?.throwIfAborted();
@@ -109,25 +121,12 @@ class Transaction extends Reader {
     }
   }
 
-  #release() {
-    for (const relay of this.#relays) relay.destroy();
-    return onPool(c.batch_release, this.handle);
-  }
-
-  /**
-   * Returns the open transaction of a database whose callback has led to the code that is running.
-   * @param {object} database
-   */
-  static around(database) {
-    return entered.getStore()?.findLast((one) => one.#database === database && one.#open);
-  }
-
   /**
    * Warns, once for each transaction, of a write that its callback makes on the database.
    * @param {object} database
    */
   static warnIfInside(database) {
-    const inside = Transaction.around(database);
+    const inside = entered.getStore()?.findLast((one) => one.#database === database && one.#open);
     if (!inside || inside.#hasWarned) return;
     inside.#hasWarned = true;
     process.emitWarning("this write is no part of the open transaction, and stays if that fails; make it on tx of: db.transaction((tx) => …)", {
@@ -170,8 +169,7 @@ class Transaction extends Reader {
    */
   schedule(call) {
     if (!this.#open) return Promise.reject(closed("the transaction has ended"));
-    const fed = feeding.getStore();
-    if (fed?.transaction === this) return fed.turn.then(() => call(this.handle)); // in the turn of the write that waits for it
+    if (feeding.getStore()?.transaction === this) return call(this.handle); // the write that waits for it has the turn
     const before = this.#last;
     const read = before.then(() => call(this.handle));
     this.#last = read.catch(() => before);
@@ -198,74 +196,43 @@ class Transaction extends Reader {
 
   /**
    * @param {string} path
-   * @param {(turn: Promise<unknown>) => Promise<unknown>} add
-   * @param {boolean} atOnce whether add begins before its turn, and waits for that itself
+   * @param {() => Promise<unknown>} add
    * @returns {Promise<void>}
    */
-  #edit(path, add, atOnce = false) {
+  #edit(path, add) {
     if (!this.#open) return Promise.reject(aboutPath(closed("the transaction has ended"), path));
-    if (feeding.getStore()?.transaction === this) return Promise.reject(wrongValue("the code that supplies a file's content cannot edit the same transaction"));
-    const turn = this.#last;
-    const run = async () => {
+    const fed = feeding.getStore();
+    if (fed?.transaction === this) delete fed.transaction; // its later reads must see this edit
+    const added = this.#last.then(async () => {
       text(path, "path");
       try {
-        await add(turn);
+        await add();
       } catch (error) {
-        await turn; // the first failure is the transaction's
         throw aboutPath(error, path);
       }
-    };
-    const added = atOnce ? Promise.all([turn, run()]).then(() => {}) : turn.then(run);
+    });
     added.catch(() => {}); // the transaction reports it, also if nobody awaits the edit
     this.#last = added;
     return added;
   }
 
-  /**
-   * Reads a stream at once: one that waited could hold up the source of an earlier write, and fail unheard.
-   * @type {api.Transaction["writeFile"]}
-   */
+  /** @type {api.Transaction["writeFile"]} */
   writeFile(path, data, options) {
-    /** @param {Promise<unknown>} turn */
-    const add = (turn) => {
-      const write = () => this.#relayed(data, (content) => this.#write(path, content, optionsOf(options), turn));
-      return this.#open && isPieces(data) ? feeding.run({ transaction: this, turn }, write) : write();
-    };
-    return this.#edit(path, add, isStream(data));
-  }
-
-  /**
-   * Lends content, and a stream through a relay.
-   * @param {api.Data | api.Pieces} data
-   * @param {(content: api.Data | api.Pieces) => Promise<unknown>} use
-   */
-  async #relayed(data, use) {
-    if (!isStream(data)) return use(data);
-    const relay = new PassThrough({ objectMode: true, highWaterMark: 1 });
-    this.#relays.add(relay);
-    try {
-      pipeline(data, relay, () => {}); // the relay's reader gets the error
-      return await use(relay);
-    } finally {
-      relay.destroy();
-      this.#relays.delete(relay);
-    }
-  }
-
-  /**
-   * @param {string} path
-   * @param {api.Data | api.Pieces} data
-   * @param {api.WriteOptions} all
-   * @param {Promise<unknown>} turn
-   */
-  async #write(path, data, all, turn) {
-    if (writeFlags(all.flag) & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file from it, and write it whole");
-    const conditions = [writeFlags(all.flag), expectedOf(all)];
-    all.signal?.throwIfAborted();
-    const bytes = isPieces(data) ? undefined : bytesOf(data, all.encoding);
-    if (bytes && bytes.length <= PIECE) return this.#writer.callOnPool(c.batch_write_file, this.handle, path, bytes, bytes.length, ...conditions);
-    const stream = await outputAsync(c.batch_create_file, this.handle, path, ...conditions);
-    return this.#writer.upload(stream, bytes ? [bytes] : /** @type {api.Pieces} */ (data), all, turn);
+    const content = isStream(data) ? heard(data) : data;
+    return this.#edit(path, async () => {
+      const all = optionsOf(options);
+      if (writeFlags(all.flag) & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file from it, and write it whole");
+      const conditions = [writeFlags(all.flag), expectedOf(all)];
+      all.signal?.throwIfAborted();
+      const bytes = isPieces(data) ? undefined : bytesOf(data, all.encoding);
+      if (bytes && bytes.length <= PIECE) return this.#writer.callOnPool(c.batch_write_file, this.handle, path, bytes, bytes.length, ...conditions);
+      const stream = await outputAsync(c.batch_create_file, this.handle, path, ...conditions);
+      const upload = () => this.#writer.upload(stream, bytes ? [bytes] : /** @type {api.Pieces} */ (content), all);
+      if (!this.#open) return upload();
+      /** @type {{transaction?: Transaction}} */
+      const fed = { transaction: this };
+      return feeding.run(fed, upload).finally(() => delete fed.transaction);
+    });
   }
 
   /** @type {api.Transaction["mkdir"]} */

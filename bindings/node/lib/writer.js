@@ -44,7 +44,7 @@ class Lane {
   }
 }
 
-/** The calls of one write, stream or transaction. It must be closed. */
+/** The calls of one write, stream or transaction, one at a time. It must be closed. */
 class Writer {
   #lane;
   #signal;
@@ -165,9 +165,8 @@ class Writer {
    * @param {number} stream
    * @param {api.Pieces} pieces
    * @param {api.ReadOptions} options
-   * @param {Promise<unknown>} [turn] what must succeed before it is finished
    */
-  async upload(stream, pieces, { encoding, signal }, turn) {
+  async upload(stream, pieces, { encoding, signal }) {
     const fill = async () => {
       for await (const piece of pieces) {
         signal?.throwIfAborted();
@@ -176,7 +175,6 @@ class Writer {
     };
     try {
       await this.#unlessAborted(fill());
-      await turn;
       await this.call(c.stream_finish, stream);
     } finally {
       await onPool(c.stream_close, stream);
