@@ -269,19 +269,31 @@ def test_a_call_that_fails_in_a_transaction_commits_no_half(fs):
 
 
 @pytest.mark.parametrize("call", ["put", "cp", "mv"])
-@pytest.mark.parametrize("target, want", [("a/gone", "a/gone/f"), ("a", "a/f"), ("made", "made/src/f"), ("b/gone", "b/gone/src/f")])
-def test_the_edits_of_a_transaction_decide_where_a_directory_goes(fs, tmp_path_factory, call, target, want):
+@pytest.mark.parametrize("target", ["a/gone", "a", "made", "b/gone", "kept"])
+def test_the_edits_of_a_transaction_decide_where_a_directory_goes(fs, tmp_path_factory, call, target):
+    goes_inside = target == "kept" or call == "mv" and target in ("made", "b/gone")
+    want = f"{target}/src/f" if goes_inside else f"{target}/f"
     local = tmp_path_factory.mktemp("local") / "src"
     local.mkdir()
     (local / "f").write_text("new")
-    fs.pipe({"a/gone/old": b"", "src/f": b"new", "taken": b""})
+    fs.pipe({"a/gone/old": b"", "src/f": b"new", "taken": b"", "kept/old": b""})
     with fs.transaction:
         fs.mv("a", "b", recursive=True)
         fs.touch("made/old")
+        fs.touch("kept/new")
         getattr(fs, call)(str(local) if call == "put" else "src", target, recursive=True)
         fs.rm("taken")
         fs.put_file(str(local / "f"), "taken", mode="create")
     assert fs.cat(want) == fs.cat("taken") == b"new"
+
+
+def test_a_file_is_copied_into_a_directory_that_its_transaction_has_made(fs):
+    fs.pipe("f", b"f")
+    with fs.transaction:
+        fs.mkdir("made")
+        fs.cp("f", "made")
+        fs.put(__file__, "made")
+    assert fs.find("/made") == ["/made/f", "/made/test_fsspec.py"]
 
 
 def test_inside_a_transaction_of_its_database_a_removal_warns_or_is_refused(tmp_path):
@@ -415,6 +427,80 @@ def test_an_encrypted_database_works_by_url_beside_its_own_handle(fs):
         assert db.read_bytes("a") == b"text"
         with pytest.raises(PermissionError):
             fs.cat("a")
+
+
+@pytest.mark.parametrize("shared", [False, True])
+def test_a_file_of_an_encrypted_database_outlives_the_program_s_own_handle(tmp_path, shared):
+    with stardust.Database(tmp_path / "db", passphrase="secret", shared=shared) as db:
+        db.write_bytes("a", b"text")
+        file = fsspec.filesystem("stardust", database=tmp_path / "db", passphrase="secret").open("a")
+    with file:
+        assert file.read() == b"text"
+
+
+def test_a_shared_encrypted_database_is_written_beside_the_program_s_transaction(tmp_path):
+    fs = fsspec.filesystem("stardust", database=tmp_path / "db", passphrase="secret")
+    with stardust.Database(tmp_path / "db", passphrase="secret", shared=True) as db, db.transaction() as tx:
+        tx.write_bytes("a", b"a")
+        file = fs.open("late", "wb")
+        fs.pipe("log", b"log")
+    with file:
+        file.write(b"late")
+    assert fs.cat("/*") == {"/a": b"a", "/late": b"late", "/log": b"log"}
+
+
+def test_a_subclass_keeps_what_it_sets_during_a_find(fs):
+    class Counting(type(fs)):
+        listings = 0
+
+        def ls(self, *arguments, **options):
+            self.listings += 1
+            return super().ls(*arguments, **options)
+
+    fs.pipe("a/b", b"")
+    counting = Counting("db")
+    assert (counting.find("/"), counting.listings) == (["/a/b"], 2)
+
+
+def test_patterns_in_a_transaction_may_list_more_than_it_can_read(tmp_path):
+    with stardust.Database(tmp_path / "db") as db:
+        with db.transaction() as tx:
+            for number in range(5000):
+                tx.mkdir(f"/d/{number}", parents=True)
+        fs = fsspec.filesystem("stardust", database=db)
+        with fs.transaction:
+            for number in range(21):
+                fs.rm(f"/d/{number + 10}0?", recursive=True)
+        assert len(db.listdir("/d")) == 5000 - 210
+
+
+@pytest.mark.parametrize("reads", [0, 5, 20, 1000])
+def test_a_transaction_sees_its_edits_whatever_it_may_still_read(fs, monkeypatch, reads):
+    monkeypatch.setattr("stardust._fsspec_edits._READS", reads)
+    fs.pipe(dict.fromkeys(["a/1.tmp", "a/2", "a/deep/3.tmp", "a/deep/4", "gone/5", "to/deep/6"], b"old"))
+    with fs.transaction:
+        fs.pipe("a/deep/new.tmp", b"")
+        fs.rm("a/1.tmp")
+        fs.mv("a", "b", recursive=True)
+        fs.rm("b/**/*.tmp")
+        fs.rm("gone", recursive=True)
+        fs.pipe("gone/7", b"")
+        fs.mv("gone/*", "b/")
+        fs.mv("b/", "to", recursive=True)
+        pytest.raises(FileNotFoundError, fs.rm, "[ab]/*")
+        with fs.open("to/2", "ab") as file:
+            file.write(b"er")
+    assert fs.cat(fs.find("/")) == {"/to/2": b"older", "/to/7": b"", "/to/deep/4": b"old", "/to/deep/6": b"old"}
+    assert stardust.live_handles() == 0
+
+
+def test_a_listing_that_does_not_fit_leaves_the_others_checked(fs, monkeypatch):
+    monkeypatch.setattr("stardust._fsspec_edits._READS", 20)
+    fs.pipe({"in/a": b"", **{f"big/{number}": b"" for number in range(30)}})
+    with pytest.raises(stardust.Error, match="stale_revision"), fs.transaction:
+        fs.rm("big/1?")
+        fs.rm("in/*")
+        fsspec.filesystem("stardust", database="db").pipe("in/b", b"")
 
 
 def test_a_copy_in_a_transaction_depends_on_its_listing(tmp_path):

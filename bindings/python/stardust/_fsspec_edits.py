@@ -6,15 +6,16 @@ import posixpath
 from contextlib import contextmanager, suppress
 from glob import has_magic
 from shutil import copyfileobj
-from typing import IO, Any, Iterator
+from typing import IO, Any, Callable, Iterator
 
 from fsspec import AbstractFileSystem  # type: ignore[import]
 
 from ._errors import invalid
+from ._fsspec_names import Names
+from ._snapshot import Snapshot
 from ._transaction import Transaction
-from ._types import Node
 
-# What one commit of a single rm or mv takes, below the limits of a transaction.
+# The steps of one commit of a single rm or mv, and the reads of any commit. Both are below the limits of a transaction.
 _STEPS, _READS = 40_000, 95_000
 
 
@@ -24,6 +25,12 @@ def normalize(path: Any) -> Any:
         return [normalize(one) for one in path]
     names = _Protocol._strip_protocol(path).split("/")
     return "/" + "/".join(name for name in names if name not in ("", "."))
+
+
+def omit_only_missing(error: OSError) -> None:
+    """fsspec's walk would also leave out, without a word, a directory that is damaged."""
+    if not isinstance(error, FileNotFoundError):
+        raise error
 
 
 class _Protocol(AbstractFileSystem):  # type: ignore[misc]
@@ -37,6 +44,7 @@ class Edits(_Protocol):
 
     A single rm or mv expands its patterns in before, a file system at one revision. So it does not
     conflict with each write to those directories, and may be several commits if it is too large for one.
+    Any other transaction must stay one commit. What does not fit its reads is looked up beside it, and cannot conflict.
     """
 
     _strip_protocol = staticmethod(normalize)
@@ -47,23 +55,28 @@ class Edits(_Protocol):
         self._database = batch._database
         self._before = before
         self._steps = self._reads = 0
-        self._listed: dict[str, Node] | None = None  # see _reading_once
+        self._listed: dict[str, str] | None = None  # see _reading_once
         self._count = 0  # of edits
-        self._edited: set[str] = set()  # their paths, and the directories above
-        self._replaced: set[str] = set()  # the paths at which they have changed a whole tree
+        self._edited = Names()
+        self._snapshot: Snapshot | None = None  # see _unedited
+
+    def close(self) -> None:
+        if self._snapshot:
+            self._snapshot.close()
 
     @property
     def _names(self) -> AbstractFileSystem:
         return self if self._before is None else self._before
 
-    def _editing(self, *paths: str, trees: bool = False) -> Transaction:
-        """Returns the transaction for one edit of some paths, or of the trees at them."""
+    def _unedited(self) -> Snapshot:
+        """Returns the database as of the first look, which is also when the transaction takes its revision."""
+        self._snapshot = self._snapshot or self._database.snapshot()
+        return self._snapshot
+
+    def _remove(self, path: str, remove: Callable[[str], None]) -> None:
         self._count += 1
-        for path in paths:
-            self._edited.update([path, *_above(path)])
-        if trees:
-            self._replaced.update(paths)
-        return self.batch
+        remove(path)
+        self._edited.remove(path)
 
     @contextmanager
     def as_a_whole(self) -> Iterator[None]:
@@ -78,12 +91,13 @@ class Edits(_Protocol):
 
     def kind_of_target(self, path: str) -> str | None:
         """Returns what the edits leave at a path. A read could conflict, so it makes one only if they may have changed that."""
-        is_edited = path in self._edited or not self._replaced.isdisjoint(["/", *_above(path)])
-        return self._kind(path) if is_edited else self._database._kind(path)
+        return self._kind(path) if self._edited.is_edited(path) else self._database._kind(path)
 
     def _make_room(self, steps: int = 0, reads: int = 0) -> bool:
         """Commits what a single call has done if no more fits, and reports whether it has."""
-        is_full = self._before is not None and (self._steps + steps > _STEPS or self._reads + reads > _READS)
+        if self._before is None:
+            return False
+        is_full = self._steps + steps > _STEPS or self._reads + reads > _READS
         if is_full:
             self.batch._commit_and_go_on()
             self._steps = self._reads = 0
@@ -91,14 +105,30 @@ class Edits(_Protocol):
         self._reads += reads
         return is_full
 
+    def _spend_reads(self, count: int) -> bool:
+        """Counts some reads if they fit, and reports whether they do."""
+        fits = self._reads + count <= _READS
+        if fits:
+            self._reads += count
+        return fits
+
     def _children(self, path: str) -> list[tuple[str, str]]:
         """Returns the paths and kinds in a directory."""
-        size = len(self._database.listdir(path)) if self._before is not None and self._database.isdir(path) else 0
-        is_committed = self._make_room(reads=size + 1)
-        nodes = {posixpath.join(path, node["name"]): node for node in (self._database if is_committed else self.batch).scandir(path)}
+        children = [(posixpath.join(path, name), kind) for name, kind in self._list(path).items()]
         if self._listed is not None:
-            self._listed.update(nodes)
-        return [(child, node["kind"]) for child, node in nodes.items()]
+            self._listed.update(children)
+        return children
+
+    def _list(self, path: str) -> dict[str, str]:
+        if self._before is None:
+            kinds = self._edited.children(self._unedited(), path)
+            if not self._spend_reads(len(kinds) + 1):
+                return kinds
+            is_committed = False
+        else:
+            size = len(self._database.listdir(path)) if self._database.isdir(path) else 0
+            is_committed = self._make_room(reads=size + 1)
+        return {node["name"]: node["kind"] for node in (self._database if is_committed else self.batch).scandir(path)}
 
     @contextmanager
     def _reading_once(self) -> Iterator[None]:
@@ -110,8 +140,12 @@ class Edits(_Protocol):
             self._listed = None
 
     def _kind(self, path: str) -> str | None:
-        node = (self._listed or {}).get(path)
-        return node["kind"] if node else self.batch._kind(path)
+        if self._listed and path in self._listed:
+            return self._listed[path]
+        if self._before is not None:
+            return self.batch._kind(path)
+        unedited = self._unedited()
+        return self.batch._kind(path) if self._spend_reads(1) else self._edited.kind(unedited, path)
 
     @contextmanager
     def copying(self, sources: Any, recursive: bool, maxdepth: int | None) -> Iterator[None]:
@@ -123,15 +157,12 @@ class Edits(_Protocol):
 
     def _kind_in_the_way(self, path: str, wrong: tuple[str, ...]) -> str | None:
         """Returns a kind for which an edit would be refused. A read could conflict, so it makes one only if that is likely."""
-        kind = self.batch._kind(path) if self._database._kind(path) in wrong else None
+        kind = self._kind(path) if self._database._kind(path) in wrong else None
         return kind if kind in wrong else None
 
     def has_replaced(self, path: str) -> bool:
         """Reports whether an edit has written or moved a file to a path."""
-        if self._kind(path) != "file":
-            return False
-        node = (self._listed or {}).get(path) or self.batch.stat(path)
-        return not self._database.isfile(path) or self._database.stat(path)["digest"] != node["digest"]
+        return self._kind(path) == "file" and self._edited.is_edited(path)
 
     def exists(self, path: str, **_: object) -> bool:
         return self._kind(normalize(path)) is not None
@@ -154,33 +185,40 @@ class Edits(_Protocol):
             found = [{"name": name, "type": kind, "size": 0} for name, kind in self._children(normalize(path))]
         return found if detail else [one["name"] for one in found]
 
+    def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = None, **options: Any) -> Any:
+        return super().walk(path, maxdepth, topdown, on_error or omit_only_missing, **options)
+
     def write(self, path: str, mode: str) -> IO[Any]:
         """Opens a binary file. Closing it adds it to the transaction."""
-        old = self._kind_in_the_way(path, ("directory",)) if "w" in mode else self.batch._kind(path)
+        old = self._kind_in_the_way(path, ("directory",)) if "w" in mode else self._kind(path)
         if old and "x" in mode:
             raise FileExistsError(path)
         if old == "directory":
             raise IsADirectoryError(path)
-        file = self._editing(path).open(path, mode.replace("a", "w"))
+        self._count += 1
+        file = self.batch.open(path, mode.replace("a", "w"))
+        self._edited.write(path)
         if old:
             with self.batch.open(path, "rb") as content:
                 copyfileobj(content, file)
         return file
 
     def make_directory(self, path: str, parents: bool, exist_ok: bool) -> None:
-        if self._kind_in_the_way(path, ("file",)) if exist_ok else self.batch.exists(path):
+        if self._kind_in_the_way(path, ("file",)) if exist_ok else self.exists(path):
             raise FileExistsError(path)
         if path != "/":
-            self._editing(path).mkdir(path, parents=parents, exist_ok=exist_ok)
+            self._count += 1
+            self.batch.mkdir(path, parents=parents, exist_ok=exist_ok)
+            self._edited.make_directory(path)
 
     def rm_file(self, path: str) -> None:
         if self._names.info(path)["type"] == "directory":
             raise IsADirectoryError(path)
-        self._editing(path).remove(path)
+        self._remove(path, self.batch.remove)
 
     def rmdir(self, path: str) -> None:
         self._names.info(path)
-        self._editing(path).rmdir(path)
+        self._remove(path, self.batch.rmdir)
 
     def rm(self, path: str | list[str], recursive: bool = False, maxdepth: int | None = None) -> None:
         whole = recursive and maxdepth is None
@@ -191,11 +229,11 @@ class Edits(_Protocol):
         for one in sorted(kinds, reverse=True):  # what is in a directory comes before it
             self._make_room(steps=1)
             if kinds[one] == "file":
-                self._editing(one).remove(one)
+                self._remove(one, self.batch.remove)
             elif whole:
-                self._editing(one, trees=True).rmtree(one)
+                self._remove(one, self.batch.rmtree)
             elif not self._children(one):
-                self._editing(one).rmdir(one)
+                self._remove(one, self.batch.rmdir)
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
         with self._reading_once():
@@ -241,12 +279,14 @@ class Edits(_Protocol):
                 self._move(child, its_kind, posixpath.join(target, posixpath.basename(child)), depth and depth - 1, moved)
             if depth != 0 and not self._children(source):
                 self.make_directory(target, parents=True, exist_ok=True)
-                self._editing(source).rmdir(source)
+                self._remove(source, self.batch.rmdir)
             return
         if not moved.isdisjoint([target, *_above(target)]) and self.isfile(target) or source in moved:
             raise invalid(f"mv: moving {source} to {target} would lose another file of the same call")
         self.make_directory(posixpath.dirname(target), parents=True, exist_ok=True)
-        self._editing(source, target, trees=True).rename(source, target)
+        self._count += 1
+        self.batch.rename(source, target)
+        self._edited.move(source, kind, target)
         moved.add(target)
 
 

@@ -16,7 +16,7 @@ from ._errors import Error, invalid
 from ._file import Opener, Upload, open_file
 from ._library import DIRECTORY, EXCLUSIVE, IF_EXISTS, RECURSIVE, c
 from ._opening import Opening
-from ._snapshot import View
+from ._snapshot import Snapshot, View
 from ._types import Attributes, Bytes, Node, Path
 from ._waits import Waits
 
@@ -39,6 +39,9 @@ class Writable(View):
 
     def _writer(self) -> int:
         """Returns the handle for a call that may write."""
+        raise NotImplementedError
+
+    def snapshot(self) -> Snapshot:
         raise NotImplementedError
 
 

@@ -23,13 +23,14 @@ from typing import Any, Callable, Iterator, Sequence, cast
 from fsspec import AbstractFileSystem  # type: ignore[import]
 from fsspec.compression import compr  # type: ignore[import]
 from fsspec.core import get_compression  # type: ignore[import]
+from fsspec.implementations.local import LocalFileSystem  # type: ignore[import]
 from fsspec.transaction import Transaction  # type: ignore[import]
 from fsspec.utils import tokenize  # type: ignore[import]
 
 from ._database import Database
 from ._errors import invalid, read_only
 from ._file import Text, open_file
-from ._fsspec_edits import Edits, normalize
+from ._fsspec_edits import Edits, normalize, omit_only_missing
 from ._fsspec_output import Output
 from ._lending import Loan, before_exit, borrow
 from ._opening import seconds
@@ -75,6 +76,7 @@ class _Transaction(Transaction):  # type: ignore[misc]
             batch = self._ending.enter_context(self.fs._borrow(write=True)).transaction()
             self._ending.callback(batch.close)
             self._edits = Edits(batch)
+            self._ending.callback(self._edits.close)
         return self._edits
 
     def open(self, path: str, mode: str) -> Output:
@@ -107,11 +109,15 @@ class _Transaction(Transaction):  # type: ignore[misc]
 
 
 class _Placing:
-    """A file system for fsspec's put and copy in a transaction, whose edits decide what is at their target."""
+    """A file system for fsspec's put and copy in a transaction, whose edits decide what is at their target.
 
-    def __init__(self, fs: StardustFileSystem, target: str) -> None:
+    A directory that is copied becomes a target which the edits have made, and does not go inside it.
+    """
+
+    def __init__(self, fs: StardustFileSystem, target: str, copies_directory: bool) -> None:
         self._fs = fs
         self._target = target
+        self._copies_directory = copies_directory
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._fs, name)
@@ -126,10 +132,19 @@ class _Placing:
         return self._kind(path) is not None
 
     def isdir(self, path: str) -> bool:
+        if self._copies_directory and not self._fs.isdir(path):
+            return False
         return self._kind(path) == "directory"
 
 
-class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
+class _Unshared:
+    """Keeps an attribute out of the __dict__ that a file system shares with the results of _at_one_revision."""
+
+    __slots__ = ("_snapshot",)
+    _snapshot: View | None  # what such a result reads
+
+
+class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
     """The files of a database. Any thread may use it.
 
     database is the path of its file, or an open Database. A file is closed after each use, or
@@ -141,7 +156,6 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
     root_marker = "/"
     transaction_type = _Transaction
     cachable = False  # a relative path or time means something else later
-    _snapshot: Snapshot | None = None  # what it reads, if it is a result of _at_one_revision
 
     def __init__(
         self, database: Path | Database | None = None, *, as_of: Revision | None = None,
@@ -149,6 +163,7 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         write_timeout: float | None = None, keep_open: float = 0,
         fo: Path | None = None, target_protocol: str | None = None, target_options: object = None, **common: object,
     ) -> None:
+        self._snapshot = None
         super().__init__()
         unknown = sorted(set(common) - _COMMON)
         if unknown:
@@ -231,13 +246,14 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     @contextmanager
     def _at_one_revision(self) -> Iterator[StardustFileSystem]:
-        """Lends a copy of this file system whose reads no writer changes."""
+        """Lends a twin of this file system whose reads no writer changes. What a subclass sets on it stays."""
         if self._snapshot or not self._has_file():
             yield self
             return
         with self._view() as view, view._at_one_revision() as snapshot:
             fixed: StardustFileSystem = object.__new__(type(self))
-            fixed.__dict__.update(vars(self), _snapshot=snapshot)
+            fixed.__dict__ = self.__dict__
+            fixed._snapshot = snapshot
             yield fixed
 
     def _read_many(self, name: str, *arguments: Any, **options: Any) -> Any:
@@ -245,25 +261,33 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         with self._at_one_revision() as fixed:
             return getattr(AbstractFileSystem, name)(fixed, *arguments, **options)
 
-    def _placing(self, target: Any) -> StardustFileSystem | _Placing:
-        is_one_path = isinstance(target, (str, os.PathLike))
-        return _Placing(self, normalize(target)) if self._intrans and is_one_path else self
+    def _placing(self, target: Any, source: Any = None, sources: AbstractFileSystem | None = None) -> StardustFileSystem | _Placing:
+        """Returns the file system for a copy to a target, from a source in sources."""
+        if not self._intrans or not isinstance(target, (str, os.PathLike)):
+            return self
+        return _Placing(self, normalize(target), sources is not None and isinstance(source, str) and sources.isdir(source))
 
-    def _write_many(self, name: str, target: Any, /, *arguments: Any, **options: Any) -> Any:
-        """Calls a method of fsspec's own that makes several writes, with the database open for all."""
+    @contextmanager
+    def _kept_open(self) -> Iterator[None]:
+        """Keeps the database open for the several writes and reads of a method of fsspec's own."""
         with ExitStack() as loans:
             if self._has_file():
                 loans.enter_context(self._borrow(write=True))
-            return getattr(AbstractFileSystem, name)(self._placing(target), *arguments, **options)
+                loans.enter_context(self._borrow(write=False))
+            yield
 
     glob = partialmethod(_read_many, "glob")
     du = partialmethod(_read_many, "du")
     expand_path = partialmethod(_read_many, "expand_path")
     get = partialmethod(_read_many, "get")
-    pipe = partialmethod(_write_many, "pipe", None)
+
+    def pipe(self, path: Any, value: Any = None, **options: Any) -> None:
+        with self._kept_open():
+            super().pipe(path, value, **options)
 
     def put(self, lpath: Any, rpath: Any, *more: Any, **options: Any) -> None:
-        self._write_many("put", rpath, lpath, rpath, *more, **options)
+        with self._kept_open():
+            AbstractFileSystem.put(self._placing(rpath, lpath, LocalFileSystem()), lpath, rpath, *more, **options)
 
     def put_file(self, lpath: Any, rpath: Any, *more: Any, **options: Any) -> None:
         AbstractFileSystem.put_file(self._placing(rpath), lpath, rpath, *more, **options)
@@ -273,7 +297,8 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
             if self._intrans:
                 edits = held.enter_context(self._in_transaction())
                 held.enter_context(edits.copying(path1, recursive, maxdepth))
-            self._write_many("copy", path2, path1, path2, recursive, maxdepth, *more, **options)
+            held.enter_context(self._kept_open())
+            AbstractFileSystem.copy(self._placing(path2, path1, self), path1, path2, recursive, maxdepth, *more, **options)
 
     def cat(self, path: Any, recursive: bool = False, on_error: str = "raise", **options: Any) -> Any:
         if isinstance(path, str) and not has_magic(path) and not recursive:
@@ -330,7 +355,7 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = None, **options: Any) -> Any:
         with self._at_one_revision() as fixed:
-            yield from AbstractFileSystem.walk(fixed, path, maxdepth, topdown, on_error or _omit_only_missing, **options)
+            yield from AbstractFileSystem.walk(fixed, path, maxdepth, topdown, on_error or omit_only_missing, **options)
 
     def find(self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **options: Any) -> Any:
         try:
@@ -438,12 +463,6 @@ def _past(db: Database, revision: int) -> Snapshot:
         return db.as_of(revision)
     except FileNotFoundError as error:
         raise invalid(f"as_of: {error}") from error
-
-
-def _omit_only_missing(error: OSError) -> None:
-    """fsspec's walk would also leave out, without a word, a directory that is damaged."""
-    if not isinstance(error, FileNotFoundError):
-        raise error
 
 
 def _details(path: str, node: Node) -> dict[str, Any]:
