@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/need"
@@ -47,5 +48,29 @@ func TestAStalledGuestLosesItsTurn(t *testing.T) {
 	}
 	if revision, err := e.Queue.Commit(t.Context(), note); err != nil || revision != own+1 {
 		t.Errorf("after revision %d, the guest made %d, %v", own, revision, err)
+	}
+}
+
+func TestAReceiptOfANodeThatIsGoneDoesNotNameTheRoot(t *testing.T) {
+	c, err := container.Open(filepath.Join(t.TempDir(), "db"), container.Options{Create: true, Tentative: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e, err := Open(c, Options{MemoryBudget: 32 << 20, Logger: slog.New(slog.DiscardHandler), Now: time.Now})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	r := &receipt{Lease: 1, Serial: 1}
+	_, err = e.Queue.Commit(t.Context(), commit.Write{Plan: func(p *commit.Plan) error {
+		p.Note("note", []byte("1"))
+		return r.write(p, &commit.Result{Nodes: []catalog.Node{{Entity: 77}}})
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	result, _, err := r.read(e.Catalog, false)
+	if !errors.Is(err, errResultGone) {
+		t.Errorf("%+v, %v", result, err)
 	}
 }

@@ -76,6 +76,8 @@ func (r *receipt) write(p *commit.Plan, result *commit.Result) error {
 	return p.Tx().SetLeased(r.Lease, r.key(), string(text))
 }
 
+var errResultGone = errors.New("the write was committed, but what it made has since been removed and forgotten")
+
 // read returns the result of the change, and whether it was made.
 func (r *receipt) read(c *catalog.Catalog, describe bool) (result commit.Result, made bool, err error) {
 	err = c.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
@@ -93,13 +95,19 @@ func (r *receipt) read(c *catalog.Catalog, describe bool) (result commit.Result,
 			v = v.At(value.Revision)
 		}
 		for _, entity := range value.Entities {
-			n, _, failed := v.Node(entity)
-			result.Nodes, err = append(result.Nodes, n), errors.Join(err, failed)
+			n, found, err := v.Node(entity)
+			if err != nil {
+				return err
+			}
+			if !found && entity != catalog.Root { // the zero node would stand for the root
+				return errResultGone
+			}
+			result.Nodes = append(result.Nodes, n)
 		}
-		if err == nil && describe {
-			err = result.Describe(v)
+		if describe {
+			return result.Describe(v)
 		}
-		return err
+		return nil
 	})
 	return result, made, err
 }
