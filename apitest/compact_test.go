@@ -2,6 +2,7 @@ package apitest
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -248,5 +249,37 @@ func TestASmallFileTakesLittleSpace(t *testing.T) {
 	}
 	if report, err := openAt(t, path, withObjects()).Check(t.Context(), nil); err != nil || report.Damaged > 0 || report.Nodes != files {
 		t.Errorf("%+v, %v", report, err)
+	}
+}
+
+func TestAnInterruptedCompactionDoesNotHideThatANameStays(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	db := openAt(t, path, withObjects())
+	put(t, db, "stays", []byte("content"))
+	put(t, db, "private name", nil)
+	readOnly := withObjects()
+	readOnly.ReadOnly = true
+	var once sync.Once
+	duringRead := func() {
+		_, err := db.Purge(t.Context(), []string{"/private name"}, nil)
+		if err != nil {
+			t.Error(err)
+		}
+		// A compaction waits twice for the reader, half a second each time. This one ends in the second wait.
+		ctx, cancel := context.WithTimeout(t.Context(), 900*time.Millisecond)
+		defer cancel()
+		_, _ = db.Compact(ctx, nil)
+		report, err := db.Compact(t.Context(), nil)
+		if err != nil || !report.Unerased {
+			t.Errorf("beside the reader: %+v, %v", report, err)
+		}
+	}
+	_, err := openAt(t, path, readOnly).Check(t.Context(), &stardust.CheckOptions{Progress: func(stardust.CheckProgress) { once.Do(duringRead) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	report, err := db.Compact(t.Context(), nil)
+	if err != nil || report.Unerased {
+		t.Errorf("after the reader: %+v, %v", report, err)
 	}
 }

@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -54,27 +55,30 @@ func (c *Catalog) UsedPages(ctx context.Context) (pages int64, err error) {
 // Vacuum rewrites the tables without their free pages, when these are many or, with erase,
 // when they may have bytes of forgotten rows, and reports whether it did. Nothing else is written meanwhile; reads go on. It
 // needs temporary disk space of the tables' size, and refuses tables that are damaged.
-func (c *Catalog) Vacuum(ctx context.Context, erase bool) (done bool, err error) {
+//
+// The old pages stay in the file until the next [Catalog.Settle]. If they may have forgotten rows, mark is
+// not empty, and HoldsForgotten stays true until [Catalog.NoteErased] gets the mark.
+func (c *Catalog) Vacuum(ctx context.Context, erase bool) (done bool, mark string, err error) {
 	got, err := c.writer.borrow(ctx)
 	if err != nil {
-		return false, err
+		return false, "", err
 	}
 	defer c.writer.giveBack(got)
 	free, err := got.number(`PRAGMA freelist_count`)
 	if err != nil {
-		return false, err
+		return false, "", err
 	}
 	all, err := got.number(`PRAGMA page_count`)
 	if err != nil {
-		return false, err
+		return false, "", err
 	}
 	forgot, err := (&View{got, Live}).Setting(settingForgot)
 	if err != nil || free*vacuumPart < all && (forgot == "" || !erase) {
-		return false, err
+		return false, "", err
 	}
 	// It would drop the pages that one which is out of date no longer leads to, and a salvage needs.
 	if err := (&View{got, Live}).FirstProblem(ctx); err != nil {
-		return false, err
+		return false, "", err
 	}
 	before := got.sq.SetInterrupt(ctx)
 	defer got.sq.SetInterrupt(before)
@@ -92,9 +96,10 @@ func (c *Catalog) Vacuum(ctx context.Context, erase bool) (done bool, err error)
 			cmp.Or(os.Getenv("SQLITE_TMPDIR"), os.TempDir()), err)
 	}
 	if err == nil && forgot != "" {
-		err = c.transact(got, func(t *Tx) error { return t.SetSetting(settingForgot, "") })
+		mark = rand.Text() // a later forget or Vacuum replaces it
+		err = c.transact(got, func(t *Tx) error { return t.SetSetting(settingForgot, mark) })
 	}
-	return err == nil, errors.Join(err, got.exec(`PRAGMA temp_store = MEMORY`))
+	return err == nil, mark, errors.Join(err, got.exec(`PRAGMA temp_store = MEMORY`))
 }
 
 // HoldsForgotten reports whether unused parts of pages may have bytes of forgotten rows.
@@ -107,10 +112,16 @@ func (c *Catalog) HoldsForgotten(ctx context.Context) (holds bool, err error) {
 	return holds, err
 }
 
-// NoteForgotten makes HoldsForgotten true again, for a Vacuum whose pages could not yet replace
-// the old ones in the file.
-func (c *Catalog) NoteForgotten(ctx context.Context) error {
-	return c.Write(ctx, func(t *Tx) error { return t.SetSetting(settingForgot, "yes") })
+// NoteErased says that the pages of the Vacuum with a mark have replaced the old ones. HoldsForgotten is
+// then false, unless more was forgotten meanwhile.
+func (c *Catalog) NoteErased(ctx context.Context, mark string) error {
+	return c.Write(ctx, func(t *Tx) error {
+		now, err := t.Setting(settingForgot)
+		if err != nil || now != mark {
+			return err
+		}
+		return t.SetSetting(settingForgot, "")
+	})
 }
 
 // Settle brings all that was committed into the main database, so that nothing is in

@@ -123,18 +123,16 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	err = c.rewriteTables(ctx)
+	mark, err := c.rewriteTables(ctx)
 	if err != nil {
 		return err
 	}
 	settled, err := c.whenSettled(ctx, c.settle)
+	if err == nil && settled && mark != "" {
+		err = c.noteErased(ctx, mark)
+	}
 	if err != nil {
 		return err
-	}
-	if !settled && forgotRows && c.report.Tables {
-		if err := c.engine.Catalog.NoteForgotten(ctx); err != nil {
-			return err
-		}
 	}
 	c.withheld = c.withheld || len(c.unread) > 0 // their reader ended too late for this compaction
 	c.report.Waiting = !settled || c.withheld
@@ -151,18 +149,27 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	return err
 }
 
-// rewriteTables counts the totals again, and rewrites the tables if that is worth it.
-func (c *compaction) rewriteTables(ctx context.Context) error {
+// rewriteTables counts the totals again, and rewrites the tables if that is worth it. The mark is that of Catalog.Vacuum.
+func (c *compaction) rewriteTables(ctx context.Context) (mark string, err error) {
 	tables := c.engine.Catalog
 	pages, err := tables.UsedPages(ctx)
 	if err != nil || c.unattended && pages > briefPages {
-		return err
+		return "", err
 	}
 	err = tables.Recount(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
-	c.report.Tables, err = tables.Vacuum(ctx, c.erase)
+	c.report.Tables, mark, err = tables.Vacuum(ctx, c.erase)
+	return mark, err
+}
+
+// noteErased is Catalog.NoteErased, and empties the log again unless a reader keeps it.
+func (c *compaction) noteErased(ctx context.Context, mark string) error {
+	err := c.engine.Catalog.NoteErased(ctx, mark)
+	if err == nil {
+		_, err = c.engine.Catalog.Settle(ctx, func() error { return nil })
+	}
 	return err
 }
 
