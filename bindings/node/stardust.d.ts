@@ -274,6 +274,7 @@ export class Snapshot {
  *
  * Its writes read their sources one after the other, so a source must not wait for a later write or edit.
  * A source that reads the transaction sees it without the file that is being written.
+ * Other reads wait for such a write only if it is at, above or beneath their path, or if they follow a call that waits for it.
  */
 export interface Transaction extends Reader, Pick<Database, "writeFile" | "mkdir" | "rename" | "rm" | "rmdir" | "unlink"> {
   attributes(path: string): Promise<Attributes>;
@@ -304,6 +305,7 @@ export class Database {
   /**
    * As transaction, but returns what build does. If another writer has changed what the transaction read, it pauses
    * and calls build again, so that must have no other effect than its edits. In the end it rejects with the last conflict.
+   * It rejects with ERR_INVALID_ARG_VALUE if writeFile gets a stream or iterable, other than an array, that an earlier try has read.
    */
   atomically<T>(build: (transaction: Transaction) => T | PromiseLike<T>, options?: RetryOptions): Promise<T>;
   /** Stores a file, with missing directories, in one commit. */

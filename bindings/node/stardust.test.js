@@ -2,6 +2,7 @@
 "use strict";
 
 const assert = require("node:assert/strict");
+const { AsyncResource } = require("node:async_hooks");
 const { spawnSync } = require("node:child_process");
 const { randomBytes } = require("node:crypto");
 const { EventEmitter, once } = require("node:events");
@@ -319,6 +320,67 @@ withDatabase("a write in a transaction can take its content from reads of the sa
     })());
   });
   assert.equal(await db.readFile("/c", "utf8"), "newhello");
+});
+
+withDatabase("a stream that is being written can be fed from reads of other files", async (db) => {
+  await db.writeFile("/d/a", "a");
+  await db.transaction(async (tx) => {
+    const fed = new PassThrough();
+    tx.writeFile("/d/b", Readable.from(["b"]));
+    tx.writeFile("d/a.all", fed);
+    fed.write(await tx.readFile("/d/a"));
+    fed.write(await tx.readFile("/d/b"));
+    const earlier = tx.readFile("/d/a", "utf8");
+    tx.writeFile("/d/a", Readable.from(["new"]));
+    const later = [tx.readFile("/d/a.all", "utf8"), tx.readFile("d/a", "utf8")];
+    fed.end();
+    assert.deepEqual(await Promise.all([earlier, ...later]), ["a", "ab", "new"]);
+    tx.writeFile("/e/f", Readable.from(["f"]));
+    assert.deepEqual(await tx.readdir("/"), ["d", "e"]);
+    tx.writeFile("/g", Readable.from(["g"]));
+    await assert.rejects(tx.readFile("/g/h"), { code: "ENOTDIR" });
+  });
+  const circular = async (tx) => {
+    const fed = new PassThrough();
+    tx.writeFile("/d/a", fed);
+    fed.end(await tx.readFile("/d/a"));
+  };
+  await assert.rejects(db.atomically(circular, { timeout: 50 }), { status: "canceled" });
+});
+
+withDatabase("atomically refuses a source that an earlier try has read", async (db) => {
+  const outside = AsyncResource.bind(() => db.writeFile("/count", randomBytes(8)));
+  const store = (source) => {
+    let tries = 0;
+    return db.atomically(async (tx) => {
+      await tx.readFile("/count");
+      await tx.writeFile("/file", source()).catch(() => {});
+      if (tries++ === 0) await outside();
+    });
+  };
+  await outside();
+  for (const used of [Readable.from(["x"]), Readable.toWeb(Readable.from([Buffer.from("x")])), ["x"].values()]) {
+    await assert.rejects(store(() => used), { code: "ERR_INVALID_ARG_VALUE", message: /an earlier try has read/ });
+    assert.equal(await db.exists("/file"), false);
+  }
+  const array = ["array"];
+  await store(() => array);
+  assert.equal(await db.readFile("/file", "utf8"), "array");
+  await store(() => Readable.from(["fresh"]));
+  assert.equal(await db.readFile("/file", "utf8"), "fresh");
+});
+
+withDatabase("a patch in a transaction is taken when it is given", async (db) => {
+  const patch = {};
+  await db.transaction((tx) => {
+    for (const name of ["a", "b"]) {
+      patch.owner = name;
+      tx.mkdir(name);
+      tx.patch(name, patch);
+    }
+  });
+  assert.equal((await db.attributes("/a")).owner, "a");
+  await assert.rejects(db.transaction((tx) => tx.patch("/a", { owner: NaN }).catch(() => {})), { code: "ERR_INVALID_ARG_VALUE" });
 });
 
 withDatabase("a transaction reads its sources one after the other", async (db) => {

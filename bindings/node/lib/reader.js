@@ -96,7 +96,7 @@ class Reader extends Owner {
   async atPath(path, call) {
     text(path, "path");
     try {
-      return await this.schedule(call);
+      return await this.schedule(path, call);
     } catch (error) {
       throw aboutPath(error, path);
     }
@@ -105,9 +105,10 @@ class Reader extends Owner {
   /**
    * @protected
    * @template T
+   * @param {string} _path
    * @param {(handle: number) => Promise<T>} call
    */
-  schedule(call) {
+  schedule(_path, call) {
     return call(this.live());
   }
 

@@ -5,6 +5,7 @@
 /** @import { Writer } from "./writer" */
 
 const { AsyncLocalStorage } = require("node:async_hooks");
+const { posix } = require("node:path");
 const { performance } = require("node:perf_hooks");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { bytesOf, expectedOf, integer, isPieces, isStream, optionsOf, patchText, text, writeFlags, wrongValue } = require("./arguments");
@@ -47,6 +48,12 @@ function heard(stream) {
   })();
 }
 
+/**
+ * Returns a path in a form that begins with those of the directories above it, and with no other.
+ * @param {string} path
+ */
+const prefixOf = (path) => posix.join("/", path, "/");
+
 /** @implements {api.Transaction} */
 class Transaction extends Reader {
   #database;
@@ -54,20 +61,33 @@ class Transaction extends Reader {
   #open = true;
   #hasWarned = false;
   /**
-   * The last call. Each waits for the one before it, so they keep their order, and after an edit that
-   * has failed all fail.
+   * All calls so far. An edit waits for them, so edits keep their order, and after one that has failed all fail.
    * @type {Promise<unknown>}
    */
   #last = Promise.resolve();
+  /**
+   * The last call that is not a write from a source. A read waits for it.
+   * @type {Promise<unknown>}
+   */
+  #lastPlain = Promise.resolve();
+  /**
+   * The unfinished writes from sources, with their prefixOf. A read waits only for those that can
+   * change its result, since the others may be waiting for it.
+   * @type {Map<Promise<void>, string>}
+   */
+  #uploads = new Map();
+  #takenBy;
 
   /**
    * @param {object} database
    * @param {Writer} writer
+   * @param {WeakMap<object, Transaction>} [takenBy] which try of one atomically has begun to read each source
    */
-  constructor(database, writer) {
+  constructor(database, writer, takenBy) {
     super(output(c.db_batch, writer.handle, 0), c.batch_release, "batch");
     this.#database = database;
     this.#writer = writer;
+    this.#takenBy = takenBy;
   }
 
   /**
@@ -96,13 +116,14 @@ class Transaction extends Reader {
   static async repeatedly(database, writer, build, { signal, timeout }) {
     const deadline = performance.now() + (timeout ?? RETRY_TIMEOUT);
     const timer = timeout === undefined ? undefined : setTimeout(writer.abort, timeout);
+    const takenBy = new WeakMap();
     let last;
     try {
       for (let conflicts = 0; ; conflicts++) {
         let pause = -1;
         let transaction;
         try {
-          transaction = new Transaction(database, writer);
+          transaction = new Transaction(database, writer, takenBy);
           return (await transaction.#run(build)).value;
         } catch (error) {
           if (!(error instanceof StardustError) || !transaction) throw error;
@@ -165,14 +186,22 @@ class Transaction extends Reader {
    * Runs a read in its turn. Its failure does not end the transaction.
    * @protected
    * @template T
+   * @param {string} path
    * @param {(handle: number) => Promise<T>} call
    */
-  schedule(call) {
+  schedule(path, call) {
     if (!this.#open) return Promise.reject(closed("the transaction has ended"));
     if (feeding.getStore()?.transaction === this) return call(this.handle); // the write that waits for it has the turn
+    const prefix = prefixOf(path);
+    const awaited = [this.#lastPlain];
+    for (const [upload, written] of this.#uploads) {
+      if (written.startsWith(prefix) || prefix.startsWith(written)) awaited.push(upload);
+    }
+    const turn = Promise.all(awaited);
+    const read = turn.then(() => call(this.handle));
     const before = this.#last;
-    const read = before.then(() => call(this.handle));
-    this.#last = read.catch(() => before);
+    this.#lastPlain = read.catch(() => turn);
+    this.#last = this.#lastPlain.finally(() => before);
     this.#last.catch(() => {}); // the transaction reports it
     return read;
   }
@@ -197,9 +226,10 @@ class Transaction extends Reader {
   /**
    * @param {string} path
    * @param {() => Promise<unknown>} add
+   * @param {boolean} [hasSource]
    * @returns {Promise<void>}
    */
-  #edit(path, add) {
+  #edit(path, add, hasSource) {
     if (!this.#open) return Promise.reject(aboutPath(closed("the transaction has ended"), path));
     const fed = feeding.getStore();
     if (fed?.transaction === this) delete fed.transaction; // its later reads must see this edit
@@ -213,7 +243,25 @@ class Transaction extends Reader {
     });
     added.catch(() => {}); // the transaction reports it, also if nobody awaits the edit
     this.#last = added;
+    if (hasSource && typeof path === "string") {
+      this.#uploads.set(added, prefixOf(path));
+      added.then(() => this.#uploads.delete(added), () => {});
+    } else {
+      this.#lastPlain = added;
+    }
     return added;
+  }
+
+  /**
+   * Refuses a source that another try has read, since what is left of it would pass for the whole file.
+   * @param {api.Pieces} source
+   */
+  #take(source) {
+    if (!this.#takenBy || Array.isArray(source)) return;
+    if ((this.#takenBy.get(source) ?? this) !== this) {
+      throw wrongValue("atomically tried again after a conflict, but an earlier try has read this source: make the source inside the function, or read it into a Buffer first");
+    }
+    this.#takenBy.set(source, this);
   }
 
   /** @type {api.Transaction["writeFile"]} */
@@ -224,6 +272,7 @@ class Transaction extends Reader {
       if (writeFlags(all.flag) & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file from it, and write it whole");
       const conditions = [writeFlags(all.flag), expectedOf(all)];
       all.signal?.throwIfAborted();
+      if (isPieces(data)) this.#take(data);
       const bytes = isPieces(data) ? undefined : bytesOf(data, all.encoding);
       if (bytes && bytes.length <= PIECE) return this.#writer.callOnPool(c.batch_write_file, this.handle, path, bytes, bytes.length, ...conditions);
       const stream = await outputAsync(c.batch_create_file, this.handle, path, ...conditions);
@@ -232,7 +281,7 @@ class Transaction extends Reader {
       /** @type {{transaction?: Transaction}} */
       const fed = { transaction: this };
       return feeding.run(fed, upload).finally(() => delete fed.transaction);
-    });
+    }, isPieces(data));
   }
 
   /** @type {api.Transaction["mkdir"]} */
@@ -272,8 +321,13 @@ class Transaction extends Reader {
 
   /** @type {api.Transaction["patch"]} */
   patch(path, patch, options) {
-    return this.#edit(path, () =>
-      withRequestAsync(patchText(patch), (given) => doneAsync(c.batch_patch, this.handle, path, given, expectedOf(options))));
+    try {
+      const request = patchText(patch); // now, since the caller may change the object before this edit's turn
+      const expected = expectedOf(options);
+      return this.#edit(path, () => withRequestAsync(request, (given) => doneAsync(c.batch_patch, this.handle, path, given, expected)));
+    } catch (error) {
+      return this.#edit(path, () => Promise.reject(error));
+    }
   }
 
   /** @type {api.Transaction["require"]} */

@@ -39,9 +39,10 @@ class View extends Reader {
   /**
    * @protected
    * @template T
+   * @param {string} _path
    * @param {(handle: number) => Promise<T>} call
    */
-  schedule(call) {
+  schedule(_path, call) {
     return this.track(call(this.live()));
   }
 
