@@ -63,6 +63,12 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 	if options != nil {
 		o = *options
 	}
+	if o.Merge { // it skips what is there already
+		err := CatchUp(ctx, db)
+		if err != nil {
+			return new(CopyReport), err
+		}
+	}
 	source = source.WithContext(ctx)
 	jobs := make([]copyJob, len(pairs))
 	for i, pair := range pairs {

@@ -62,6 +62,10 @@ func (h *Handler) restoreDeleted(ctx context.Context, in *RestoreDeletedRequest)
 	if err := mayWrite(ctx); err != nil {
 		return err
 	}
+	err := history.CatchUp(ctx, h.db) // a path that exists is left as it is
+	if err != nil {
+		return err
+	}
 	scope, err := h.deletionScope(ctx)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/history"
 )
 
 // MoveRequest says what to move, and where to.
@@ -85,7 +86,7 @@ func (h *Handler) makeDirectory(w http.ResponseWriter, r *http.Request) {
 	var record stardust.Record
 	var made bool
 	if err == nil {
-		record, made, err = h.now(ctx).MakeDirectories(grant.From(ctx).Path(r.PathValue("path")))
+		record, made, err = h.makeDirectories(ctx, grant.From(ctx).Path(r.PathValue("path")))
 	}
 	if err != nil {
 		writeProblem(w, r, err)
@@ -96,6 +97,18 @@ func (h *Handler) makeDirectory(w http.ResponseWriter, r *http.Request) {
 		status = http.StatusCreated
 	}
 	writeValue(w, r, status, record)
+}
+
+func (h *Handler) makeDirectories(ctx context.Context, path string) (record stardust.Record, made bool, err error) {
+	record, made, err = h.now(ctx).MakeDirectories(path)
+	if made || err != nil {
+		return record, made, err
+	}
+	err = history.CatchUp(ctx, h.db) // another machine may just have removed it
+	if err != nil {
+		return record, false, err
+	}
+	return h.now(ctx).MakeDirectories(path)
 }
 
 func (h *Handler) move(ctx context.Context, in *MoveRequest) (record stardust.Record, err error) {

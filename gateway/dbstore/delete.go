@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -37,6 +38,19 @@ func (s *Store) DeleteVersioned(ctx context.Context, path objectstore.Path, etag
 
 // remove deletes an object and returns its entity.
 func (s *Store) remove(ctx context.Context, path objectstore.Path, etag string) (int64, error) {
+	entity, err := s.removeKnown(ctx, path, etag)
+	if !errors.Is(classify(err), objectstore.ErrNotFound) && !errors.Is(err, objectstore.ErrPrecondition) {
+		return entity, err
+	}
+	err = history.CatchUp(ctx, s.db) // another machine may just have written it
+	if err != nil {
+		return 0, err
+	}
+	return s.removeKnown(ctx, path, etag)
+}
+
+// removeKnown is remove for an object that this replica has.
+func (s *Store) removeKnown(ctx context.Context, path objectstore.Path, etag string) (int64, error) {
 	if err := check(ctx, path); err != nil {
 		return 0, err
 	}

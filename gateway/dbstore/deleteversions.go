@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -21,6 +22,13 @@ var _ objectstore.VersionDeleter = (*Store)(nil)
 // A delete marker goes only as the latest version, or with the version before it.
 func (s *Store) DeleteVersions(ctx context.Context, versions map[objectstore.Path][]string) map[objectstore.Path]error {
 	failures := make(map[objectstore.Path]error)
+	err := history.CatchUp(ctx, s.db) // an unknown version counts as deleted
+	if err != nil {
+		for path := range versions {
+			failures[path] = s.fail(objectstore.OpDelete, path, err)
+		}
+		return failures
+	}
 	var marks []stardust.VersionMark
 	var marked []objectstore.Path
 	s.retiring.Lock()
@@ -153,6 +161,12 @@ func (s *Store) VersionsToDelete(ctx context.Context, path objectstore.Path, ids
 	s.retiring.Lock()
 	defer s.retiring.Unlock()
 	list, err := s.named(ctx, path, ids)
+	if len(list) < len(ids) { // another machine may just have written one
+		err = history.CatchUp(ctx, s.db)
+		if err == nil {
+			list, err = s.named(ctx, path, ids)
+		}
+	}
 	if err != nil && !errors.Is(err, objectstore.ErrNotFound) {
 		return nil, s.fail(objectstore.OpVersions, path, err)
 	}

@@ -61,6 +61,14 @@ func (x deletes) matching(store objectstore.Store, path objectstore.Path, c dele
 		return unimplemented("If-Match")
 	}
 	etag, err := x.compare(path, c)
+	_, isDatabase := x.bucket.store.(MarkerStore)
+	if isDatabase && errors.Is(err, objectstore.ErrNotFound) {
+		// A replica's reads may lag, but its deletes do not. This one matches no object.
+		err = conditional.DeleteMatching(x.r.Context(), path, "none")
+		if errors.Is(err, objectstore.ErrPrecondition) {
+			etag, err = x.compare(path, c)
+		}
+	}
 	if err == nil {
 		err = conditional.DeleteMatching(x.r.Context(), path, etag)
 	}
