@@ -86,6 +86,7 @@ func (h *Handler) addResumable(area *staging.Area) error {
 				writeProblem(w, r, newProblem(stardust.StatusNotFound, "", staging.ErrNotFound.Error(), http.StatusNotFound))
 				return
 			}
+			r = withWritten(r)
 			answer := &tusAnswer{ResponseWriter: w, r: r, area: area}
 			defer answer.end()
 			if r.PathValue("id") != "" {

@@ -358,3 +358,34 @@ func TestAnEmptyUploadIsAnEmptyFile(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
+
+func TestTheAnswerOfAnUploadNamesItsOwnVersion(t *testing.T) {
+	db := openDB(t)
+	base := serve(t, api.New(db, &api.Options{Uploads: filepath.Join(t.TempDir(), "uploads")}), nil)
+	ctx, stop := context.WithCancel(t.Context())
+	var other sync.WaitGroup
+	defer other.Wait()
+	defer stop()
+	other.Go(func() {
+		for i := 0; ctx.Err() == nil; i++ {
+			_, _ = db.Tree().Put("a", strings.NewReader("other "+strconv.Itoa(i)), nil) // it only interferes
+		}
+	})
+	for i := range 30 {
+		content := "mine " + strconv.Itoa(i)
+		resp, text := tus(t, "PATCH", begin(t, base, "a", len(content), nil), addition(0), strings.NewReader(content))
+		revision, err := strconv.ParseInt(resp.Header.Get("Stardust-Revision"), 10, 64)
+		if err != nil {
+			t.Fatalf("%s %s: %v", resp.Status, text, err)
+		}
+		then, err := db.AsOf(revision)
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := stardust.Digest(sha256.Sum256([]byte(content)))
+		record, err := then.Tree().Resolve("a")
+		if err != nil || record.Digest != want || resp.Header.Get("ETag") != `"`+want.String()+`"` {
+			t.Fatalf("upload %d: the answer %v names %+v, %v", i, resp.Header, record, err)
+		}
+	}
+}

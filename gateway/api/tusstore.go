@@ -124,15 +124,24 @@ func (s *tusStore) AsTerminatableUpload(u handler.Upload) handler.TerminatableUp
 	return u.(*tusUpload) // the store makes no others
 }
 
+type writtenKey struct{}
+
+// withWritten gives a request a place for the version that it writes. The path may have another
+// writer's version by the time of the answer.
+func withWritten(r *http.Request) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), writtenKey{}, new(stardust.Record)))
+}
+
+// writtenBy returns that place.
+func writtenBy(ctx context.Context) *stardust.Record {
+	return ctx.Value(writtenKey{}).(*stardust.Record) // every request of the protocol has it
+}
+
 // tell adds information about the stored file to the final response.
 func (s *tusStore) tell(event handler.HookEvent) (handler.HTTPResponse, error) {
-	path, err := tusPath(event.Context, event.Upload.MetaData)
-	if err != nil {
-		return handler.HTTPResponse{}, tusError(event.Context, err)
-	}
-	record, err := s.h.now(event.Context).Resolve(path)
-	if err != nil {
-		return handler.HTTPResponse{}, nil // somebody has moved it already
+	record := writtenBy(event.Context)
+	if record.Entity == 0 {
+		return handler.HTTPResponse{}, nil // an earlier request stored it
 	}
 	return tusHeader("ETag", etag(record.Digest)).MergeWith(tusHeader("Stardust-Revision", revisionHeader(record.Revision))), nil
 }
@@ -190,7 +199,7 @@ func (u *tusUpload) FinishUpload(ctx context.Context) error {
 			}
 		}
 		if err == nil {
-			_, err = tree.Put(whole.Path, from, options)
+			*writtenBy(ctx), err = tree.Put(whole.Path, from, options)
 		}
 		return tusCondition(whole, err)
 	})
