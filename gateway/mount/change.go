@@ -252,6 +252,28 @@ func (v *view) forget(entity int64) {
 	}
 }
 
+// drafted returns the file of a name if the database lacks it or its latest content, or nil.
+func (v *view) drafted(parent int64, name string) *file {
+	f := v.waiting(parent, name)
+	if f != nil {
+		return f
+	}
+	record, err := v.tree.Lookup(parent, name)
+	if err != nil {
+		return nil
+	}
+	f = v.openFile(record.Entity)
+	if f == nil {
+		return nil
+	}
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	if !f.written {
+		return nil
+	}
+	return f
+}
+
 // Rename implements fs.NodeRenamer.
 func (d *directory) Rename(ctx context.Context, local string, newParent fs.InodeEmbedder, newLocal string, flags uint32) syscall.Errno {
 	to, ok := newParent.(*directory)
@@ -269,7 +291,7 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 	if errno != 0 {
 		return errno
 	}
-	if f := d.view.waiting(d.entity, name); f != nil {
+	if f := d.view.drafted(d.entity, name); f != nil {
 		// Commit it under its original name first, then rename it.
 		commit := f.commit // what replaces a file is whole, also after a crash
 		if _, err := d.view.tree.Lookup(to.entity, newName); errnoOf(err) == syscall.ENOENT {

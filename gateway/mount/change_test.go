@@ -18,3 +18,22 @@ func TestTheTopDirectoryRefusesAModeThatItCannotKeep(t *testing.T) {
 		t.Errorf("chmod to the mode that it has: %v", err)
 	}
 }
+
+func TestARenameCommitsTheDraftOfAFileThatTheDatabaseHas(t *testing.T) {
+	f := mounted(t, nil)
+	f.sh("echo old >taken")
+	for _, target := range []string{"taken", "free"} {
+		f.sh("echo junk >temp")
+		temp, err := os.Create(f.path("temp"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = temp.WriteString("new")
+		err = errors.Join(err, os.Rename(f.path("temp"), f.path(target)))
+		got := f.content(target)
+		err = errors.Join(err, temp.Close())
+		if err != nil || got != "new" {
+			t.Errorf("before the close, the database has %q at %s; %v", got, target, err)
+		}
+	}
+}

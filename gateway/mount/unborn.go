@@ -104,7 +104,7 @@ func (f *file) bear(digest *stardust.Digest) error {
 const largeFile = 64 << 20
 
 // commitName is commit for a request during which the kernel lets nobody list the directory. Of
-// a large file it commits only the name, as an empty file.
+// a large file it commits only the name, as an empty file, if the database lacks it.
 func (f *file) commitName(request context.Context) error {
 	if f.stat().size < largeFile {
 		return f.commit(request)
