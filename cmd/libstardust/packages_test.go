@@ -189,8 +189,9 @@ func (l *library) testDataTools(t *testing.T) {
 	env := append(elsewhere(t), "PYTHONPATH="+filepath.Join(dir, "site"), "PYTHONDONTWRITEBYTECODE=1")
 	wheel := only(t, pack(t, "python", l.installed("lib/libstardust.so.1")), "*.whl")
 	runIn(t, dir, env, python, "-m", "pip", "install", "--target", "site", wheel)
-	run(t, "cp", filepath.Join("..", "..", "bindings", "python", "test_fsspec.py"), dir) // away from the source of the package
-	run(t, "cp", filepath.Join("..", "..", "bindings", "python", "test_gunicorn.py"), dir)
+	for _, name := range []string{"conftest.py", "test_fsspec.py", "test_fsspec_tools.py", "test_fsspec_transactions.py", "test_gunicorn.py"} {
+		run(t, "cp", filepath.Join("..", "..", "bindings", "python", name), dir) // away from the source of the package
+	}
 	t.Log(runIn(t, dir, env, python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--basetemp", filepath.Join(need.FastDir(t), "temp")))
 	write(t, filepath.Join(dir, "tables.py"), programAfter(t, "## fsspec", "python"))
 	if got := runIn(t, dir, env, python, "tables.py"); got != "3 [(6,)] 2\n" {

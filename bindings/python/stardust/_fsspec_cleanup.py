@@ -13,7 +13,7 @@ In both cases the file gets the same calls from the same method, while the same 
 handled. Only the callers differ, so no rule about the file or the exception can tell them apart.
 
 The callers matter only while an exception is handled that was not when the file was opened. Every other close
-stores. If one of the libraries changes, test_fsspec.py shows it: it has each case.
+stores. If one of the libraries changes, test_fsspec_tools.py shows it: it has each case.
 """
 
 from __future__ import annotations
