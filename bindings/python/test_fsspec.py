@@ -148,6 +148,10 @@ def test_a_revision_stays_the_same_in_a_copy_and_never_looks_empty(fs):
     (["/in/a", "/in/done/b"], ["/x", "/y/z"], "/x /y/z /in/sub/a"),
     (["/in/a", "/in/sub/a"], "/out/", None),
     (["/in/a", "/in/done/b"], ["/in/done/b", "/in/a"], None),
+    (["/in/a", "/in/sub"], ["/in/sub/a", "/older"], None),
+    (["/in/sub", "/in"], ["/in", "/older"], None),
+    (["/in/sub", "/in/a"], ["/older", "/in/sub/a"], "/in/sub/a /in/done/b /older/a"),
+    (["/in/a", "/in/done"], ["/in/done/a", "/older"], "/older/a /older/b /in/sub/a"),
     ("/in", "/in/sub", None),
 ])
 def test_a_move_loses_no_file(tmp_path, source, target, want):
@@ -245,6 +249,27 @@ def test_a_walk_and_a_glob_read_one_revision(fs, monkeypatch):
 
     monkeypatch.setattr(type(fs), "ls", disturbed)
     assert fs.glob("/*/*") == ["/a/1", "/a/2"]
+
+
+def test_a_copy_reads_one_revision(fs, monkeypatch):
+    fs.pipe({"table/1": b"old", "table/2": b"old", "table/3": b"old"})
+    cp_file = type(fs).cp_file
+
+    def disturbed(self, source, target):
+        cp_file(self, source, target)
+        if source == "/table/1":
+            fs.rm("table/2")
+            fs.pipe("table/3", b"new")
+
+    monkeypatch.setattr(type(fs), "cp_file", disturbed)
+    fs.cp("table", "copy", recursive=True)
+    assert fs.cat("copy/*") == {"/copy/1": b"old", "/copy/2": b"old", "/copy/3": b"old"}
+
+
+def test_a_copy_of_lists_may_copy_its_own_target(fs):
+    fs.pipe("a", b"a")
+    fs.cp(["a", "b"], ["/b", "/c"])
+    assert fs.cat("c") == b"a"
 
 
 def test_a_move_that_is_too_large_for_one_commit_is_several(fs, monkeypatch):

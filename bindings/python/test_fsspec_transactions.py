@@ -179,3 +179,21 @@ def test_a_transaction_removes_no_file_that_its_pattern_has_not_seen(fs):
         fs.rm("in/*")
         fsspec.filesystem("stardust", database="db").pipe("in/b", b"")
     assert fs.find("/") == ["/in/a", "/in/b"]
+
+
+def test_writes_after_a_failed_commit_are_stored_with_an_older_fsspec(fs, monkeypatch):
+    def complete(self, commit=True):  # as in fsspec 2025.10.0, where an error leaves the transaction open
+        while self.files:
+            file = self.files.popleft()
+            (file.commit if commit else file.discard)()
+        self.fs._intrans = False
+        self.fs._transaction = None
+        self.fs = None
+
+    monkeypatch.setattr(fsspec.transaction.Transaction, "complete", complete)
+    fs.pipe({"in/a/x": b"1", "in/x": b"2"})
+    with pytest.raises(ValueError), fs.transaction, fs.open("one", "wb") as one, fs.open("two", "wb"):
+        pytest.raises(ValueError, fs.mv, ["in/a/x", "in/x"], "out/")
+        one.write(b"the move failed")
+    fs.touch("later")
+    assert fs.find("/") == ["/in/a/x", "/in/x", "/later"]

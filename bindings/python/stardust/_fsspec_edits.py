@@ -241,8 +241,10 @@ class Edits(_Protocol):
             kinds = {source: self._names.info(source)["type"] for source, _ in pairs}
         _refuse_directories(kinds, recursive)
         moved: set[str] = set()
+        waiting = {source for source, target in pairs if source != target}
         for source, target in pairs:
-            self._move(source, kinds[source], target, maxdepth, moved)
+            waiting.discard(source)
+            self._move(source, kinds[source], target, maxdepth, moved, waiting)
 
     def _pairs(self, source: Any, target: Any, recursive: bool, maxdepth: int | None) -> list[tuple[str, str]]:
         """Returns what moves where. No source lies within another, unless the caller has listed them so."""
@@ -267,8 +269,11 @@ class Edits(_Protocol):
             return [(one, posixpath.join(to, posixpath.basename(one))) for one in outermost]
         return [(one, normalize(posixpath.join(to, posixpath.relpath(one, top)))) for one in outermost]
 
-    def _move(self, source: str, kind: str, target: str, depth: int | None, moved: set[str]) -> None:
-        """Renames a node, or merges a directory into the one that is there. moved has the targets so far."""
+    def _move(self, source: str, kind: str, target: str, depth: int | None, moved: set[str], waiting: set[str]) -> None:
+        """Renames a node, or merges a directory into the one that is there.
+
+        moved has the targets so far, and waiting the sources to come. No file in either may be replaced.
+        """
         self._make_room(steps=1, reads=1)
         if source == target:
             return
@@ -276,12 +281,13 @@ class Edits(_Protocol):
             raise invalid(f"mv: {source} cannot move into itself")
         if kind == "directory" and (depth is not None or self.isdir(target)):
             for child, its_kind in self._children(source) if depth != 0 else []:
-                self._move(child, its_kind, posixpath.join(target, posixpath.basename(child)), depth and depth - 1, moved)
+                self._move(child, its_kind, posixpath.join(target, posixpath.basename(child)), depth and depth - 1, moved, waiting)
             if depth != 0 and not self._children(source):
                 self.make_directory(target, parents=True, exist_ok=True)
                 self._remove(source, self.batch.rmdir)
             return
-        if not moved.isdisjoint([target, *_above(target)]) and self.isfile(target) or source in moved:
+        is_of_this_call = any(path in moved or path in waiting for path in [target, *_above(target)])
+        if is_of_this_call and self.isfile(target) or source in moved:
             raise invalid(f"mv: moving {source} to {target} would lose another file of the same call")
         self.make_directory(posixpath.dirname(target), parents=True, exist_ok=True)
         self._count += 1

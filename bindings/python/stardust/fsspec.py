@@ -103,7 +103,12 @@ class _Transaction(Transaction):  # type: ignore[misc]
         with self.lock:
             edits, self._edits, self._written = self._edits, None, {}
             with self._ending:
-                super().complete(commit)
+                try:
+                    while commit and self.files:
+                        self.files[0].commit()
+                        self.files.popleft()
+                finally:  # fsspec 2025.10.0 would stay in the transaction after a file's error, and store no later write
+                    super().complete(commit=False)
                 if commit and edits:
                     edits.batch.commit()
 
@@ -298,7 +303,8 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
                 edits = held.enter_context(self._in_transaction())
                 held.enter_context(edits.copying(path1, recursive, maxdepth))
             held.enter_context(self._kept_open())
-            AbstractFileSystem.copy(self._placing(path2, path1, self), path1, path2, recursive, maxdepth, *more, **options)
+            fixed = self if _copies_own_target(path1, path2) else held.enter_context(self._at_one_revision())
+            AbstractFileSystem.copy(fixed._placing(path2, path1, fixed), path1, path2, recursive, maxdepth, *more, **options)
 
     def cat(self, path: Any, recursive: bool = False, on_error: str = "raise", **options: Any) -> Any:
         if isinstance(path, str) and not has_magic(path) and not recursive:
@@ -392,7 +398,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         loan = self._borrow(writes)
         db, ended = loan.database, before_exit.watch(loan)
         try:
-            view = self._snapshot or (db if self._revision is None else _past(db, self._revision))
+            view = db if writes else self._snapshot or (db if self._revision is None else _past(db, self._revision))
             file: Any = open_file(view, path, mode, -1, None, None, None, after_close=ended)
         except BaseException:
             ended()
@@ -455,6 +461,11 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **_: object) -> None:
         """Renames files, and with recursive also directories, in one commit. They keep their attributes and history."""
         self._edit(lambda edits: edits.mv(path1, path2, recursive, maxdepth))
+
+
+def _copies_own_target(sources: Any, targets: Any) -> bool:
+    """Reports whether a copy of two lists reads what it writes, which no single revision has."""
+    return isinstance(sources, list) and isinstance(targets, list) and not set(normalize(sources)).isdisjoint(normalize(targets))
 
 
 def _past(db: Database, revision: int) -> Snapshot:
