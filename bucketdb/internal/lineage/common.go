@@ -5,12 +5,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // behindOrDiverged decides the case in which neither side is known to have been in the other's state.
@@ -88,18 +90,31 @@ func (c *comparison) lastCommon(ctx context.Context, rows replica.Reader) (commo
 		common.Transaction = max(common.Transaction, level.After.Transaction)
 		common.Payload = max(common.Payload, level.After.Payload)
 	}
-	for _, theirs := range []replica.Reader{rows, recordsOf(level), recordsOf(parted)} {
-		own := replica.RecordsOf(ctx, c.file, common.Transaction, c.local.Transaction)
-		err := replica.Join(own, replica.RecordsOf(ctx, theirs, common.Transaction, c.local.Transaction), func(a, b *replica.Record) {
-			if a != nil && b != nil && sameCommit(a.Bytes, b.Bytes) {
-				common.Transaction = a.ID
+	common.Transaction, err = c.lastAlike(ctx, common.Transaction, rows, recordsOf(level), recordsOf(parted))
+	return common, err
+}
+
+// lastAlike moves a common transaction forward by the records that the file and parts of the log have.
+// It stops where the two are seen to differ. A repair or a replay repeats a commit with its time, and
+// perhaps under its number, so a likeness after that proves nothing.
+func (c *comparison) lastAlike(ctx context.Context, common int64, parts ...replica.Reader) (int64, error) {
+	alike := []int64{common}
+	last := c.local.Transaction // that both can have had
+	for _, theirs := range parts {
+		err := replica.Join(replica.RecordsOf(ctx, c.file, common, last), replica.RecordsOf(ctx, theirs, common, last), func(a, b *replica.Record) {
+			switch {
+			case a == nil || b == nil || a.ID > last:
+			case sameCommit(a.Bytes, b.Bytes):
+				alike = append(alike, a.ID)
+			case !sameTime(a.Bytes, b.Bytes):
+				last = a.ID - 1
 			}
 		})
 		if err != nil {
 			return common, err
 		}
 	}
-	return common, nil
+	return slices.Max(slices.DeleteFunc(alike, func(id int64) bool { return id > last })), nil
 }
 
 // recordsOf returns the transactions of a batch, which a forget may have taken from the state.
@@ -113,14 +128,15 @@ func recordsOf(l *batchlog.Batch) replica.Reader {
 
 // sameCommit reports whether two records of one id are the same commit, of which either side may
 // have forgotten some facts. They have the same time, and no fact in which they contradict each
-// other. Clocks that stand still exist, so the time alone would not do.
+// other. Clocks that stand still exist, so the time alone would not do. What a repair has brought
+// back is another commit than the one that was lost.
 func sameCommit(a, b []byte) bool {
 	if bytes.Equal(a, b) {
 		return true
 	}
 	one, errOne := catalog.DecodeRecord(a)
 	other, errOther := catalog.DecodeRecord(b)
-	if errOne != nil || errOther != nil || !one.Time.Equal(other.Time) {
+	if errOne != nil || errOther != nil || !one.Time.Equal(other.Time) || isRescued(one) != isRescued(other) {
 		return false
 	}
 	type about struct {
@@ -140,6 +156,12 @@ func sameCommit(a, b []byte) bool {
 		shared = shared || both
 	}
 	return shared
+}
+
+func isRescued(t *catalog.Transaction) bool {
+	return slices.ContainsFunc(t.Facts, func(f catalog.Fact) bool {
+		return f.Entity == catalog.Root && f.Attribute == tree.AttributeRescuing && f.Value.Kind == catalog.JSON
+	})
 }
 
 // isExact reports whether the file is known not to have pushed any commit after a common one. Such

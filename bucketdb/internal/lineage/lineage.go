@@ -10,6 +10,7 @@
 //
 //   - A transaction stands for all rows that came before it. Two sides that have had the same
 //     transaction were equal when it was committed.
+//   - Two sides that differ in one transaction have no later one in common, however alike it looks.
 //   - A chunk or a payload stands only for itself. Two files may store the same one under the same
 //     number, after different ones.
 //   - A missing row is never proof. A side that has forgotten revision 12 may have had another 12.
