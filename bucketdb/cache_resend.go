@@ -25,6 +25,9 @@ type ResendReport struct {
 	// Conflicts are the lost changes that the latest revision does not have, since the bucket has a newer one there.
 	// The revisions that came back have them, unless the reason is [replay.ReasonPurged].
 	Conflicts []replay.Conflict
+	// Unsure are the destinations of imports in which a later import from further up left something unchanged. The
+	// history does not tell whether it excluded that. The latest revision assumes so, but loses no file for it.
+	Unsure []string
 
 	// The rest was not repeated. Forgotten has the bucket's revisions that the lost commits had
 	// forgotten, Purged the paths that they had purged, and Policies the retention policies that they had
@@ -143,6 +146,7 @@ func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s standing) (i
 	all.Commits += done.States
 	all.Replayed = all.Replayed || done.States > 0
 	all.Conflicts = append(all.Conflicts, done.Conflicts...)
+	all.Unsure = append(all.Unsure, done.Unsure...)
 	all.Forgotten = append(all.Forgotten, done.Forgotten...)
 	all.Purged = append(all.Purged, done.Purged...)
 	all.Policies = append(all.Policies, done.Policies...)

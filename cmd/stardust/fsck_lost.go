@@ -19,6 +19,10 @@ func (f *fsck) settleLost(ctx context.Context, e *env, cache *bucketdb.Cache, st
 	if f.mends {
 		report, err := cache.Resend(ctx, store)
 		f.resent = append(f.resent, report)
+		for _, path := range report.Unsure {
+			e.Warn("warning: a later import from further up may have excluded %s, so the repair went by the imports into that directory; "+
+				"back it up again, so that the latest revision is exact", ui.Quote(path))
+		}
 		if isForgotten(err) {
 			err = errors.New("some of their content is neither in the cache nor in the bucket; " +
 				"run the repair on the other machines, or a new backup of the same files, and then repair again")

@@ -9,7 +9,8 @@
 //   - A node is touched only if a lost commit changed its path, or a lost run has it in a destination.
 //   - There a lost state shows the files that it showed, under its own time, less what the bucket has purged since.
 //   - A lost state comes back once. The id of its run identifies it, and a commit without a run is given one.
-//   - A directory that a newer import has mirrored gets nothing from a lost one.
+//   - A directory that a newer import has mirrored gets nothing from a lost one. The destination of another
+//     import may have been excluded, so there an import counts only for what it changed (nested.go).
 //   - No lost import takes from the latest tree what the bucket has changed since its own last import.
 //
 // The steps are:

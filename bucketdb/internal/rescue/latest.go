@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"path"
 	"slices"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/tree"
@@ -24,8 +26,10 @@ type merger struct {
 	theirImports, ourImports map[string]*state
 	// theirMirrors is theirImports without the runs that only add.
 	theirMirrors map[string]*state
-	// rootAt returns the root of a revision of the bucket.
-	rootAt func(revision int64) (node, error)
+	// destinations are those of both sides' imports, sorted.
+	destinations []string
+	// rootAt returns the root of a revision of either side.
+	rootAt func(db *stardust.DB, revision int64) (node, error)
 }
 
 // returnToLatest commits the tree that is to be the latest, if a state was brought back.
@@ -60,8 +64,13 @@ func (r *rescuer) returnToLatest(ctx context.Context) error {
 }
 
 func (r *rescuer) newMerger(ctx context.Context) (*merger, error) {
-	rootAt := func(revision int64) (node, error) { return r.rootOf(ctx, r.bucket, revision) }
-	m := &merger{r, make(map[string]*state), make(map[string]*state), make(map[string]*state), rootAt}
+	rootAt := func(db *stardust.DB, revision int64) (node, error) {
+		if db == r.lost {
+			return r.rootOf(ctx, db, revision, r.ofBucket)
+		}
+		return r.rootOf(ctx, db, revision)
+	}
+	m := &merger{r, make(map[string]*state), make(map[string]*state), make(map[string]*state), nil, rootAt}
 	ours := make(map[string]bool)
 	for i := range r.states {
 		s := &r.states[i]
@@ -81,6 +90,8 @@ func (r *rescuer) newMerger(ctx context.Context) (*merger, error) {
 			noteImport(m.theirMirrors, s)
 		}
 	}
+	m.destinations = slices.AppendSeq(slices.Collect(maps.Keys(m.ourImports)), maps.Keys(m.theirImports))
+	slices.Sort(m.destinations)
 	return m, err
 }
 
@@ -170,11 +181,9 @@ func (m *merger) goalOf(at string, base, ours, theirs node) (goal, error) {
 	return whole(chosen), err
 }
 
-// choose returns ours or theirs. conflict says that a change of ours is left out, other than for a
-// later mirror.
-func (m *merger) choose(at string, base, ours, theirs node, same func(a, b node) (bool, error)) (chosen node, conflict bool, _ error) {
-	ourImport, theirImport := lastImport(m.ourImports, at), lastImport(m.theirImports, at)
-	theirMirror := lastImport(m.theirMirrors, at)
+// chooseBy is choose if the imports are known to have covered the path.
+func (m *merger) chooseBy(last imports, at string, base, ours, theirs node, same func(a, b node) (bool, error)) (chosen node, conflict bool, _ error) {
+	ourImport, theirImport, theirMirror := last.ours, last.theirs, last.theirMirror
 	if ourImport != nil && theirImport != nil {
 		if ourImport.time.After(theirImport.time) {
 			return m.chooseAfterImports(at, ourImport, theirImport, base, ours, theirs, same)
@@ -204,7 +213,7 @@ func (m *merger) chooseAfterImports(at string, ourImport, theirImport *state, ba
 	if err != nil || agree {
 		return theirs, false, err
 	}
-	imported, err := m.nodeAt(theirImport.revision, at)
+	imported, err := m.nodeAt(m.bucket, theirImport.revision, at)
 	if isForgotten(err) {
 		imported, err = base, nil // so any change of theirs counts as a newer one
 	}
@@ -224,9 +233,9 @@ func (m *merger) chooseAfterImports(at string, ourImport, theirImport *state, ba
 // mirrors reports whether an import has left nothing in its destination but what its sources had.
 func (s *state) mirrors() bool { return s.mark.Finished && !s.mark.Adds }
 
-// nodeAt returns what a revision of the bucket has at a path.
-func (m *merger) nodeAt(revision int64, at string) (node, error) {
-	root, err := m.rootAt(revision)
+// nodeAt returns what a revision of either side has at a path.
+func (m *merger) nodeAt(db *stardust.DB, revision int64, at string) (node, error) {
+	root, err := m.rootAt(db, revision)
 	if err != nil {
 		return node{}, err
 	}

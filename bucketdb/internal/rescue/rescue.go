@@ -26,6 +26,8 @@ type Report struct {
 	States, Incomplete int64
 	// Conflicts are the lost changes that the latest revision lacks, and the paths that the bucket has purged.
 	Conflicts []replay.Conflict
+	// Unsure are the destinations in which an import from further up was taken to have excluded something.
+	Unsure []string
 	// Forgotten has the bucket's revisions that the lost commits had forgotten, and Purged the paths that they had purged.
 	Forgotten []int64
 	Purged    []string
