@@ -195,6 +195,7 @@ func (r *revision) warn(db *stardust.DB, number int64, t *ui.Terminal) {
 	}
 	r.warnUnfinished(db, number, say)
 	r.warnRescued(db, number, say)
+	r.warnMissed(db, number, say)
 }
 
 // warnRescued says if a repair has brought a revision back, unless the command reads only where its run wrote.
@@ -205,10 +206,7 @@ func (r *revision) warnRescued(db *stardust.DB, number int64, say func(string, .
 	}
 	var destinations []string
 	for t := range db.Transactions(number) {
-		run := t.Run()
-		if run != nil {
-			destinations = run.Destinations
-		}
+		destinations = destinationsOf(&t)
 		break
 	}
 	outside := func(path string) bool {
