@@ -12,7 +12,7 @@ files() { # pattern of names
 }
 
 sources() {
-	files "$1" | grep -vE '(^|/)(e2e|tests?|testdata)/|(^|/)test_|[._]test\.' || true
+	files "$1" | grep -vE '(^|/)(e2e|tests?|testdata)/|(^|/)test_|(^|/)conftest\.py$|[._]test\.' || true
 }
 
 failed=0
