@@ -125,7 +125,7 @@ func (x *exchange) relayedFailure(err error) *Failure {
 // endpoint and the Upstream. The client has no part in that.
 func isAboutTheWay(refusal *objectstore.S3Error) bool {
 	switch refusal.Code {
-	case "IncompleteBody", "RequestTimeout", "XAmzContentSHA256Mismatch":
+	case s3err.IncompleteBody.Code(), s3err.RequestTimeout.Code(), s3err.ContentSHA256Mismatch.Code():
 		return true
 	}
 	return refusal.Status == http.StatusRequestTimeout
