@@ -29,8 +29,9 @@ func (r *revision) warnMissed(db *stardust.DB, number int64, say func(string, ..
 	}
 }
 
-// missedBy returns the newest revision that a repair has added after another, although it is no newer, and
-// that wrote to one of some paths. It returns zero if there is none, or if a newer import has replaced it.
+// missedBy returns the newest repaired revision whose files the given revision lacks. Such a revision has a higher
+// number but no later time, and wrote to one of the paths. It returns zero if there is none, or if a newer import
+// has replaced it.
 func missedBy(db *stardust.DB, number int64, paths []string) int64 {
 	when, _ := db.RevisionTime(number)
 	var missed stardust.Transaction

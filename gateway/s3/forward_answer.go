@@ -104,7 +104,7 @@ func (x forwards) renamed(answer []byte) rename.Result {
 // relayedFailure returns the Upstream's own refusal if that is what err says, and else nil.
 func (x *exchange) relayedFailure(err error) *Failure {
 	refusal, ok := errors.AsType[*objectstore.S3Error](err)
-	if !ok || x.upstream() == nil || errors.Is(err, retry.ErrAmbiguous) || x.status != 0 || isAboutTheWay(refusal) {
+	if !ok || x.upstream() == nil || errors.Is(err, retry.ErrAmbiguous) || x.status != 0 || isTransferFailure(refusal) {
 		return nil
 	}
 	for _, name := range [...]string{"Allow", "Retry-After", "X-Amz-Delete-Marker", "X-Amz-Version-Id"} {
@@ -121,9 +121,9 @@ func (x *exchange) relayedFailure(err error) *Failure {
 	return nil
 }
 
-// isAboutTheWay reports whether a refusal says that a request was late, cut or damaged between this
+// isTransferFailure reports whether a refusal says that a request was late, cut or damaged between this
 // endpoint and the Upstream. The client has no part in that.
-func isAboutTheWay(refusal *objectstore.S3Error) bool {
+func isTransferFailure(refusal *objectstore.S3Error) bool {
 	switch refusal.Code {
 	case s3err.IncompleteBody.Code(), s3err.RequestTimeout.Code(), s3err.ContentSHA256Mismatch.Code():
 		return true
