@@ -16,7 +16,7 @@ USER_TAGS  := $(patsubst -tags=%,%,$(lastword $(filter -tags=%,$(USER_FLAGS:--%=
 INLINED := std github.com/stardustdb/stardust/... github.com/ncruces/... github.com/klauspost/... golang.org/x/crypto/...
 QUICK   := -tags=invariants$(USER_TAGS:%=,%) '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
            $(INLINED:%=-gcflags=%=-dwarf=false) $(if $(filter linux/amd64 linux/arm64,$(lastword $(shell $(GO) version))),-buildmode=pie)
-CHECKS  := demo test ci planted deps lint unit race serial encrypted roles small
+CHECKS  := demo test test-platforms ci planted deps lint unit race serial encrypted roles small
 $(CHECKS): export GOFLAGS := $(USER_FLAGS) $(QUICK)
 $(CHECKS): export GORACE := atexit_sleep_ms=0
 

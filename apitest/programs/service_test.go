@@ -79,8 +79,10 @@ func TestAWaitEnds(t *testing.T) {
 	defer cancel()
 	_, canceled := history.Wait(ctx, db, 0, -1, nil)
 	_, future := history.Wait(t.Context(), db, 1, -1, nil)
-	time.AfterFunc(time.Millisecond, func() { _ = db.Close() })
+	ended := make(chan error, 1)
+	time.AfterFunc(time.Millisecond, func() { ended <- db.Close() })
 	_, closed := history.Wait(t.Context(), db, 0, -1, nil)
+	ok(t, <-ended)
 	if !errors.Is(canceled, stardust.StatusCanceled) || !errors.Is(future, stardust.StatusNotFound) || !errors.Is(closed, stardust.StatusClosed) {
 		t.Errorf("got %v; %v; %v", canceled, future, closed)
 	}

@@ -233,7 +233,7 @@ func TestTheDemoServesItsPage(t *testing.T) {
 		}
 	}
 	if address == "" {
-		t.Fatalf("it told no address, and ended with %d", <-ended)
+		t.Fatalf("it told no address, and ended with %d: %v", <-ended, lines.Err())
 	}
 	go func() { _, _ = io.Copy(io.Discard, said) }()
 	c := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {

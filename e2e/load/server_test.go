@@ -92,7 +92,7 @@ func serveBy(t *testing.T, cmd *exec.Cmd) *server {
 		}
 	}
 	if s.base == "" {
-		t.Fatalf("serve told no address: %v", s.cmd.Wait())
+		t.Fatalf("serve told no address: %v; %v", s.cmd.Wait(), lines.Err())
 	}
 	go func() { _, _ = io.Copy(&s.log, said) }() // until it ends
 	s.done.Go(s.watch)
