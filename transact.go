@@ -27,8 +27,9 @@ const RetryTimeout = 30 * time.Second
 const deadlineSkew = 100 * time.Millisecond
 
 // Atomically is [Tree.Transact] that calls fn again, with a new batch, when another writer has changed what
-// the batch depends on. So fn must have no other effects than its edits. The pauses between the calls
-// are random, and grow up to a tenth of a second.
+// the batch depends on. So fn must have no other effects than its edits, and must not use up a reader that
+// its next call needs: see [Batch.PutPublished]. The pauses between the calls are random, and grow up to a
+// tenth of a second.
 //
 // It returns the last conflict, of CodeStaleRevision, once the deadline of the tree's context has come. It
 // also returns one at once that no other writer can have caused.
