@@ -72,9 +72,9 @@ const maxRunPaths = 64
 // Run calls fn, and makes one run of the commits that it makes with the context that it is
 // given, as through [Tree.WithContext]. If fn returns nil, the run is marked as finished,
 // by a commit of its own unless an import's last one said so. [DB.Forget] counts finished
-// runs, and keeps only their last revisions. A run that changes nothing is recorded only if a
-// destination differs from what the last run of its series left, or the series has none. Imports make a run by themselves. Within another
-// run, Run only calls fn.
+// runs, and keeps only their last revisions. A run that changes nothing is recorded only if another job has
+// stored its files first: see docs/retention.md. Imports make a run by themselves. Within another run,
+// Run only calls fn.
 //
 // It returns fn's error; StatusInvalidArgument for a destination or file that is no path, or a bad Series; and
 // the errors of a commit. It is safe for concurrent use.

@@ -27,6 +27,8 @@ type Run struct {
 	addsTo  func(string) bool           // see AddsTo; may be nil
 	// idle has the Files to which a stepwise run has put what was there already.
 	idle tree.RunMark
+	// found has the entities of the nodes that its imports have found in their sources, until it commits.
+	found []int64
 }
 
 type runKey struct{}
@@ -62,6 +64,15 @@ func (r *Run) AddsTo(destinations func(path string) bool) {
 	r.addsTo = destinations
 }
 
+// Found says that a node is one of those that the run imports.
+func (r *Run) Found(entity int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mark.Commits == 0 {
+		r.found = append(r.found, entity)
+	}
+}
+
 // Announce makes a commit that only says that the run is under way.
 func (r *Run) Announce(ctx context.Context) error {
 	_, err := r.queue.Commit(context.WithValue(ctx, runKey{}, r), Write{Plan: func(p *Plan) error {
@@ -83,12 +94,12 @@ func (r *Run) Fail(n int64) {
 // up for none that was cut short, and adds no state to its series. No other write of the run may be under way.
 func (r *Run) Finish(ctx context.Context) (int64, error) {
 	r.mu.Lock()
-	mark, putIdly := r.mark, len(r.idle.Files) > 0
+	mark := r.mark
 	r.mu.Unlock()
-	if mark.Finished && !putIdly {
+	if mark.Finished {
 		return 0, nil
 	}
-	if mark.Commits == 0 || mark.Finished {
+	if mark.Commits == 0 {
 		needed := false
 		err := r.queue.catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
 			settles, errSettles := r.settles(v)
@@ -128,17 +139,22 @@ func (r *Run) settles(v *catalog.View) (bool, error) {
 func (r *Run) isDue(v *catalog.View) (bool, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.mark.Commits > 0 && r.mark.Series != "" {
-		return false, nil
+	slices.Sort(r.found)
+	brings := func(entity int64) bool {
+		_, found := slices.BinarySearch(r.found, entity)
+		return found
 	}
 	probe, due := r.mark, false
-	probe.Files = r.idle.Files
+	probe.Files = nil
+	if r.mark.Series != "" {
+		probe.Files = r.idle.Files
+	}
 	for _, path := range slices.Concat(probe.Destinations, probe.Files) {
 		isFile := slices.Contains(probe.Files, path)
 		if isFile && (slices.Contains(r.mark.Files, path) || len(r.mark.Files) == tree.MaxRunFiles) {
 			continue
 		}
-		lacks, err := probe.IsDue(v, path)
+		lacks, err := probe.IsDue(v, path, brings)
 		if err != nil {
 			return false, err
 		}

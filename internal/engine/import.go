@@ -57,6 +57,13 @@ func (t *ImportTarget) Outlast(ctx context.Context) (_ context.Context, stop fun
 	return t.engine.Outlast(ctx)
 }
 
+// Found tells the run of a node that the source has.
+func (t *ImportTarget) Found(entity int64) {
+	if !t.dry {
+		t.run.Found(entity)
+	}
+}
+
 // Ending lets the next commit finish the run.
 func (t *ImportTarget) Ending(failed int64) {
 	if !t.dry {
@@ -279,6 +286,7 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*importer.Item, gone 
 	}
 	for i, item := range items {
 		t.outcome(item, &brought[i], revision)
+		t.Found(item.Entity)
 	}
 	if apart {
 		return t.Remove(ctx, nodes)

@@ -90,6 +90,11 @@ func (r *Run) Follows(earlier *Run, path string) bool {
 	})
 }
 
+// Overlaps reports whether a run imports to a path, to a directory above it, or to one beneath it.
+func (r *Run) Overlaps(path string) bool {
+	return slices.ContainsFunc(r.Destinations, func(top string) bool { return isAtOrBeneath(path, top) || isAtOrBeneath(top, path) })
+}
+
 // paths returns all that a run imports or puts to.
 func (r *Run) paths() []string { return slices.Concat(r.Destinations, r.Files) }
 

@@ -10,33 +10,56 @@ import (
 )
 
 // IsDue reports whether a run that has changed nothing must be recorded all the same, for one of its
-// Destinations or Files. It must if its series has no run there, or if the last one left something else.
-// Another job has then stored the change first, and the series would lack that state.
-func (m *RunMark) IsDue(v *catalog.View, path string) (bool, error) {
+// Destinations or Files. It must if another job has stored its files first, so that its series would
+// lack that state. brings reports whether a node is one of the run's own.
+//
+// Other changes do not count, since each recorded run pushes an older one out of its series. Nor does
+// another host's job count for a run without a name: that host's copy would diverge from its bucket.
+func (m *RunMark) IsDue(v *catalog.View, path string, brings func(entity int64) bool) (bool, error) {
 	now, err := nodeAt(v, path)
 	if now == nil {
 		return false, err
 	}
-	name, since := runPrefix, now.Revision // no earlier put can have left this version
+	name := runPrefix
 	i := slices.Index(m.Destinations, path)
 	if i >= 0 {
-		name, since = m.Attributes()[i], 0
+		name = m.Attributes()[i]
+	} else {
+		brings = func(entity int64) bool { return entity == now.Entity }
 	}
-	last, err := m.lastOfSeries(v, name, since, path)
+	if m.Series == "" {
+		shares, err := m.sharesWithOwnHost(v, path)
+		if err != nil || !shares {
+			return false, err
+		}
+	}
+	last, err := m.lastOfSeries(v, name, path)
 	if err != nil || last == 0 {
 		return err == nil, err
 	}
-	return differs(v, last, path, now)
+	return differs(v, last, path, now, brings)
 }
 
-// lastOfSeries returns the last readable revision, from one on, that ends a run of the mark's series at a path, or zero.
-func (m *RunMark) lastOfSeries(v *catalog.View, name string, since int64, path string) (last int64, _ error) {
+// sharesWithOwnHost reports whether another job of the mark's host imports to a path, above it or beneath it.
+func (m *RunMark) sharesWithOwnHost(v *catalog.View, path string) (shares bool, _ error) {
+	var bad error
+	err := v.Notes(runPrefix, func(a *catalog.AttributeRow) bool {
+		var other RunMark
+		other, bad = ParseRunMark(a.Value)
+		shares = other.Host == m.Host && other.job().Overlaps(path) && !m.job().Follows(other.job(), path)
+		return bad == nil && !shares
+	})
+	return shares, cmp.Or(err, bad)
+}
+
+// lastOfSeries returns the last readable revision that ends a run of the mark's series at a path, or zero.
+func (m *RunMark) lastOfSeries(v *catalog.View, name, path string) (last int64, _ error) {
 	gaps, err := v.Gaps()
 	if err != nil {
 		return 0, err
 	}
 	var bad error
-	err = v.NoteValues(name, since, func(a *catalog.AttributeRow) bool {
+	err = v.NoteValues(name, func(a *catalog.AttributeRow) bool {
 		var other RunMark
 		other, bad = ParseRunMark(a.Value)
 		if other.Finished && !gaps.Has(a.Revision) && m.job().Follows(other.job(), path) {
@@ -67,26 +90,31 @@ func nodeAt(v *catalog.View, path string) (*catalog.Node, error) {
 	return &at.Node, nil
 }
 
-// differs reports whether anything at or beneath a path has changed since a revision. now is the node there.
-func differs(v *catalog.View, revision int64, path string, now *catalog.Node) (bool, error) {
+// differs reports whether a node at or beneath a path, of those that a run brings, had other content or
+// file metadata at a revision. now is the node at the path.
+func differs(v *catalog.View, revision int64, path string, now *catalog.Node, brings func(int64) bool) (changed bool, _ error) {
 	latest, errLatest := v.LastRevision()
 	then, errThen := nodeAt(v.At(revision), path)
-	if err := cmp.Or(errLatest, errThen); err != nil || then == nil {
-		return err == nil, err
-	}
-	// The root has no versions, so only this shows a change of its metadata.
-	was, errWas := FileAttribute(v.At(revision), then.Entity)
-	is, errIs := FileAttribute(v, now.Entity)
-	if err := cmp.Or(errWas, errIs); err != nil || !bytes.Equal(was, is) {
+	err := cmp.Or(errLatest, errThen)
+	if err != nil || then == nil {
 		return err == nil, err
 	}
 	side := func(at int64, top *catalog.Node) Side {
 		return Side{Read: func(fn func(*catalog.View) error) error { return fn(v.At(at)) }, At: at, Top: top}
 	}
-	changed := false
-	err := Compare(side(revision, then), side(latest, now), true, func(Pair) bool {
-		changed = true
-		return false
+	var errWas, errIs error
+	err = Compare(side(revision, then), side(latest, now), true, func(p Pair) bool {
+		if p.After == nil || !brings(p.After.Entity) {
+			return true
+		}
+		changed = p.Before == nil || p.Before.Digest != p.After.Digest
+		if !changed {
+			var was, is []byte
+			was, errWas = FileAttribute(v.At(revision), p.Before.Entity)
+			is, errIs = FileAttribute(v, p.After.Entity)
+			changed = !bytes.Equal(was, is)
+		}
+		return !changed && errWas == nil && errIs == nil
 	})
-	return changed, err
+	return changed, cmp.Or(err, errWas, errIs)
 }

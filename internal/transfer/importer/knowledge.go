@@ -157,6 +157,11 @@ func (im *importer) listed(at *pending, k *knowledge, whole bool) {
 			im.vanished(at, child)
 		}
 	}
+	for i, same := range k.same {
+		if same {
+			im.to.Found(k.entries[i].Entity)
+		}
+	}
 	w := im.index.writer
 	if w == nil {
 		return

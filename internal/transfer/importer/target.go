@@ -52,6 +52,8 @@ type Target interface {
 	// DescribeTop gives the import's own directory an item's attributes, with the next commit that
 	// changes anything, or else in Finish. A new time alone is no reason for a commit.
 	DescribeTop(item *Item)
+	// Found says that the source has a node which is in no Commit, since it is unchanged.
+	Found(entity int64)
 	// Ending says that the next commit is the import's last, unless an item of it is refused.
 	// So many things have failed until then.
 	Ending(failed int64)
