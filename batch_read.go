@@ -49,6 +49,10 @@ func (b *Batch) read(verb commit.Verb, path string, use func(*catalog.View, *com
 	err = b.beginReading()
 	if err == nil {
 		err = b.view.snapshot.read(func(view *catalog.View) error {
+			err := b.view.staging.CheckPurges(view, b.edits)
+			if err != nil {
+				return err
+			}
 			found, err := b.record(view, commit.Edit{Verb: verb, At: at})
 			if err == nil && found.Absent == nil {
 				found.Absent = use(view, &found)

@@ -19,22 +19,39 @@ const (
 )
 
 // CommitsAfter yields the commits after a revision, the oldest first, up to the one that was the latest when it
-// began. Those that did not change the scope have no changes. Of forgotten commits it yields what is left.
+// began, or when a purge overtook it. Those that did not change the scope have no changes. Of forgotten commits it yields what is left.
 //
 // It ends at the first error, which is one of [stardust.DB.Transactions] or [ChangesOf]. It is
 // safe for concurrent use.
 func CommitsAfter(ctx context.Context, db *stardust.DB, after int64, options *ChangesOptions) iter.Seq2[Commit, error] {
 	return func(yield func(Commit, error) bool) {
-		for t, err := range db.Transactions(after + 1) {
-			c := Commit{Transaction: t}
-			if err == nil {
-				c.Changes, err = ChangesOf(ctx, db, &t, options)
-			}
-			if !yield(c, err) || err != nil {
-				return
+		last := after
+		for again := true; again; {
+			again = false
+			purge, _ := db.LastPurge() // the transactions meet the same error
+			for t, err := range db.Transactions(last + 1) {
+				c := Commit{Transaction: t}
+				if err == nil {
+					c.Changes, err = ChangesOf(ctx, db, &t, options)
+				}
+				if err != nil && purgedSince(db, purge) {
+					again = true
+					break
+				}
+				if !yield(c, err) || err != nil {
+					return
+				}
+				last = t.ID
 			}
 		}
 	}
+}
+
+// purgedSince reports whether a purge has followed another. It may have taken nodes that a transaction
+// still names which was read before it.
+func purgedSince(db *stardust.DB, purge int64) bool {
+	latest, err := db.LastPurge()
+	return err == nil && latest != purge
 }
 
 // News is what [Wait] has found.

@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -58,6 +60,49 @@ func TestAReaderWaitsForTheChangesOfAWriter(t *testing.T) {
 	_, got = wait(t, reader, next, 0)
 	if got != "(created/b)(purge)" {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestAWaitOutlastsAnErase(t *testing.T) {
+	db, tree := openAt(t, newPath(t), nil)
+	first := write(t, tree, "/in/a", "one").Revision
+	write(t, tree, "/in/ada/album/photo", "text")
+	once := sync.OnceFunc(func() { erase(t, db, "/in/ada", nil) })
+	visible := func(stardust.Tree) (bool, error) { // it is asked once the commit has been read
+		once()
+		return true, nil
+	}
+	news, err := history.Wait(t.Context(), db, first, 0, &history.ChangesOptions{Scope: history.Scope{Path: "/in", Visible: visible}})
+	if err != nil || len(news.Commits) != 1 || news.Commits[0].Transaction.Purged() == 0 {
+		t.Errorf("got %+v, %v; want only the erase", news, err)
+	}
+}
+
+func TestOnlyAnEraseOfWhatItHasReadRepeatsATransaction(t *testing.T) {
+	for erased, want := range map[string]string{"/users/ada": "ben in 2", "/other": "adaben in 1"} {
+		db, tree := openAt(t, newPath(t), nil)
+		for _, path := range []string{"/users/ada", "/users/ben", "/other"} {
+			write(t, tree, path, strings.TrimPrefix(path, "/users/"))
+		}
+		runs, index := 0, ""
+		_, err := tree.Atomically(func(b *stardust.Batch) error {
+			runs++
+			index = ""
+			users, err := b.ReadDir("/users")
+			if runs == 1 {
+				erase(t, db, erased, nil)
+			}
+			for _, user := range users {
+				text, errRead := b.ReadFile("/users/" + user.Name())
+				index += string(text)
+				err = cmp.Or(err, errRead)
+			}
+			return err
+		})
+		got := fmt.Sprint(index, " in ", runs)
+		if err != nil || got != want {
+			t.Errorf("beside an erase of %s: %s, %v; want %s", erased, got, err, want)
+		}
 	}
 }
 

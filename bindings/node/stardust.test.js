@@ -455,6 +455,24 @@ withDatabase("a listing and a walk read one revision", async (db) => {
   assert.deepEqual([(await Readable.from(list).toArray()).length, (await Readable.from(walk).toArray()).length], [1499, 1500]);
 });
 
+withDatabase("a walk leaves out what is erased meanwhile, and what a subclass hides", async (db, directory) => {
+  await Promise.all(["/a/erased/x", "/a/kept"].map((path) => db.writeFile(path, "")));
+  const seen = [];
+  for await (const { path } of db.walk("/a")) {
+    if (seen.push(path) === 1) await db.erase(path);
+  }
+  assert.deepEqual(seen, ["/a/erased", "/a/kept"]);
+
+  class Hiding extends Database {
+    async *list(path) {
+      for await (const entry of super.list(path)) if (entry.name !== "kept") yield entry;
+    }
+  }
+  const hiding = new Hiding(join(directory, "db"), { readOnly: true });
+  assert.deepEqual(await hiding.readdir("/", { recursive: true }), ["a"]);
+  hiding.close();
+});
+
 withDatabase("no thread and no exit leaves a lock or a log", async (_, directory) => {
   const script = `
     const { Worker } = require("node:worker_threads");

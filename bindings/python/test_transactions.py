@@ -79,6 +79,14 @@ class Transactions(Case):
         self.db.rmtree("/d")
         self.assertEqual((len(list(listing)), len(next(walk)[1])), (1499, 1500))
 
+    def test_a_walk_leaves_out_what_is_erased_meanwhile(self):
+        self.db.write_text("/erased/x", "1")
+        self.db.write_text("/kept/x", "2")
+        walk = self.db.walk()
+        next(walk)
+        self.db.erase("/erased")
+        self.assertEqual(list(walk), [("/kept", [], ["x"])])
+
     def test_a_walk_follows_the_directories_that_its_caller_renames(self):
         self.db.write_text("/A/B/x", "1")
         seen = []

@@ -42,11 +42,12 @@ type Found struct {
 type Staging struct {
 	overlay *overlay
 	next    int64
+	checked int64 // the revision up to which no purge has changed a read
 }
 
 // NewStaging returns that of a revision.
 func NewStaging(revision int64) *Staging {
-	return &Staging{overlay: newOverlay(nil, revision+1), next: revision + 1}
+	return &Staging{overlay: newOverlay(nil, revision+1), next: revision + 1, checked: revision}
 }
 
 // Read answers a Stat or a List that follows some edits, and sets its Seen. The view must be of the
@@ -63,6 +64,30 @@ func (s *Staging) Read(v *catalog.View, edits []Edit, read *Edit, most int) (Fou
 	var found Found
 	found, read.Seen, err = p.read(read, most)
 	return found, err
+}
+
+// CheckPurges returns a refusal of reason Stale if a purge has changed what one of the reads among some edits
+// has found. A purge takes its files from the snapshot too. The view must be of the staging's revision.
+func (s *Staging) CheckPurges(v *catalog.View, edits []Edit) error {
+	purge, err := v.At(catalog.Live).Note(catalog.AttributePurge)
+	if err != nil || purge.Revision <= s.checked {
+		return err
+	}
+	s.checked = purge.Revision
+	again := NewStaging(s.overlay.firstNew - 1)
+	for i, read := range edits {
+		if read.Verb != Stat && read.Verb != List {
+			continue
+		}
+		_, err := again.Read(v, edits[:i], &read, MaxReads)
+		if err != nil {
+			return err
+		}
+		if read.Seen != edits[i].Seen {
+			return read.At.refuse(tree.Stale, "a purge has changed it since it was read; run the transaction again")
+		}
+	}
+	return nil
 }
 
 // Tree returns the staged tree. It is valid as long as the view of the last Read.

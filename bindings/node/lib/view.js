@@ -5,7 +5,7 @@
 
 const { integer, localPath, pageOf, text } = require("./arguments");
 const { doneAsync, output, outputAsync, valueOf, withRequest, withRequestAsync } = require("./calls");
-const { aboutPath } = require("./errors");
+const { StardustError, aboutPath } = require("./errors");
 const { c } = require("./library");
 const { Reader, entryOf, walk } = require("./reader");
 const { abortable, silentWatch, watched } = require("./watch");
@@ -14,6 +14,18 @@ const PAGE = 1000; // entries of a listing that one call fetches
 
 /** Releases the snapshot of a listing that was neither finished nor returned. To release one twice does no harm. */
 const abandoned = new FinalizationRegistry(c.snapshot_release);
+
+/**
+ * Yields the entries of a directory that a snapshot has listed. An erase takes it from the snapshot too.
+ * @param {AsyncIterable<api.Entry>} entries
+ */
+async function* unlessErased(entries) {
+  try {
+    yield* entries;
+  } catch (error) {
+    if (!(error instanceof StardustError) || error.status !== "not_found" || error.reason === "forgotten") throw error;
+  }
+}
 
 /** @implements {api.View} */
 class View extends Reader {
@@ -115,9 +127,13 @@ class View extends Reader {
 
   /** @type {api.View["walk"]} */
   async *walk(path = "/") {
+    if (this.list !== View.prototype.list) { // a snapshot would bypass that of a subclass
+      yield* walk(this, path);
+      return;
+    }
     const { view, release } = await this.#atOneRevision(path);
     try {
-      yield* walk(view, path);
+      yield* walk({ list: (directory) => directory === path ? view.list(path) : unlessErased(view.list(directory)) }, path);
     } finally {
       release();
     }

@@ -127,8 +127,13 @@ class Reader(Owner):
                 path = waiting.pop()
                 directories: list[str] = []
                 files: list[str] = []
-                for node in view.scandir(path):
-                    (files if node["kind"] == "file" else directories).append(node["name"])
+                try:
+                    for node in view.scandir(path):
+                        (files if node["kind"] == "file" else directories).append(node["name"])
+                except FileNotFoundError as error:
+                    if view is self or is_stale or getattr(error, "code", "") == "forgotten":
+                        raise
+                    continue  # an erase has taken it from the snapshot too
                 listed = set(directories)
                 yield path, directories, files
                 is_stale = not listed.issuperset(directories)
