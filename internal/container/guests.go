@@ -50,7 +50,19 @@ func (c *Container) Announce(address int64, admits Rank) (withdraw func(), err e
 	if system.Windows {
 		return nil, ErrNoGuests
 	}
-	return c.locks.borrow(admits.addressBytes() + address)
+	withdrawFirst, err := c.locks.borrow(admits.addressBytes() + address)
+	if err != nil || admits != RankAny {
+		return withdrawFirst, err
+	}
+	withdrawSecond, err := c.locks.borrow(RankShared.addressBytes() + address) // see SharesJobs
+	if err != nil {
+		withdrawFirst()
+		return nil, err
+	}
+	return func() {
+		withdrawSecond()
+		withdrawFirst()
+	}, nil
 }
 
 // Announced returns the address at which the file's writer accepts guests of a rank, if it does.
@@ -140,6 +152,15 @@ func TakeJob(path string, job Job) (end func() error, err error) {
 		return nil, errors.Join(err, l.Close())
 	}
 	return l.Close, nil
+}
+
+// SharesJobs reports whether the file at a path has a writer that accepts guests and knows of jobs. One of a
+// release up to 39de5140 may be a server without saying so. It announces itself only in the first range.
+func SharesJobs(path string) bool {
+	return !system.Windows && peek(path, func(l *locks) bool {
+		_, found := l.find(RankCommand.addressBytes(), 2*Addresses)
+		return found
+	})
 }
 
 // HasJob reports whether some process has a job for the file at a path.

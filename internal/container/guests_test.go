@@ -1,0 +1,29 @@
+package container
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
+)
+
+func TestAHolderOfAnEarlierReleaseSharesNoJobs(t *testing.T) {
+	need.NotOnWindows(t, need.NoGuests)
+	path := filepath.Join(t.TempDir(), "db")
+	c := openTest(t, path, Options{Create: true})
+	for _, rank := range []Rank{RankAny, RankCommand, RankShared} {
+		withdraw, err := c.Announce(7, rank)
+		if err != nil || !SharesJobs(path) {
+			t.Fatalf("a holder that admits rank %d shares no jobs: %v", rank, err)
+		}
+		withdraw()
+	}
+	withdraw, err := c.locks.borrow(RankAny.addressBytes() + 7) // as release 0.5 does
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer withdraw()
+	if SharesJobs(path) || !AcceptsGuests(path, RankShared) {
+		t.Error("a holder of release 0.5 must take guests, but no server")
+	}
+}
