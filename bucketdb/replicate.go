@@ -114,7 +114,7 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 	var collecting sync.Once
 	f := follower{db: db, options: r.options.Follow, persistent: true, confirms: true}
 	f.push = func(ctx context.Context, options *PushOptions) (*Report, error) {
-		report, err := r.push(ctx, db, options)
+		report, err := r.push(ctx, db, options, following.Err() != nil)
 		if err == nil && r.options.GCEvery > 0 {
 			collecting.Do(func() { work.Go(func() { r.collect(following, db) }) })
 		}
@@ -135,10 +135,14 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 	return errors.Join(err, unpushed)
 }
 
-// push is Push to a store that is opened anew after each failure.
-func (r *replication) push(ctx context.Context, db *stardust.DB, options *PushOptions) (*Report, error) {
+// push is Push to a store that is opened anew after each failure. So it is for the last push, which
+// must see what a restore would find.
+func (r *replication) push(ctx context.Context, db *stardust.DB, options *PushOptions, isLast bool) (*Report, error) {
 	r.pushing.Lock()
 	defer r.pushing.Unlock()
+	if isLast {
+		r.dropStore()
+	}
 	if r.store == nil {
 		store, end, err := r.connect(ctx, db, false)
 		if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/file"
 )
 
 // deployment is the file of a service, with its store.
@@ -281,6 +282,50 @@ func TestReplicateDoesNotEndWellWithABucketThatHasLostAPack(t *testing.T) {
 	})
 	if !errors.Is(err, ErrNotPushed) || !errors.Is(err, ErrDamaged) {
 		t.Errorf("it ended with %v", err)
+	}
+}
+
+func TestReplicateFollowsADirectoryThatIsReplaced(t *testing.T) {
+	need.NotOnWindows(t, need.OpenFilesStay)
+	for _, names := range [][]string{{"before", "after"}, {"before"}} {
+		writesAfter := len(names) > 1 // to a copy; otherwise the new directory is empty
+		directory := filepath.Join(need.FastDir(t), "bucket")
+		connect := func(context.Context, *stardust.DB, bool) (objectstore.Store, func() error, error) {
+			store, err := file.Open(directory, nil)
+			if err != nil {
+				return nil, nil, err
+			}
+			return store, store.Close, nil
+		}
+		d := newDeployment(t, nil)
+		pushed := make(chan int64, 100)
+		d.options.Follow.Status = func(s Status) {
+			if s.Report != nil && s.Err == nil {
+				pushed <- s.Pushed
+			}
+		}
+		err := Replicate(t.Context(), d.path, connect, func(context.Context) error {
+			db := openDB(t, d.path)
+			put(t, db, "before", []byte("before"))
+			for <-pushed == 0 {
+				continue
+			}
+			err := errors.Join(os.Rename(directory, directory+".old"), os.Mkdir(directory, 0o700))
+			if writesAfter {
+				err = errors.Join(err, os.CopyFS(directory, os.DirFS(directory+".old")))
+				put(t, db, "after", []byte("after"))
+			}
+			return errors.Join(err, db.Close())
+		}, &d.options)
+		if errors.Is(err, ErrNotPushed) && !writesAfter {
+			continue
+		}
+		store, end, errConnect := connect(t.Context(), nil, false)
+		if err != nil || errConnect != nil {
+			t.Fatal(err, errConnect)
+		}
+		newDeployment(t, store).mustServe(names...)
+		_ = end()
 	}
 }
 

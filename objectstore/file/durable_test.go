@@ -165,6 +165,26 @@ func TestDamagedAttributesAreAnErrorUntilRewritten(t *testing.T) {
 	}
 }
 
+func TestNoWriteGoesToADirectoryThatWasReplaced(t *testing.T) {
+	need.NotOnWindows(t, need.OpenFilesStay)
+	dir := filepath.Join(t.TempDir(), "store")
+	store, err := file.Open(dir, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	errMove := os.Rename(dir, dir+".old")
+	_, errMoved := store.Put(t.Context(), "moved", objectstore.Bytes(nil), nil)
+	err = errors.Join(errMove, errMoved, os.Mkdir(dir, 0o700))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = store.Put(t.Context(), "replaced", objectstore.Bytes(nil), nil)
+	if err == nil {
+		t.Error("a write was acknowledged that the directory lacks")
+	}
+}
+
 func TestClosedStoreSaysSo(t *testing.T) {
 	s, err := file.Open(t.TempDir(), nil)
 	if err != nil {

@@ -62,6 +62,9 @@ type condition struct {
 // commit makes t the object at path when the condition holds, or removes it.
 func (s *Store) commit(t *temp, path objectstore.Path, c condition, d details) (*objectstore.PutResult, error) {
 	defer s.removeTemp(t)
+	if s.isReplaced() {
+		return nil, errReplaced
+	}
 	d.ETag = t.etag
 	changed, err := s.commitLocked(t, path, c, d)
 	if err != nil {

@@ -113,6 +113,15 @@ func (s *Store) Close() error {
 // String returns the store's URL.
 func (s *Store) String() string { return "file://" + fileurl.Of(s.dir, "").Path }
 
+var errReplaced = errors.New("another directory has taken the place of the one that was opened, so a write would be lost; open the store again")
+
+// isReplaced reports whether the store's path leads to another directory by now, as after a mount.
+func (s *Store) isReplaced() bool {
+	opened, errOpened := s.root.Stat(".")
+	now, errNow := os.Stat(s.dir)
+	return errOpened == nil && errNow == nil && !os.SameFile(opened, now)
+}
+
 // removeOldTemps is best effort: the files do no harm but take space.
 func (s *Store) removeOldTemps() {
 	dir, err := s.root.Open(tempDir)
