@@ -18,6 +18,7 @@ import (
 
 	"github.com/stardustdb/stardust/gateway/internal/admission"
 	"github.com/stardustdb/stardust/gateway/internal/hostname"
+	"github.com/stardustdb/stardust/internal/spool"
 )
 
 const (
@@ -97,6 +98,7 @@ func NewServer(sites []*Site, options *ServerOptions) *Server {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	s.gate = admission.New(len(sites), o.Logger)
+	s.gate.SmallBody = spool.BlockSize
 	s.requests = make(chan struct{}, o.MaxRequests)
 	s.proxied = newQuota(o.MaxConnections)
 	s.open = slices.ContainsFunc(sites, func(site *Site) bool { return site.options.Accounts == nil })

@@ -44,6 +44,9 @@ const (
 
 // Gate admits the connections and requests of one server. It may be used concurrently.
 type Gate struct {
+	// SmallBody is the size in bytes below which a PUT opens no file. Set it before the server starts.
+	SmallBody int64
+
 	log *slog.Logger
 
 	pool           int // descriptors for admitted connections and their files
@@ -109,7 +112,7 @@ func (g *Gate) Admit(r *http.Request) (leave func(), reached Limit) {
 		return nil, reached
 	}
 	files := filesOf(r)
-	if files == 0 {
+	if files == 0 || r.Method == http.MethodPut && 0 < r.ContentLength && r.ContentLength < g.SmallBody {
 		return func() {}, None
 	}
 	g.mu.Lock()

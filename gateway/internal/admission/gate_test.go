@@ -103,6 +103,26 @@ func TestConnectionsAloneCannotStopUploads(t *testing.T) {
 	})
 }
 
+func TestSmallUploadsTakeNoDescriptor(t *testing.T) {
+	for size, want := range map[int]int{9: 39, 10: 5} {
+		inWorld(t, func(w *world) {
+			w.gate.SmallBody = 10
+			w.dial(w.gate.maxConnections)
+			admitted := 0
+			for range w.gate.maxConnections {
+				leave, _ := w.gate.Admit(&http.Request{Method: http.MethodPut, ContentLength: int64(size)})
+				if leave != nil {
+					defer leave()
+					admitted++
+				}
+			}
+			if admitted != want {
+				t.Errorf("%d uploads of %d bytes were admitted, want %d", admitted, size, want)
+			}
+		})
+	}
+}
+
 func TestAnIdleConnectionMakesRoomAfterAWhile(t *testing.T) {
 	inWorld(t, func(w *world) {
 		conns := w.dial(w.gate.maxConnections)
