@@ -197,3 +197,14 @@ def test_writes_after_a_failed_commit_are_stored_with_an_older_fsspec(fs, monkey
         one.write(b"the move failed")
     fs.touch("later")
     assert fs.find("/") == ["/in/a/x", "/in/x", "/later"]
+
+
+def test_a_transaction_moves_a_file_that_it_has_staged_through_a_url(fs):
+    for number in range(2):
+        fs.pipe("table/old", b"")
+        with fs.transaction:
+            fs.rm("table/old")
+            with fsspec.open("stardust://stage/new::db", "wb") as file:
+                file.write(b"%d" % number)
+            fs.mv("stage/*", "table/")
+        assert fs.cat(fs.find("/")) == {"/table/new": b"%d" % number}

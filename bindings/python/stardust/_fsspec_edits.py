@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import posixpath
+import threading
+import weakref
 from contextlib import contextmanager, suppress
 from glob import has_magic
 from shutil import copyfileobj
@@ -12,7 +14,7 @@ from fsspec import AbstractFileSystem  # type: ignore[import]
 
 from ._errors import invalid
 from ._fsspec_names import Names
-from ._snapshot import Snapshot
+from ._snapshot import Snapshot, View
 from ._transaction import Transaction
 
 # The steps of one commit of a single rm or mv, and the reads of any commit. Both are below the limits of a transaction.
@@ -31,6 +33,21 @@ def omit_only_missing(error: OSError) -> None:
     """fsspec's walk would also leave out, without a word, a directory that is damaged."""
     if not isinstance(error, FileNotFoundError):
         raise error
+
+
+class _Thread(threading.local):
+    def __init__(self) -> None:
+        self.reading: weakref.WeakSet[Edits] = weakref.WeakSet()  # the transactions that have taken their revision
+
+
+_thread = _Thread()
+
+
+def note_write_beside(database: View) -> None:
+    """Says that this thread writes outside its transactions, as through a URL. They must find that file, so they read no more."""
+    for edits in _thread.reading:
+        if edits._database is database:
+            edits._reads, edits._follows = _READS, True
 
 
 class _Protocol(AbstractFileSystem):  # type: ignore[misc]
@@ -59,6 +76,7 @@ class Edits(_Protocol):
         self._count = 0  # of edits
         self._edited = Names()
         self._snapshot: Snapshot | None = None  # see _unedited
+        self._follows = False  # see note_write_beside
 
     def close(self) -> None:
         if self._snapshot:
@@ -68,8 +86,11 @@ class Edits(_Protocol):
     def _names(self) -> AbstractFileSystem:
         return self if self._before is None else self._before
 
-    def _unedited(self) -> Snapshot:
+    def _unedited(self) -> View:
         """Returns the database as of the first look, which is also when the transaction takes its revision."""
+        if self._follows:
+            return self._database
+        _thread.reading.add(self)
         self._snapshot = self._snapshot or self._database.snapshot()
         return self._snapshot
 

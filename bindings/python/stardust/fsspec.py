@@ -30,7 +30,7 @@ from fsspec.utils import tokenize  # type: ignore[import]
 from ._database import Database
 from ._errors import invalid, read_only
 from ._file import Text, open_file
-from ._fsspec_edits import Edits, normalize, omit_only_missing
+from ._fsspec_edits import Edits, normalize, note_write_beside, omit_only_missing
 from ._fsspec_output import Output
 from ._lending import Loan, before_exit, borrow
 from ._opening import seconds
@@ -209,8 +209,12 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         if write and self._revision is not None:
             raise read_only("a file system with as_of cannot be written to")
         if isinstance(self._database, Database):
-            return Loan(self._database)
-        return borrow(self._database, write, self._options, self._lock_timeout, self._keep_open)
+            loan = Loan(self._database)
+        else:
+            loan = borrow(self._database, write, self._options, self._lock_timeout, self._keep_open)
+        if write and not self._intrans:
+            note_write_beside(loan.database)
+        return loan
 
     @contextmanager
     def _in_transaction(self) -> Iterator[Edits]:
