@@ -41,12 +41,14 @@ func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *M
 
 func (m *Mirror) newDir(name string) *local.Dir {
 	o := &m.options
-	dir := local.New(o.VFS, name, o.Clock, o.Logger, o.MaxIdleFiles, o.Verify)
+	m.guard.FS = o.VFS
+	dir := local.New(&m.guard, name, o.Clock, o.Logger, o.MaxIdleFiles, o.Verify)
 	dir.KeepsSums = o.StorePieceSums
 	watcher, watches := m.policy.(LocalWatcher)
 	dir.Installed = func(path objectstore.Path, size int64) {
 		m.keeper.drop(path)
 		m.dropped.remove(path)
+		m.learnFirstForm(path)
 		if watches {
 			watcher.Installed(path, size, Handle{m})
 		}
@@ -61,14 +63,14 @@ func (m *Mirror) newDir(name string) *local.Dir {
 }
 
 func (m *Mirror) newDrafts() *draft.Table {
-	var firstPartSize func(context.Context, objectstore.ObjectMeta) (int64, error)
+	var partSize func(context.Context, objectstore.ObjectMeta, int64) (int64, error)
 	if m.options.Verify || m.options.StreamMisses { // it costs a call that the RFC does not have
-		firstPartSize = func(ctx context.Context, object objectstore.ObjectMeta) (int64, error) {
-			return source.FirstPartSize(ctx, m.remote, object, m.options.StallTimeout)
+		partSize = func(ctx context.Context, object objectstore.ObjectMeta, number int64) (int64, error) {
+			return source.PartSize(ctx, m.remote, object, number, m.options.StallTimeout)
 		}
 	}
 	return draft.NewTable(draft.Config{
-		Inspector: m.options.Inspector, FirstPartSize: firstPartSize,
+		Inspector: m.options.Inspector, PartSize: partSize, Vouch: m.vouch,
 		Dir: m.local, Lines: m.ordering, Remote: m.witness, Clock: m.options.Clock,
 		Stage:     m.stageDraft,
 		NewRoom:   func() draft.Room { return &reservation{m: m} },

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"iter"
 
@@ -55,9 +56,9 @@ func (h Handle) ListRemote(ctx context.Context, options *objectstore.ListOptions
 // Stats returns what the mirror has done and is doing.
 func (h Handle) Stats() Stats { return h.m.stats() }
 
-// DiskErr returns [ErrDiskStalled] while the mirror goes around its disk (Options.DiskTimeout), and
-// else nil. It is cheap.
-func (h Handle) DiskErr() error { return h.m.local.Disk.Err() }
+// DiskErr returns [ErrDiskStalled] while the mirror goes around its disk (Options.DiskTimeout). It
+// returns another error while another mirror has taken its directory, and else nil. It is cheap.
+func (h Handle) DiskErr() error { return cmp.Or(h.m.local.Disk.Err(), h.m.guard.Err()) }
 
 // Warmth says which of the objects of Options.Retention are not local. It is cheap.
 func (h Handle) Warmth() Warmth { return h.m.keeper.warmth() }

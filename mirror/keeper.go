@@ -53,6 +53,8 @@ type absence struct {
 	awaited bool      // by the keeper
 	pauses  int       // so far
 	due     time.Time // of the next download
+	listed  bool
+	size    int64 // as it was listed
 }
 
 // clear takes the object out of its count.
@@ -76,6 +78,17 @@ func newKeeper(m *Mirror, retention Retention) *keeper {
 
 // note records that path is missing, if it is kept and not local.
 func (k *keeper) note(path objectstore.Path) { k.update(path, func(*absence) {}) }
+
+// expectsOther reports whether a missing object was listed with another size than an answer has.
+func (k *keeper) expectsOther(answer objectstore.ObjectMeta) bool {
+	if k == nil {
+		return false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	a := k.missing[answer.Path]
+	return a != nil && a.listed && a.size != answer.Size
+}
 
 // failed records that a copy of path could not be made.
 func (k *keeper) failed(path objectstore.Path, err error) {
@@ -222,7 +235,7 @@ func (k *keeper) list(ctx context.Context) (failed error) {
 				failed = err
 				break
 			}
-			k.note(object.Path)
+			k.update(object.Path, func(a *absence) { a.listed, a.size = true, object.Size })
 		}
 	}
 	return failed

@@ -42,11 +42,13 @@ type Mirror struct {
 	drafts    *draft.Table
 	reads     readCounts
 	dropped   pathSet // see discard
+	forms     etagForms
 	startup   local.StartupResult
 	uploads   uploads
 	counters  counters
 
 	lock       vfs.Lock
+	guard      local.Guard
 	savedIndex atomic.Uint64 // index.changes at the last save
 	stop       context.CancelFunc
 	background sync.WaitGroup

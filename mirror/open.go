@@ -60,6 +60,7 @@ func Open(ctx context.Context, dir string, remote objectstore.Store, policy Poli
 		}
 		return nil, invalid(err)
 	}
+	m.guard.Hold(m.lock)
 	rest, err := m.recover(ctx)
 	if err != nil {
 		m.local.Files.Close()

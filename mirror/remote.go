@@ -51,6 +51,7 @@ func (m *Mirror) listOnce(ctx context.Context, options objectstore.ListOptions, 
 			return source.ExplainStall(call, err)
 		}
 		call.Pause()
+		m.forms.learn(object.ETag)
 		if !see(object) {
 			break
 		}

@@ -217,3 +217,20 @@ func TestRefreshedMetadataOutlastsARestart(t *testing.T) {
 		}
 	})
 }
+
+func TestAnETagThatIsAnMD5BringsTheCheckBack(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.remote.body = func(_ call, result *objectstore.GetResult) { result.Meta.ETag = strings.Repeat("ab", 16) }
+		e.remote.anyETag = true
+		odd := []objectstore.Path{"a", "b", "c", "d", "e"}
+		for _, path := range append(odd, "sound", "x") {
+			e.store(path, "bytes")
+		}
+		e.fetch(odd...)
+		e.remote.body = nil
+		e.fetch("sound")
+		e.flipFirstByte(1)
+		e.fetch("x")
+		e.wantLocal("x", "bytes")
+	})
+}

@@ -12,8 +12,8 @@ import (
 // dirCheckInterval is how often a mirror looks whether its directory is still there.
 const dirCheckInterval = time.Second
 
-// watchDir makes the directory again whenever its LOCK is gone (Options.RecreateDir), until
-// ctx ends.
+// watchDir makes the directory again whenever its LOCK is gone or is another file
+// (Options.RecreateDir), until ctx ends.
 func (m *Mirror) watchDir(ctx context.Context) {
 	lost, logged := false, false
 	for m.options.Clock.Sleep(ctx, dirCheckInterval) == nil {
@@ -44,7 +44,7 @@ func (m *Mirror) lockIsGone() bool {
 // recreateDir replaces m.lock, which Close reads only after the background work has ended.
 func (m *Mirror) recreateDir() error {
 	m.local.Tally.Errors.Add(1)
-	defer m.local.ForgetVanished()
+	m.local.ForgetVanished() // first: with the lock, another mirror's files would pass for these
 	if err := m.local.FS.MkdirAll(m.local.Dir); err != nil {
 		return local.Fail("make the directory", "", err)
 	}
@@ -54,5 +54,6 @@ func (m *Mirror) recreateDir() error {
 	}
 	_ = m.lock.Close() // of a file that is gone
 	m.lock = lock
+	m.guard.Hold(lock)
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/sidecar"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -74,7 +75,20 @@ func (f *mirrorFlags) check() error {
 func (f *mirrorFlags) nested() bool {
 	l, _ := open.Locate(f.upstream, false) // opening it reports what is wrong
 	dir, _ := filepath.Abs(f.dir)
-	return l.Directory() != "" && lies(filepath.ToSlash(dir), filepath.ToSlash(l.Directory()))
+	inside := func(inner, outer string) bool { return lies(filepath.ToSlash(inner), filepath.ToSlash(outer)) }
+	return l.Directory() != "" && (inside(dir, l.Directory()) || inside(withoutLinks(dir), withoutLinks(l.Directory())))
+}
+
+// withoutLinks resolves the links in an absolute path, whose end need not exist.
+func withoutLinks(path string) string {
+	resolved, err := system.Resolve(path)
+	switch {
+	case err == nil:
+		return resolved
+	case filepath.Dir(path) == path:
+		return path
+	}
+	return filepath.Join(withoutLinks(filepath.Dir(path)), filepath.Base(path))
 }
 
 // maxDownloads bounds --downloads: each is a connection.

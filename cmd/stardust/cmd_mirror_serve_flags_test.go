@@ -79,6 +79,20 @@ func TestASidecarSaysAtItsStartIfCopiesAnswerInAnOutage(t *testing.T) {
 	}
 }
 
+func TestADirectoryInsideTheUpstreamIsRefusedThroughALink(t *testing.T) {
+	dir := upstreamDir(t, "object")
+	err := os.Symlink("up", filepath.Join(dir, "link"))
+	if err != nil {
+		t.Skip(err)
+	}
+	for _, flags := range []string{"--upstream ./up --dir link/new/m", "--upstream ./link --dir up/m"} {
+		_, _, stderr := stardustCommand(t, dir, strings.Fields("mirror warm "+flags)...)
+		if !strings.Contains(stderr, "would mirror itself") {
+			t.Errorf("%s: %q", flags, stderr)
+		}
+	}
+}
+
 func TestACommandMustNameTheRemoteOfARunningSidecar(t *testing.T) {
 	dir := upstreamDir(t, "dir/object")
 	s := serve(t, dir, "--upstream", "./up", "--identity", "s3://old")

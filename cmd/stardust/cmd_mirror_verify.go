@@ -37,14 +37,7 @@ func verifyMirror(ctx context.Context, e *env, m sidecar.Maintainer, repair, com
 	if compare {
 		check = m.(sidecar.Comparer).Compare
 	}
-	found, err := check(ctx, repair)
-	if err != nil {
-		return err
-	}
-	usage, err := m.Usage(ctx)
-	if err != nil {
-		return err
-	}
+	found, err := check(ctx, repair) // what was found counts after an error too
 	good, bad, repaired := found.Whole, int64(len(found.Damaged)), int64(0)
 	for _, damage := range found.Damaged {
 		e.Notice("damaged: %s", ui.Explain(open.AboutStore(damage.Path.String(), errors.New(damage.Reason))))
@@ -53,6 +46,13 @@ func verifyMirror(ctx context.Context, e *env, m sidecar.Maintainer, repair, com
 		} else if repair {
 			repaired++
 		}
+	}
+	if err != nil {
+		return err
+	}
+	usage, err := m.Usage(ctx)
+	if err != nil {
+		return err
 	}
 	startup := usage.Startup
 	dropped := int64(startup.Invalid + startup.Unreadable)

@@ -6,7 +6,6 @@ import (
 	"crypto/subtle"
 	"encoding/json"
 	"errors"
-	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
@@ -78,8 +77,8 @@ func ServeControl(ctx context.Context, m *mirror.Mirror, dir string, logger *slo
 	work.Go(func() { _ = server.Serve(listener) }) // until it is shut down
 	work.Go(func() {
 		for (mirror.SystemClock{}).Sleep(ctx, controlInterval) == nil {
-			if _, err := os.Stat(name); failed != nil || errors.Is(err, fs.ErrNotExist) {
-				failed = c.write(name)
+			if m.Handle().DiskErr() == nil && !c.isIn(name) { // the directory may be another mirror's
+				_ = c.write(name) // it is tried again
 			}
 		}
 	})
@@ -87,8 +86,16 @@ func ServeControl(ctx context.Context, m *mirror.Mirror, dir string, logger *slo
 		cancel()
 		_ = server.Close()
 		work.Wait()
-		_ = os.Remove(name) // one that stays is read only while LOCK is held
+		if c.isIn(name) {
+			_ = os.Remove(name) // one that stays is read only while LOCK is held
+		}
 	}
+}
+
+// isIn reports whether a file is this process's CONTROL.
+func (c control) isIn(name string) bool {
+	data, _ := os.ReadFile(name) // one that cannot be read is of no use
+	return strings.Contains(string(data), c.Token)
 }
 
 func (c control) write(name string) error {

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -22,7 +23,7 @@ func DialControl(dir string) (Maintainer, error) { return DialControlFor(dir, ""
 
 // DialControlFor is [DialControl] for a caller that expects the mirror of one remote. It fails with
 // [*mirror.InvalidConfig] if remote is neither the mirror's identity nor the name of its upstream.
-// It checks nothing if remote is empty, or if the process is of release 0.5 or earlier.
+// Their endpoints may differ. It checks nothing if remote is empty, or if the process is of release 0.5 or earlier.
 func DialControlFor(dir, remote string) (Maintainer, error) {
 	name := filepath.Join(dir, controlName)
 	data, err := os.ReadFile(name)
@@ -36,12 +37,20 @@ func DialControlFor(dir, remote string) (Maintainer, error) {
 	if address, err := netip.ParseAddrPort(c.Address); err != nil || !address.Addr().IsLoopback() {
 		return nil, fmt.Errorf("%s: %q is no loopback address", name, c.Address)
 	}
-	if remote != "" && len(c.Remotes) > 0 && !slices.Contains(c.Remotes, remoteName(remote)) {
+	isRemote := func(name string) bool { return withoutEndpoint(name) == withoutEndpoint(remoteName(remote)) }
+	if remote != "" && len(c.Remotes) > 0 && !slices.ContainsFunc(c.Remotes, isRemote) {
 		return nil, &mirror.InvalidConfig{Message: fmt.Sprintf(
 			"the directory mirrors %q, not %q; choose another directory, or give that identity if it is the same remote at another address",
 			c.Remotes[0], remoteName(remote))}
 	}
 	return controlClient{c}, nil
+}
+
+// withoutEndpoint returns the name of a remote without its server, which may have many names.
+func withoutEndpoint(name string) string {
+	name, _, _ = strings.Cut(name, "?endpoint=")
+	name, _, _ = strings.Cut(name, "&endpoint=")
+	return strings.TrimRight(name, "/")
 }
 
 type controlClient struct{ control }

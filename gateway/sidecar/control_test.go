@@ -1,6 +1,7 @@
 package sidecar
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -43,4 +44,35 @@ func TestARunningMirrorIsMaintainedByThoseWhoHaveItsToken(t *testing.T) {
 	if _, err := DialControl(o.Dir); err == nil {
 		t.Error("CONTROL is left")
 	}
+}
+
+func TestARunningMirrorIsReachedUnderAnyNameOfItsEndpoint(t *testing.T) {
+	o := mirroring(t, memory.New(nil), &mirror.KeepAll{WithoutWarming: true})
+	o.Mirror.Identity = "s3://data?endpoint=http://127.0.0.1:9000"
+	s, _, _ := serve(t, o)
+	defer ServeControl(t.Context(), s.Mirror(), o.Dir, slog.New(slog.DiscardHandler))()
+	for remote, same := range map[string]bool{
+		"s3://data?endpoint=http://localhost:9000":       true,
+		"s3://data/other?endpoint=http://127.0.0.1:9000": false,
+	} {
+		_, err := DialControlFor(o.Dir, remote)
+		if (err == nil) != same {
+			t.Errorf("%s: %v", remote, err)
+		}
+	}
+}
+
+func TestAComparisonGoesOnAfterADeniedObject(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.write("1 denied", 10)
+		s.write("2 stale", 10)
+		s.startKeepingAll()
+		s.write("2 stale", 20)
+		s.fail("denied", objectstore.ErrPermissionDenied)
+		v, err := maintainer{s.mirror}.Compare(s.Context(), true)
+		if !errors.Is(err, objectstore.ErrPermissionDenied) || len(v.Damaged) != 1 {
+			t.Errorf("%+v, %v", v, err)
+		}
+		s.read("2 stale")
+	})
 }

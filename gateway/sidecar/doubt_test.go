@@ -2,10 +2,14 @@ package sidecar
 
 import (
 	"cmp"
+	"crypto/md5"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
+	"path"
+	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -84,6 +88,35 @@ func TestADownloadThatArrivesWrongIsNotKept(t *testing.T) {
 		if !right || link.armed.Load() || s.Status().Counters.Hits != hits+1 {
 			t.Errorf("%s: right bytes %v, %+v", key, right, s.Status().Counters)
 		}
+	}
+}
+
+func TestUploadsWithUnevenPartsDoNotTurnTheChecksOff(t *testing.T) {
+	const size = 2000
+	data := noise.Bytes(1, size)
+	var damaged atomic.Bool
+	fake, _, _ := beforeFake(t, func(w http.ResponseWriter, r *http.Request) {
+		body, etag := slices.Clone(data), strings.Repeat("ab", md5.Size)+"-3"
+		part, _ := strconv.Atoi(r.URL.Query().Get("partNumber"))
+		if path.Base(r.URL.Path) == "plain" {
+			etag = fmt.Sprintf("%x", md5.Sum(data))
+			if !damaged.Swap(true) {
+				body[0] ^= 1
+			}
+		}
+		w.Header().Set("Etag", strconv.Quote(etag))
+		w.Header().Set("Content-Length", strconv.Itoa([]int{size, 800, 900, 300}[part]))
+		_, _ = w.Write(body) // a HEAD takes none
+	})
+	for _, key := range []objectstore.Path{"uneven1", "uneven2", "uneven3", "plain"} {
+		err := fake.sidecar.mirror.Handle().Fetch(key).Wait(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	got, _, err := objectstore.ReadAll(t.Context(), fake.sidecar.mirror, "plain")
+	if err != nil || !slices.Equal(got, data) {
+		t.Errorf("the damaged download was kept: %v", err)
 	}
 }
 

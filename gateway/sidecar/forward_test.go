@@ -30,6 +30,7 @@ type fakeBucket struct {
 	requests []string    // method, decoded URL, x-amz-copy-source and body
 	written  http.Header // of the last that was no HEAD
 	answer   http.HandlerFunc
+	sidecar  *Sidecar // in front of it
 }
 
 // beforeFake starts an anonymous sidecar in front of the prefix "in/" of a fakeBucket.
@@ -61,7 +62,7 @@ func beforeFake(t *testing.T, answer http.HandlerFunc) (*fakeBucket, *awss3.Clie
 	fake.take()
 	fake.mu.Lock()
 	defer fake.mu.Unlock()
-	fake.answer = answer
+	fake.answer, fake.sidecar = answer, s
 	return fake, client, endpoint
 }
 

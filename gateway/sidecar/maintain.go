@@ -1,6 +1,7 @@
 package sidecar
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +28,8 @@ type Maintainer interface {
 // A Comparer is a [Maintainer] that can compare copies with the upstream. Those of this package are.
 type Comparer interface {
 	// Compare is Verify that also reads every object from the upstream. A copy that differs, or whose
-	// object is gone, counts as damaged. An error of the upstream ends it.
+	// object is gone, counts as damaged. An error of the upstream ends it. If the upstream only refuses an
+	// object, it goes on, and returns the first refusal beside what it has found.
 	Compare(ctx context.Context, repair bool) (Verification, error)
 }
 
@@ -71,7 +73,7 @@ func (m maintainer) Compare(ctx context.Context, repair bool) (Verification, err
 }
 
 // tally counts the outcomes of the checks of copies, and with repair replaces the damaged ones.
-func (m maintainer) tally(ctx context.Context, checks iter.Seq2[objectstore.Path, error], repair bool) (v Verification, _ error) {
+func (m maintainer) tally(ctx context.Context, checks iter.Seq2[objectstore.Path, error], repair bool) (v Verification, refusal error) {
 	for path, err := range checks {
 		_, evicted := errors.AsType[*mirror.NotLocal](err)
 		_, local := errors.AsType[*mirror.Local](err)
@@ -81,6 +83,8 @@ func (m maintainer) tally(ctx context.Context, checks iter.Seq2[objectstore.Path
 		case err == nil:
 			v.Whole++
 		case evicted:
+		case !local && (errors.Is(err, objectstore.ErrPermissionDenied) || isUnmirrorable(err)):
+			refusal = cmp.Or(refusal, err)
 		case !local || errors.Is(err, mirror.ErrDiskStalled):
 			return v, err // it says nothing about the copy
 		default:
@@ -91,7 +95,7 @@ func (m maintainer) tally(ctx context.Context, checks iter.Seq2[objectstore.Path
 			v.Damaged = append(v.Damaged, damage)
 		}
 	}
-	return v, nil
+	return v, refusal
 }
 
 // replace downloads a damaged local copy again. The eviction must be over

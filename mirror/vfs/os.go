@@ -163,7 +163,18 @@ func (OS) Lock(name string) (Lock, error) {
 	if err != nil {
 		return nil, errors.Join(&fs.PathError{Op: "lock", Path: name, Err: err}, f.Close())
 	}
-	return &osLock{f}, nil
+	return &osLock{f, name, identify(f, name)}, nil
+}
+
+// identify describes an open file. It returns nil if the file system does not show it as the file of
+// its name.
+func identify(f *os.File, name string) fs.FileInfo {
+	opened, _ := f.Stat()     // nil is the same as no file
+	named, _ := os.Stat(name) // likewise
+	if !os.SameFile(opened, named) {
+		return nil
+	}
+	return opened
 }
 
 // isLocked reports whether a file is seen to be locked. It only reads, since a frozen disk holds
@@ -185,7 +196,16 @@ func isLocked(name string) bool {
 	return errors.Is(err, system.ErrLocked)
 }
 
-type osLock struct{ f *os.File }
+type osLock struct {
+	f    *os.File
+	name string
+	info fs.FileInfo // nil if files cannot be told apart
+}
+
+func (l *osLock) Replaced() bool {
+	now, err := os.Stat(l.name)
+	return err == nil && l.info != nil && !os.SameFile(l.info, now)
+}
 
 // maxLockContents bounds what Contents reads of a file that is not ours.
 const maxLockContents = 64 << 10

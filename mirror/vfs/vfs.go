@@ -100,6 +100,9 @@ type Allocator interface {
 }
 
 // A Lock is a file held exclusively. It may hold a few bytes.
+//
+// It may also have a method Replaced() bool, as that of [OS] has. That reports whether another file
+// has taken its name. It is called concurrently, and after Close too.
 type Lock interface {
 	// Contents returns the bytes in the file.
 	Contents() ([]byte, error)

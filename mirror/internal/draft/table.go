@@ -48,8 +48,10 @@ type Config struct {
 	Clock  local.Waiter
 
 	Inspector Inspector // may be nil
-	// FirstPartSize is source.FirstPartSize. It is nil if the ETags of uploads in parts are not checked.
-	FirstPartSize func(context.Context, objectstore.ObjectMeta) (int64, error)
+	// PartSize is source.PartSize. It is nil if the ETags of uploads in parts are not checked.
+	PartSize func(ctx context.Context, object objectstore.ObjectMeta, number int64) (int64, error)
+	// Vouch returns an error if an answer may not be the remote's. The download then starts over.
+	Vouch func(context.Context, objectstore.ObjectMeta) error
 
 	// Stage creates the file for an object of size bytes. The error is ErrNotKept, or that of the disk.
 	Stage   func(ctx context.Context, path objectstore.Path, size int64) (*local.Staged, error)

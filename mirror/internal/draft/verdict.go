@@ -26,7 +26,7 @@ import (
 // ETag is an MD5. So after such a doubt a download reads the object again.
 
 // maxFalseMD5s is by how many the ETags that were no MD5s may outnumber those that were, before a
-// remote's ETags are no longer checked.
+// mismatch raises no doubt. The ETags are still compared then, and the next match ends that.
 const maxFalseMD5s = 3
 
 // expectation is what the remote has said of an object's bytes.
@@ -54,7 +54,7 @@ func (d *Draft) expectation() expectation {
 	want.inspected = inspected
 	sum, count, inParts := strings.Cut(d.object.Meta.ETag, "-")
 	switch {
-	case !mayBeMD5(sum, d.object.Headers) || d.table.md5s.Load() <= -maxFalseMD5s:
+	case !mayBeMD5(sum, d.object.Headers):
 	case inParts:
 		want.parts, _ = strconv.ParseInt(count, 10, 16) // 0 if it is no number
 	default:
@@ -76,7 +76,7 @@ func mayBeMD5(etag string, headers objectstore.S3Headers) bool {
 }
 
 // Verify checks a complete draft. It reads the bytes that no feed has summed. The error is that of
-// [Draft.CheckCRC], a [DoubtError], or that of the disk or the remote.
+// [Draft.CheckCRC], another [StartOverError], a [DoubtError], or that of the disk or the remote.
 func (d *Draft) Verify(ctx context.Context) error {
 	if d.holds(func() bool { return d.content.verified }) {
 		return nil
@@ -93,6 +93,15 @@ func (d *Draft) Verify(ctx context.Context) error {
 
 func (d *Draft) checkWithoutCRC(ctx context.Context) error {
 	want := d.expectation()
+	if want.kind.Known() {
+		return nil
+	}
+	object, _ := d.Version()
+	object.Path = d.path
+	err := d.table.Vouch(ctx, object)
+	if err != nil {
+		return &StartOverError{Cause: err}
+	}
 	if want.inspected {
 		err := d.table.Inspector.Inspect(draftFile{d}, want.size)
 		switch {
@@ -103,7 +112,7 @@ func (d *Draft) checkWithoutCRC(ctx context.Context) error {
 		}
 	}
 	if want.parts > 0 {
-		return d.checkParts(ctx, want)
+		return d.checkParts(ctx, object, want)
 	}
 	return d.checkMD5(want)
 }
@@ -126,15 +135,13 @@ func (d *Draft) md5Of(bytes Span) ([]byte, error) {
 
 // checkParts compares the draft with the ETag of an upload in parts, if all but the last are as
 // large as the first.
-func (d *Draft) checkParts(ctx context.Context, want expectation) error {
-	if d.table.FirstPartSize == nil {
+func (d *Draft) checkParts(ctx context.Context, object objectstore.ObjectMeta, want expectation) error {
+	if d.table.PartSize == nil {
 		return nil
 	}
-	object, _ := d.Version()
-	object.Path = d.path
 	part, err := want.size, error(nil)
 	if want.parts > 1 {
-		part, err = d.table.FirstPartSize(ctx, object)
+		part, err = d.table.PartSize(ctx, object, 1)
 	}
 	if err != nil || part <= 0 || (want.size+part-1)/part != want.parts {
 		return err
@@ -147,11 +154,15 @@ func (d *Draft) checkParts(ctx context.Context, want expectation) error {
 		}
 		sums.Write(sum)
 	}
-	if !strings.EqualFold(fmt.Sprintf("%x-%d", sums.Sum(nil), want.parts), object.ETag) {
-		return d.doubt(ErrETag)
+	if d.table.accepts(fmt.Sprintf("%x-%d", sums.Sum(nil), want.parts), object.ETag) {
+		return nil
 	}
-	d.table.md5s.Add(1)
-	return nil
+	// Uneven parts explain the mismatch, and say nothing about the remote's other ETags.
+	last, err := d.table.PartSize(ctx, object, want.parts)
+	if err != nil || last > 0 && last != want.size-(want.parts-1)*part {
+		return err
+	}
+	return d.doubt(ErrETag)
 }
 
 // CheckCRC spoils a complete draft that does not have the remote's CRC, and returns a [StartOverError].
@@ -198,12 +209,24 @@ func (d *Draft) checkMD5(want expectation) error {
 		return err
 	}
 	sum := prefix.hash.Sum(nil)
-	if !strings.EqualFold(hex.EncodeToString(sum), want.md5) {
+	if !d.table.accepts(hex.EncodeToString(sum), want.md5) {
 		return &DoubtError{ErrETag, sum}
 	}
-	d.table.md5s.Add(1)
 	return nil
 }
 
+// accepts reports whether an ETag raises no doubt about the bytes that have a sum. It counts a match.
+func (t *Table) accepts(sum, etag string) bool {
+	if !strings.EqualFold(sum, etag) {
+		return t.md5s.Load() <= -maxFalseMD5s
+	}
+	t.md5s.Add(1)
+	return true
+}
+
 // NoteFalseMD5 records that an ETag has only looked like an MD5.
-func (t *Table) NoteFalseMD5() { t.md5s.Add(-1) }
+func (t *Table) NoteFalseMD5() {
+	if t.md5s.Add(-1) < -maxFalseMD5s {
+		t.md5s.Add(1) // downloads that ran at once must not need more matches
+	}
+}

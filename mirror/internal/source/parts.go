@@ -9,9 +9,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// FirstPartSize asks an S3 bucket for the size in bytes of the first part that an object was uploaded
-// in. It is zero if the remote does not say. The error is ErrReplaced, or one that may pass.
-func FirstPartSize(ctx context.Context, remote objectstore.Store, object objectstore.ObjectMeta, stall time.Duration) (int64, error) {
+// PartSize asks an S3 bucket for the size in bytes of a part that an object was uploaded in, counted
+// from one. It is zero if the remote does not say. The error is ErrReplaced, or one that may pass.
+func PartSize(ctx context.Context, remote objectstore.Store, object objectstore.ObjectMeta, number int64, stall time.Duration) (int64, error) {
 	bucket, ok := remote.(objectstore.S3Forwarder)
 	if !ok {
 		return 0, nil
@@ -20,7 +20,7 @@ func FirstPartSize(ctx context.Context, remote objectstore.Store, object objects
 	defer call.Stop()
 	_, prefix := bucket.S3Location()
 	answer, err := bucket.ForwardS3(call, &objectstore.S3Request{
-		Op: objectstore.OpHead, Method: "HEAD", Key: objectstore.Path(prefix) + object.Path, Query: "partNumber=1",
+		Op: objectstore.OpHead, Method: "HEAD", Key: objectstore.Path(prefix) + object.Path, Query: "partNumber=" + strconv.FormatInt(number, 10),
 		S3Verbatim: objectstore.S3Verbatim{Header: map[string][]string{"If-Match": {`"` + object.ETag + `"`}}},
 	})
 	switch {
