@@ -1,7 +1,6 @@
 package local
 
 import (
-	"fmt"
 	"io/fs"
 	"iter"
 	"sync/atomic"
@@ -9,8 +8,11 @@ import (
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
-// errTaken matches fs.ErrNotExist: this mirror's files are gone, whatever has their names now.
-var errTaken = fmt.Errorf("another mirror has taken the directory: %w", fs.ErrNotExist)
+// takenError matches fs.ErrNotExist: this mirror's files are gone, whatever has their names now.
+type takenError struct{}
+
+func (takenError) Error() string { return "another mirror has taken the directory" }
+func (takenError) Unwrap() error { return fs.ErrNotExist }
 
 // Guard is a file system that leaves a directory alone once its LOCK is another file than the locked
 // one. That happens if the directory is removed, and another mirror makes it again. It may be used
@@ -35,7 +37,7 @@ func (g *Guard) Hold(lock vfs.Lock) {
 // Err returns an error if the last call has found the directory taken. It does not ask the disk.
 func (g *Guard) Err() error {
 	if g.taken.Load() {
-		return errTaken
+		return takenError{}
 	}
 	return nil
 }
@@ -50,7 +52,7 @@ func (g *Guard) isTaken() bool {
 // Open implements vfs.FS.
 func (g *Guard) Open(name string) (vfs.File, error) {
 	if g.isTaken() {
-		return nil, errTaken
+		return nil, takenError{}
 	}
 	return g.FS.Open(name)
 }
@@ -58,7 +60,7 @@ func (g *Guard) Open(name string) (vfs.File, error) {
 // Create implements vfs.FS.
 func (g *Guard) Create(name string) (vfs.Writer, error) {
 	if g.isTaken() {
-		return nil, errTaken
+		return nil, takenError{}
 	}
 	return g.FS.Create(name)
 }
@@ -66,7 +68,7 @@ func (g *Guard) Create(name string) (vfs.Writer, error) {
 // Rename implements vfs.FS.
 func (g *Guard) Rename(from, to string) error {
 	if g.isTaken() {
-		return errTaken
+		return takenError{}
 	}
 	return g.FS.Rename(from, to)
 }
@@ -74,7 +76,7 @@ func (g *Guard) Rename(from, to string) error {
 // Remove implements vfs.FS.
 func (g *Guard) Remove(name string) error {
 	if g.isTaken() {
-		return errTaken
+		return takenError{}
 	}
 	return g.FS.Remove(name)
 }
@@ -82,7 +84,7 @@ func (g *Guard) Remove(name string) error {
 // List implements vfs.FS.
 func (g *Guard) List(dir string) iter.Seq2[vfs.DirEntry, error] {
 	if g.isTaken() {
-		return func(yield func(vfs.DirEntry, error) bool) { yield(vfs.DirEntry{}, errTaken) }
+		return func(yield func(vfs.DirEntry, error) bool) { yield(vfs.DirEntry{}, takenError{}) }
 	}
 	return g.FS.List(dir)
 }
