@@ -70,6 +70,8 @@ inDirectory("a guest erases a literal path", async (open, directory) => {
   await db.writeFile("/copy", "another user's");
   const [stay] = (await db.erase("/scan1.pdf", { dryRun: true })).stays;
   assert.deepEqual([stay.reason, stay.path, await isStored()], ["shared", "/copy", true]);
+  await assert.rejects(db.erase("/scan[1].pdf", true), { code: "ERR_INVALID_ARG_TYPE" });
+  await assert.rejects(db.changes(0, "/scan"), { code: "ERR_INVALID_ARG_TYPE" });
   assert.deepEqual((await db.erase("/scan[1].pdf")).stays, []);
   assert.deepEqual([await db.readdir(), await isStored()], [["copy", "scan1.pdf"], false]);
   await assert.rejects(db.erase("/scan[1].pdf"), { code: "ENOENT" });

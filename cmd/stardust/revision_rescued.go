@@ -9,13 +9,10 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// attributeRescued is set from the end of the first repair on; see docs/formats-catalog.md.
-const attributeRescued = "stardust/rescued"
-
 // warnMissed says if a time has selected a revision that was committed while an earlier one was lost, and so
 // lacks its files. Damage is the command's to find.
 func (r *revision) warnMissed(db *stardust.DB, number int64, say func(string, ...any)) {
-	repairs, _ := db.Replica().Note(context.Background(), attributeRescued, math.MaxInt64)
+	repairs, _ := db.Replica().Note(context.Background(), tree.AttributeRescued, math.MaxInt64)
 	if !r.set || repairs.Value == nil {
 		return
 	}

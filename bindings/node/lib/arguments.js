@@ -69,6 +69,16 @@ function writeFlags(flag = "w") {
 }
 
 /**
+ * Refuses what is no object of options. Destructuring would take true or a path for none.
+ * @template T
+ * @param {T} options
+ */
+function plainOptions(options) {
+  if (options !== undefined && typeof options !== "object") throw wrongType("options must be an object");
+  return options;
+}
+
+/**
  * Takes options, or an encoding in their place.
  * @template {api.ReadOptions} T
  * @param {BufferEncoding | T | null | undefined} options
@@ -130,4 +140,4 @@ function pageOf({ after = "", limit = Number.MAX_SAFE_INTEGER }) {
   return { after: text(after, "after"), limit: Number(integer(limit, "limit", 1)) };
 }
 
-module.exports = { bytesOf, expectedOf, int32, integer, isPieces, isStream, localPath, optionsOf, pageOf, patchText, revisionOf, text, writeFlags, wrongType, wrongValue };
+module.exports = { bytesOf, expectedOf, int32, integer, isPieces, isStream, localPath, optionsOf, pageOf, patchText, plainOptions, revisionOf, text, writeFlags, wrongType, wrongValue };

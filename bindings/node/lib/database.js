@@ -5,7 +5,7 @@
 /** @import * as api from "../stardust" */
 
 const { pipeline } = require("node:stream/promises");
-const { bytesOf, expectedOf, int32, integer, isPieces, localPath, optionsOf, patchText, revisionOf, text, writeFlags, wrongType, wrongValue } = require("./arguments");
+const { bytesOf, expectedOf, int32, integer, isPieces, localPath, optionsOf, patchText, plainOptions, revisionOf, text, writeFlags, wrongType, wrongValue } = require("./arguments");
 const { done, doneAsync, output, outputAsync, withRequest, withRequestAsync } = require("./calls");
 const { Owner, Stream } = require("./handles");
 const { Flag, c } = require("./library");
@@ -342,11 +342,12 @@ class Database extends View {
 
   /** @type {api.Database["erase"]} */
   async erase(path, options) {
-    return this.#change(path, () => this.#long(options, (writer, given) => writer.call(c.db_erase, writer.handle, path, given, 0)));
+    return this.#change(path, () => this.#long(plainOptions(options), (writer, given) => writer.call(c.db_erase, writer.handle, path, given, 0)));
   }
 
   /** @type {api.Database["changes"]} */
-  async changes(after, { path = "/", timeout, signal } = {}) {
+  async changes(after, options = {}) {
+    const { path = "/", timeout, signal } = plainOptions(options);
     const milliseconds = timeout === undefined ? -1 : integer(timeout, "timeout", 0);
     const values = [text(path, "path"), this.#revision(after), milliseconds, 0];
     const news = await this.#long({ signal }, (writer) => writer.call(c.db_changes, writer.handle, ...values));

@@ -16,7 +16,7 @@ import (
 
 // The notes that a rescue writes; see docs/formats-catalog.md.
 const (
-	noteRescued  = "stardust/rescued"
+	noteRescued  = tree.AttributeRescued
 	noteRescuing = tree.AttributeRescuing
 )
 
