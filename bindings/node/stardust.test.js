@@ -468,7 +468,7 @@ withDatabase("a walk leaves out what is erased meanwhile, and what a subclass hi
       for await (const entry of super.list(path)) if (entry.name !== "kept") yield entry;
     }
   }
-  const hiding = new Hiding(join(directory, "db"), { readOnly: true });
+  const hiding = new Hiding(join(directory, "db"), { readOnly: true, plugins: { objects: {} } });
   assert.deepEqual(await hiding.readdir("/", { recursive: true }), ["a"]);
   hiding.close();
 });
