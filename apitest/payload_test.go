@@ -31,6 +31,7 @@ const (
 // TestChunksDoNotDependOnTheSizesOfWrites uploads payloads of all sizes around
 // the limits of chunks and buffers in one write, in small ones, and by io.Copy.
 func TestChunksDoNotDependOnTheSizesOfWrites(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	whole, pieces, copied := openFast(t, withObjects()), openFast(t, withObjects()), openFast(t, withObjects())
 	for i, size := range []int{

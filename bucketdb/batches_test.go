@@ -64,6 +64,7 @@ func TestALongLogIsReadAheadAndAppliedInGroups(t *testing.T) {
 
 // Rows are read ahead for a commit of thousands, in the hope that files name them in order.
 func TestACloneOfManyFilesInAnyOrder(t *testing.T) {
+	need.SlowUnderWine(t)
 	store, db, files := newStore(), newDB(t), fstest.MapFS{}
 	for i := range 2500 {
 		files[fmt.Sprint("in/", i)] = &fstest.MapFile{Data: fmt.Append(nil, i)}

@@ -123,6 +123,7 @@ func TestACloneOfAnyRevision(t *testing.T) {
 // TestPartedHistoriesAreNamed writes to two replicas and pushes one. The other reports
 // where they diverged, and neither it nor the bucket changes.
 func TestPartedHistoriesAreNamed(t *testing.T) {
+	need.SlowUnderWine(t)
 	for name, part := range map[string]func(t *testing.T, one, other *stardust.DB, push func()) string{
 		"transactions": func(t *testing.T, one, other *stardust.DB, _ func()) string {
 			put(t, one, "mine", []byte("x"))

@@ -236,6 +236,7 @@ func TestAStoreThatLiesIsRefused(t *testing.T) {
 // TestEveryMissingOrDamagedObjectIsNamed deletes, truncates, alters and swaps each object
 // of a bucket. Clones fail, and a push can only append to what is intact.
 func TestEveryMissingOrDamagedObjectIsNamed(t *testing.T) {
+	need.SlowUnderWine(t)
 	store := newStore()
 	db := newDB(t)
 	fill(t, db)

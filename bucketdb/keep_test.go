@@ -158,6 +158,7 @@ func TestReadersOfOneChunkShareARequest(t *testing.T) {
 // TestContentStaysWithinItsBound checks that the bound holds during concurrent reads, and
 // that content held only by the file is never evicted.
 func TestContentStaysWithinItsBound(t *testing.T) {
+	need.SlowUnderWine(t)
 	const (
 		files = 24
 		size  = 256 << 10

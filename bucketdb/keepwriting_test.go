@@ -86,6 +86,7 @@ func TestKeepBoundsAFileWhileItIsWritten(t *testing.T) {
 }
 
 func TestALongUploadThatFailsLeavesAWholeDatabase(t *testing.T) {
+	need.SlowUnderWine(t)
 	db, store := openBounded(t)
 	data := noise.Bytes(2, 16<<20)
 	if _, err := db.Tree().Put("f", io.MultiReader(bytes.NewReader(data[:12<<20]), iotest.ErrReader(io.ErrClosedPipe)), nil); !errors.Is(err, io.ErrClosedPipe) {

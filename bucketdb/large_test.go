@@ -21,6 +21,7 @@ import (
 // The file is one chunk of the usual size, four million times. That chunk has the row that the last
 // of as many different ones would have, so its list is as long in the bucket as theirs.
 func TestAFileOf4TiBIsPushedClonedAndRead(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	const size, chunkSize, count int64 = 4 << 40, 1 << 20, 4 << 20
 	data := noise.Bytes(1, int(chunkSize))
@@ -85,6 +86,7 @@ func addHugeCommit(t *testing.T, db *stardust.DB, entity int64) int64 {
 }
 
 func TestACommitLargerThanABatchIsPushedAndComesBack(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	db, store := newDB(t), newStore()
 	first := put(t, db, "first", []byte("pushed before"))

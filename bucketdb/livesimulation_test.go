@@ -183,6 +183,7 @@ func (w *world) closeAll() {
 // the bucket. Since each does more, it runs a third as many as TestSimulation, or just as
 // many with STARDUST_LONG=1.
 func TestSimulationOfLiveDatabases(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
 	count, first := schedules()

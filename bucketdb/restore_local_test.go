@@ -14,6 +14,7 @@ import (
 )
 
 func TestARestoreDownloadsNoChunkThatIsOnItsDisk(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	const size = 104 << 20 // more than an export holds in memory
 	image := noise.Bytes(1, size+1)

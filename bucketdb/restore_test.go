@@ -26,6 +26,7 @@ import (
 )
 
 func TestALazyCloneReadsAFileThatRepeatsItsChunks(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.AlsoEncrypted(t)
 	store, origin := newStore(), newDB(t)
 	image := slices.Concat(noise.Bytes(1, 3<<20), make([]byte, 24<<20), bytes.Repeat(noise.Bytes(2, 2<<20), 6))
@@ -144,6 +145,7 @@ func TestATreeIsReadByPacks(t *testing.T) {
 }
 
 func TestAScatteredPartOfAnEncryptedBucketCostsLittleAndIsVerified(t *testing.T) {
+	need.SlowUnderWine(t)
 	const count, size = 1000, 2001
 	ctx, options := t.Context(), withObjects(false)
 	options.Encryption = &stardust.Encryption{Passphrase: "correct horse"}
@@ -182,6 +184,7 @@ func TestAScatteredPartOfAnEncryptedBucketCostsLittleAndIsVerified(t *testing.T)
 }
 
 func TestFilesThatFailGiveUpTheirRoomInThePlan(t *testing.T) {
+	need.SlowUnderWine(t)
 	store, origin, out := newStore(), newDB(t), need.FastDir(t)
 	files := fstest.MapFS{"blocked/large": {Data: noise.Bytes(1, 100<<20)}, "last": {Data: []byte("after all windows")}}
 	must(t, errOf(origin.Tree().Import(t.Context(), files, 0, nil)), errOf(Push(t.Context(), origin, store, nil)))
@@ -195,6 +198,7 @@ func TestFilesThatFailGiveUpTheirRoomInThePlan(t *testing.T) {
 }
 
 func TestTheFirstGCAfterABackupMovesNoContent(t *testing.T) {
+	need.SlowUnderWine(t)
 	store := &packReads{Store: newStore()}
 	db, err := Open(t.Context(), store, filepath.Join(need.FastDir(t), "db"), &LiveOptions{Database: withObjects(false)})
 	must(t, err)
@@ -258,6 +262,7 @@ func writePatchwork(t *testing.T, random *rand.Rand, path string) (data []byte) 
 }
 
 func TestWhatAnInterruptedUploadLeftIsCounted(t *testing.T) {
+	need.SlowUnderWine(t)
 	ctx := t.Context()
 	db, err := Open(ctx, newStore(), filepath.Join(need.FastDir(t), "db"), &LiveOptions{Database: withObjects(false), Keep: 2 << 20})
 	must(t, err)

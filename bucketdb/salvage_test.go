@@ -51,6 +51,7 @@ func pushedAndSalvaged(t *testing.T, store objectstore.Store, harm func(file []b
 }
 
 func TestAFileSalvagedWholeContinuesItsBucket(t *testing.T) {
+	need.SlowUnderWine(t)
 	store := newStore()
 	saved, report := pushedAndSalvaged(t, store, func([]byte) {})
 	if !report.Replica {
@@ -62,6 +63,7 @@ func TestAFileSalvagedWholeContinuesItsBucket(t *testing.T) {
 }
 
 func TestAFileSalvagedInPartBeginsAnotherBucket(t *testing.T) {
+	need.SlowUnderWine(t)
 	store, other := newStore(), newStore()
 	saved, report := pushedAndSalvaged(t, store, func(file []byte) { file[bytes.Index(file, noise.Bytes(2, 1000))] ^= 1 })
 	put(t, saved, "quick", noise.Bytes(2, 1000))

@@ -43,6 +43,7 @@ func schedules() (count, first int) {
 // 10,000 with STARDUST_LONG=1, as many as STARDUST_SCHEDULES says,
 // or the one that STARDUST_SEED names, whose trace it prints when it fails.
 func TestSimulation(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
 	count, first := schedules()
@@ -78,6 +79,7 @@ func simulateAll(t *testing.T, first, count int, live bool) {
 
 // TestASeedRepeats runs schedules twice and compares what happened.
 func TestASeedRepeats(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
 	compressor, err := bucketformat.NewCompressor()

@@ -16,6 +16,7 @@ const trimmingSeeds = 1_000_000
 // TestSimulationOfTrimming is TestSimulation and TestSimulationOfLiveDatabases for those seeds. Their schedules
 // are long, so it runs a twentieth as many, or 400 with STARDUST_LONG=1.
 func TestSimulationOfTrimming(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
 	count, first := schedules()

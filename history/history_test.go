@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // play runs steps such as "put a/b text", "mv a b", "rm a" and "patch a {color red}" on a
@@ -213,6 +214,7 @@ func TestRestoreMergesAndCopyDoesNot(t *testing.T) {
 }
 
 func TestACopyOfSeveralCommitsIsWhole(t *testing.T) {
+	need.SlowUnderWine(t)
 	db := empty(t)
 	nodes := []stardust.NewNode{{Name: "top"}}
 	for i := 1; i < stardust.MaxNodes; i++ {

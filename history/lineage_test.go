@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // contents returns what the versions of a path hold, without repetitions in a row.
@@ -72,6 +73,7 @@ func TestAVersionEndsWhenItLeavesTheScope(t *testing.T) {
 
 // One file is saved, moved and restored at random, inside and outside of a scope.
 func TestAFileHasAllItsVersionsAndAScopeOnlyItsOwn(t *testing.T) {
+	need.SlowUnderWine(t)
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

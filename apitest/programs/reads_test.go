@@ -133,6 +133,7 @@ func TestAtomicallyRunsAFunctionAgainUntilItsDeadline(t *testing.T) {
 }
 
 func TestABatchThatReadsTooMuchIsRefusedAtThatRead(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	b := openPlain(t).Tree().NewBatch(nil)
 	for i := range stardust.MaxReads {

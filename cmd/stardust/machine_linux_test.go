@@ -180,6 +180,7 @@ func inAnHour(t *testing.T, indexes string, args ...string) (code int, output st
 }
 
 func TestThousandsOfSourcesAreOneSmallRunAndAreReadOnce(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	t.Parallel()
 	dir := need.FastDir(t)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -34,6 +35,7 @@ func newTwin(t *testing.T, seed uint64) *twin {
 
 // Each step leaves a valid history, and all of them leave the rows that one forget does.
 func TestStepsEndWhereOneForgetDoes(t *testing.T) {
+	need.SlowUnderWine(t)
 	for seed := range uint64(6) {
 		whole, stepwise, where := newTwin(t, seed), newTwin(t, seed), fmt.Sprint("seed ", seed)
 		keep := slices.DeleteFunc(slices.Clone(whole.past.ids), func(id int64) bool {

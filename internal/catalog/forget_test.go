@@ -14,6 +14,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // past writes random histories: nodes are created, changed, moved and removed, as are
@@ -131,6 +132,7 @@ func tables(t *testing.T, c *Catalog) string {
 // kept revisions are unchanged, all others are reported as forgotten, the rows are
 // clean, and replaying the remaining log produces the same rows.
 func TestWhatIsKeptStaysAsItWas(t *testing.T) {
+	need.SlowUnderWine(t)
 	for seed := range uint64(15) {
 		c := openTest(t)
 		made, forgets := int64(newestVersion), int64(newestVersion)

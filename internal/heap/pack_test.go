@@ -158,6 +158,7 @@ func TestLittleScratchMemoryStoresLargeChunksAsTheyAre(t *testing.T) {
 
 // TestDamageOfCompressedChunksIsFound flips bits all over a record.
 func TestDamageOfCompressedChunksIsFound(t *testing.T) {
+	need.SlowUnderWine(t)
 	need.NoRace(t)
 	inAllForms(t, damageOfCompressedChunksIsFound)
 }
