@@ -15,6 +15,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // unsigned returns the status of a request without a signature or a body.
@@ -80,10 +82,11 @@ func TestASidecarSaysAtItsStartIfCopiesAnswerInAnOutage(t *testing.T) {
 }
 
 func TestADirectoryInsideTheUpstreamIsRefusedThroughALink(t *testing.T) {
+	need.Ask(t, need.Symlinks)
 	dir := upstreamDir(t, "object")
 	err := os.Symlink("up", filepath.Join(dir, "link"))
 	if err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	for _, flags := range []string{"--upstream ./up --dir link/new/m", "--upstream ./link --dir up/m"} {
 		_, _, stderr := stardustCommand(t, dir, strings.Fields("mirror warm "+flags)...)
