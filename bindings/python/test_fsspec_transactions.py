@@ -204,7 +204,7 @@ def test_a_transaction_moves_a_file_that_it_has_staged_through_a_url(fs):
         fs.pipe("table/old", b"")
         with fs.transaction:
             fs.rm("table/old")
-            with fsspec.open("stardust://stage/new::db", "wb") as file:
+            with fsspec.open("stardust://stage/new::./db", "wb") as file:
                 file.write(b"%d" % number)
             fs.mv("stage/*", "table/")
         assert fs.cat(fs.find("/")) == {"/table/new": b"%d" % number}
