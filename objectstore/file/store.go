@@ -55,6 +55,9 @@ type Options struct {
 // processes on one directory. Rename is atomic, except in mode Create, where
 // both names exist for a moment. Bodies that it returns are
 // [objectstore.FileBody]. Close it when done.
+//
+// If another directory takes its path, as after a mount, storing an object fails.
+// Open the store again then.
 type Store struct {
 	dir     string
 	root    *os.Root
