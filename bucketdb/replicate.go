@@ -135,7 +135,7 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 	return errors.Join(err, unpushed)
 }
 
-// push is Push to a store that is opened anew after each failure. So it is for the last push, which
+// push is Push to a store that is opened anew after each failure. The last push opens it anew too, since it
 // must see what a restore would find.
 func (r *replication) push(ctx context.Context, db *stardust.DB, options *PushOptions, isLast bool) (*Report, error) {
 	r.pushing.Lock()

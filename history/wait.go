@@ -47,8 +47,8 @@ func CommitsAfter(ctx context.Context, db *stardust.DB, after int64, options *Ch
 	}
 }
 
-// purgedSince reports whether a purge has followed another. It may have taken nodes that a transaction
-// still names which was read before it.
+// purgedSince reports whether there has been a purge after a given one. A transaction that was read
+// in between may name nodes that are gone.
 func purgedSince(db *stardust.DB, purge int64) bool {
 	latest, err := db.LastPurge()
 	return err == nil && latest != purge

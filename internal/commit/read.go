@@ -66,8 +66,8 @@ func (s *Staging) Read(v *catalog.View, edits []Edit, read *Edit, most int) (Fou
 	return found, err
 }
 
-// CheckPurges returns a refusal of reason Stale if a purge has changed what one of the reads among some edits
-// has found. A purge takes its files from the snapshot too. The view must be of the staging's revision.
+// CheckPurges repeats a batch's reads after a purge, which takes its files from the snapshot too. If one
+// finds something else now, it returns a refusal of reason Stale. The view must be of the staging's revision.
 func (s *Staging) CheckPurges(v *catalog.View, edits []Edit) error {
 	purge, err := v.At(catalog.Live).Note(catalog.AttributePurge)
 	if err != nil || purge.Revision <= s.checked {

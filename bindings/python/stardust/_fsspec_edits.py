@@ -44,7 +44,10 @@ _thread = _Thread()
 
 
 def note_write_beside(database: View) -> None:
-    """Says that this thread writes outside its transactions, as through a URL. They must find that file, so they read no more."""
+    """Says that this thread writes outside its transactions, as through a URL.
+
+    Their revision lacks that file. So from now on they look paths up in the latest one, without checks for conflicts.
+    """
     for edits in _thread.reading:
         if edits._database is database:
             edits._reads, edits._follows = _READS, True
