@@ -33,7 +33,9 @@ try {
   await page.evaluate(() => { window.marked = true; });
   console.log('warm it');
   await page.getByText('None under way.').waitFor();
-  check('it renews itself in place', await page.evaluate(() => window.marked) && await page.locator('#state').textContent() === 'warm');
+  // Warming ends a moment after its last download.
+  await page.locator('#state', { hasText: /^warm$/ }).waitFor();
+  check('it renews itself in place', await page.evaluate(() => window.marked));
   await page.getByRole('button', { name: 'Pause' }).click();
   check('it can be paused', await page.getByRole('button', { name: 'Go on' }).isVisible());
   await shoot('sidecar-warm');
