@@ -49,6 +49,7 @@ type Batch struct {
 	tree      Tree
 	limit     int
 	separable bool
+	try       *try // nil outside Atomically
 
 	mu sync.Mutex
 	// These three have an element for each edit, and for each read that the commit checks.

@@ -1,6 +1,8 @@
 """Transactions, conditions and interrupts. Run by the tests of cmd/libstardust."""
 
+import io
 import os
+import shutil
 import signal
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
@@ -62,6 +64,41 @@ class Transactions(Case):
             enough = 1_000_000
             self.assertRaisesRegex(stardust.Error, "stale_revision|timed_out", self.db.atomically, archive, timeout=0.5)
         self.assertEqual(self.db.read_text("/archive"), "0 1")
+
+    def after_a_conflict(self, edit):
+        """Runs edit twice in atomically."""
+        def function(tx):
+            first = not tx.read_text("/rival")
+            edit(tx)
+            if first:
+                rival.submit(self.db.write_text, "/rival", "was here").result()
+
+        self.db.write_text("/rival", "")
+        with ThreadPoolExecutor(1) as rival:
+            self.db.atomically(function)
+
+    def test_a_second_try_does_not_store_a_used_up_stream(self):
+        def copy(tx):
+            with tx.open("/f", "wb") as file:
+                shutil.copyfileobj(body, file)
+
+        body = io.BytesIO(b"new")
+        self.db.write_text("/f", "old")
+        for edit in copy, lambda tx: tx.write_bytes("/f", body.read()):
+            body.seek(0)
+            self.assertRaisesRegex(ValueError, "'/f' would be empty", self.after_a_conflict, edit)
+            self.assertEqual(self.db.read_text("/f"), "old")
+
+    def test_a_second_try_may_empty_a_file_that_it_has_read(self):
+        def read_by_open(tx):
+            with tx.open("/queue") as file:
+                return file.read()
+
+        for read in read_by_open, lambda tx: tx.read_text("/queue"):
+            self.db.write_text("/queue", "ab")
+            taken = iter([1, 2])
+            self.after_a_conflict(lambda tx, read=read, taken=taken: tx.write_text("/queue", read(tx)[next(taken):]))
+            self.assertEqual(self.db.read_text("/queue"), "")
 
     def test_a_conflict_that_no_writer_has_caused_is_raised_at_once(self):
         calls = []

@@ -9,6 +9,7 @@ import weakref
 from contextlib import contextmanager
 from contextvars import ContextVar
 from ctypes import byref, c_int64, c_uint64
+from functools import partial
 from typing import IO, TYPE_CHECKING, Any, Callable, Iterator, Mapping, TypeVar, cast
 
 from ._calls import as_bytes, done, expected, number, patch_document, text, tree_path
@@ -17,7 +18,7 @@ from ._file import Opener, Upload, open_file
 from ._library import DIRECTORY, EXCLUSIVE, IF_EXISTS, RECURSIVE, c
 from ._opening import Opening
 from ._snapshot import Snapshot, View
-from ._types import Attributes, Bytes, Node, Path
+from ._types import Attributes, Bytes, Node, Path, Report
 from ._waits import Waits
 
 if TYPE_CHECKING:
@@ -45,6 +46,38 @@ class Writable(View):
         raise NotImplementedError
 
 
+class _Try:
+    """What one call of atomically's function has read and stored, by path."""
+
+    def __init__(self, earlier: _Try | None) -> None:
+        self.sizes: dict[bytes, int] = {}
+        self.read: set[bytes] = set()
+        self._filled: set[bytes] = earlier.filled() if earlier else set()
+
+    def filled(self) -> set[bytes]:
+        """Returns the paths that this try or an earlier one has given content."""
+        return self._filled | {name for name, size in self.sizes.items() if size}
+
+    def refuse_used_up_streams(self) -> None:
+        """Raises if a file has become empty since an earlier try. One that was read first may be emptied on purpose."""
+        for name in self._filled - self.read:
+            if self.sizes.get(name) == 0:
+                raise invalid(
+                    f"{os.fsdecode(name)!r} would be empty, but had content before a conflict made the transaction run again; "
+                    "if it comes from a stream, read that before you call atomically"
+                )
+
+
+class _Part(Upload):
+    """An upload that tells its size to a transaction."""
+
+    note_size: Callable[[int], None]
+
+    def finish(self) -> Report:
+        self.note_size(self.size())
+        return super().finish()
+
+
 class Transaction(Opener):
     """Edits that the end of a with statement commits as one revision. An exception drops them all.
 
@@ -65,6 +98,7 @@ class Transaction(Opener):
         self._failure: BaseException | None = None
         self._conflicts: int | None = None  # those before it, if it is run again after one
         self._pause = -1  # in microseconds before that; negative if it would be in vain
+        self._try = _Try(None)
         self._begin()
 
     def _begin(self) -> None:
@@ -111,6 +145,7 @@ class Transaction(Opener):
         if failure:
             raise failure
         try:
+            self._try.refuse_used_up_streams()
             revision = c_int64()
             self._write(c.batch_commit, byref(revision))
             self.revision = revision.value
@@ -140,11 +175,17 @@ class Transaction(Opener):
         self._failure = failure
         self.close()
 
+    def read_version(self, path: Path) -> tuple[bytes, int]:
+        version = super().read_version(path)
+        self._try.read.add(text(os.fspath(path), "path"))
+        return version
+
     def write_bytes(self, path: Path, data: Bytes, *, expected_revision: int = 0, exclusive: bool = False) -> None:
         """Stores a file, with missing directories. exclusive requires that the name is free."""
         with self._edit(path) as name:
             whole = as_bytes(data)
             self._write(c.batch_write_file, name, whole, len(whole), EXCLUSIVE if exclusive else 0, expected(expected_revision))
+            self._try.sizes[name] = len(whole)
 
     def write_text(
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
@@ -160,6 +201,7 @@ class Transaction(Opener):
     ) -> IO[Any]:
         """Opens a file with the mode r, w or x. Closing one that is written adds it. Use either before the commit."""
         if "r" in mode and "+" not in mode:
+            self._try.read.add(text(os.fspath(path), "path"))
             return open_file(self, path, mode, buffering, encoding, errors, newline, None, expected_revision)
         with self._edit(path):
             if "r" in mode or "a" in mode:
@@ -169,7 +211,8 @@ class Transaction(Opener):
     def _create_file(self, name: bytes, flags: int, revision: int) -> Upload:
         stream = c_uint64()
         self._write(c.batch_create_file, name, flags, revision, byref(stream))
-        upload = Upload(stream.value, True, self._database, self._waits)
+        upload = _Part(stream.value, True, self._database, self._waits)
+        upload.note_size = partial(self._try.sizes.__setitem__, name)
         self._database._uploads.add(upload)
         return upload
 
@@ -231,9 +274,11 @@ def atomically(database: Writable, function: Callable[[Transaction], _T], timeou
     deadline = time.monotonic() + (_RETRY_TIMEOUT if timeout is None else timeout)
     last: Error | None = None
     conflicts = 0
+    earlier = None
     while True:
         transaction = Transaction(database, None if timeout is None else deadline)
         transaction._conflicts = conflicts
+        transaction._try = earlier = _Try(earlier)
         try:
             with transaction:
                 return function(transaction)
