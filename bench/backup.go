@@ -99,7 +99,7 @@ func (r *backupRun) cells(what, unit string, cell func(program int) string) []st
 
 func (r *backupRun) first(p *backupProgram) step {
 	return step{
-		before: func() error { return errors.Join(p.empty(), r.source.warm()) },
+		before: func() error { return errors.Join(p.empty(), warmPages(r.source.path)) },
 		work:   p.runs("", p.add(p.stored.path, r.source.path)),
 		after:  p.noteSize,
 	}
@@ -118,7 +118,7 @@ func (r *backupRun) restore(p *backupProgram) step {
 }
 
 func (r *backupRun) again(p *backupProgram) step {
-	return step{before: r.source.warm, work: p.runs("", p.again(p.stored.path, r.source.path))}
+	return step{before: func() error { return warmPages(r.source.path) }, work: p.runs("", p.again(p.stored.path, r.source.path))}
 }
 
 // backupPhase is a step that every program makes, and our goal for its time.

@@ -37,9 +37,9 @@ func (b *bench) backupSources() ([]backupSource, error) {
 	return []backupSource{tree, random, text}, nil
 }
 
-// warm reads every file once, so that no program meets a cold cache.
-func (s backupSource) warm() error {
-	return filepath.WalkDir(s.path, func(path string, entry fs.DirEntry, err error) error {
+// warmPages reads every file in a directory once, so that no program meets a cold page cache.
+func warmPages(dir string) error {
+	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
 			return err
 		}

@@ -145,6 +145,7 @@ func (b *bench) rustReads(sides []rustSide) error {
 		steps := make([]step, len(sides))
 		for i, side := range sides {
 			steps[i].work = func() error { return side.do(c.op, c.args) }
+			steps[i].before = func() error { return warmPages(side.dir) } // a virtual machine may give idle pages back
 			if c.cold {
 				steps[i].before = func() error { return b.dropPages(side.dir) }
 			}
