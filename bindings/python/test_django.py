@@ -94,6 +94,17 @@ def test_an_image_field(storage):
         assert image.getpixel((0, 0)) == (255, 0, 0)
 
 
+@pytest.mark.parametrize(("mode", "content"), [("wb", b"abc"), ("w", "né")])
+def test_a_file_that_is_written_has_a_size(storage, mode, content):
+    with storage.open("f", mode) as file:
+        file.write(content)
+        assert file.size == 3
+
+
+def test_a_name_with_a_nul_does_not_exist(storage):
+    assert not storage.exists("a\0b")
+
+
 def test_a_closed_file_opens_again_and_is_not_the_local_one(storage):
     pathlib.Path("files").mkdir()
     pathlib.Path("files/a.txt").write_text("a local file of the same name")

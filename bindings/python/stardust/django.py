@@ -54,7 +54,9 @@ class StardustFile(File):  # type: ignore[misc]
 
     @property
     def size(self) -> int:
-        return self._storage.size(self.name) if self.closed else cast(int, super().size)
+        if self.closed:
+            return self._storage.size(self.name)
+        return cast(int, super().size if self.file.readable() else self.file.tell())  # one that is only written cannot seek
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None) -> None:
         self.file.__exit__(kind, error, traceback)  # an exception discards what was written
@@ -155,7 +157,8 @@ class StardustStorage(Storage):  # type: ignore[misc]
         return self.database.erase(self._place_below(name), missing_ok=missing_ok)
 
     def exists(self, name: Path) -> bool:
-        return self.database.exists(self._place(name))
+        place = self._place(name)
+        return "\0" not in place and self.database.exists(place)
 
     def listdir(self, path: Path) -> tuple[list[str], list[str]]:
         place = self._place(path)
