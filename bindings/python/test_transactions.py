@@ -94,7 +94,7 @@ class Transactions(Case):
             with tx.open("/queue") as file:
                 return file.read()
 
-        for read in read_by_open, lambda tx: tx.read_text("/queue"):
+        for read in read_by_open, lambda tx: tx.read_text("/queue"), lambda tx: tx.read_text("queue"):
             self.db.write_text("/queue", "ab")
             taken = iter([1, 2])
             self.after_a_conflict(lambda tx, read=read, taken=taken: tx.write_text("/queue", read(tx)[next(taken):]))

@@ -218,8 +218,8 @@ class Database(Writable):
         If another writer has changed what the transaction read, it pauses and calls the function again.
         So that must have no other effect than its edits. After timeout seconds it raises the last
         conflict. The timeout also ends a wait, as write_timeout does. Without one, it tries for 30 seconds.
-        It raises ValueError if a try would store an empty file where an earlier try had content, as a used-up
-        stream causes, unless that try has read the file.
+        A stream that one try has read is empty in the next. So it raises ValueError if a try would store an
+        empty file where an earlier try had content. A try that has read the file may empty it.
         Inside another transaction of this database it raises ValueError, since it would commit by itself.
         """
         self._writable()

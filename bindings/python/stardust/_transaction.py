@@ -47,23 +47,29 @@ class Writable(View):
 
 
 class _Try:
-    """What one call of atomically's function has read and stored, by path."""
+    """What one call of atomically's function has read and stored. Paths are kept without their leading slash."""
 
     def __init__(self, earlier: _Try | None) -> None:
-        self.sizes: dict[bytes, int] = {}
-        self.read: set[bytes] = set()
+        self._sizes: dict[bytes, int] = {}
+        self._read: set[bytes] = set()
         self._filled: set[bytes] = earlier.filled() if earlier else set()
+
+    def note_read(self, path: Path) -> None:
+        self._read.add(text(os.fspath(path), "path").lstrip(b"/"))
+
+    def note_size(self, name: bytes, size: int) -> None:
+        self._sizes[name.lstrip(b"/")] = size
 
     def filled(self) -> set[bytes]:
         """Returns the paths that this try or an earlier one has given content."""
-        return self._filled | {name for name, size in self.sizes.items() if size}
+        return self._filled | {name for name, size in self._sizes.items() if size}
 
     def refuse_used_up_streams(self) -> None:
-        """Raises if a file has become empty since an earlier try. One that was read first may be emptied on purpose."""
-        for name in self._filled - self.read:
-            if self.sizes.get(name) == 0:
+        """Raises if a file has become empty since an earlier try. One that this try has read may be emptied on purpose."""
+        for name in self._filled - self._read:
+            if self._sizes.get(name) == 0:
                 raise invalid(
-                    f"{os.fsdecode(name)!r} would be empty, but had content before a conflict made the transaction run again; "
+                    f"{os.fsdecode(b'/' + name)!r} would be empty, but had content before a conflict made the transaction run again; "
                     "if it comes from a stream, read that before you call atomically"
                 )
 
@@ -176,16 +182,15 @@ class Transaction(Opener):
         self.close()
 
     def read_version(self, path: Path) -> tuple[bytes, int]:
-        version = super().read_version(path)
-        self._try.read.add(text(os.fspath(path), "path"))
-        return version
+        self._try.note_read(path)
+        return super().read_version(path)
 
     def write_bytes(self, path: Path, data: Bytes, *, expected_revision: int = 0, exclusive: bool = False) -> None:
         """Stores a file, with missing directories. exclusive requires that the name is free."""
         with self._edit(path) as name:
             whole = as_bytes(data)
             self._write(c.batch_write_file, name, whole, len(whole), EXCLUSIVE if exclusive else 0, expected(expected_revision))
-            self._try.sizes[name] = len(whole)
+            self._try.note_size(name, len(whole))
 
     def write_text(
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
@@ -201,7 +206,7 @@ class Transaction(Opener):
     ) -> IO[Any]:
         """Opens a file with the mode r, w or x. Closing one that is written adds it. Use either before the commit."""
         if "r" in mode and "+" not in mode:
-            self._try.read.add(text(os.fspath(path), "path"))
+            self._try.note_read(path)
             return open_file(self, path, mode, buffering, encoding, errors, newline, None, expected_revision)
         with self._edit(path):
             if "r" in mode or "a" in mode:
@@ -212,7 +217,7 @@ class Transaction(Opener):
         stream = c_uint64()
         self._write(c.batch_create_file, name, flags, revision, byref(stream))
         upload = _Part(stream.value, True, self._database, self._waits)
-        upload.note_size = partial(self._try.sizes.__setitem__, name)
+        upload.note_size = partial(self._try.note_size, name)
         self._database._uploads.add(upload)
         return upload
 
