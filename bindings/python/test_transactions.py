@@ -5,10 +5,13 @@ import os
 import shutil
 import signal
 import tempfile
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from unittest import mock
 
 import stardust
+from stardust._library import c
 from test_stardust import Case
 
 
@@ -64,6 +67,18 @@ class Transactions(Case):
             enough = 1_000_000
             self.assertRaisesRegex(stardust.Error, "stale_revision|timed_out", self.db.atomically, archive, timeout=0.5)
         self.assertEqual(self.db.read_text("/archive"), "0 1")
+
+    def test_a_timeout_during_a_call_that_succeeds_is_raised_by_the_next(self):
+        def write_and_return_late(*arguments):
+            result = write_file(*arguments)
+            time.sleep(0.5)
+            return result
+
+        write_file = c.batch_write_file
+        for then in lambda _: None, lambda tx: tx.mkdir("/d"), lambda tx: tx.exists("/d"):
+            with mock.patch.object(c, "batch_write_file", write_and_return_late), self.assertRaises(TimeoutError):
+                self.db.atomically(lambda tx, then=then: (tx.write_text("/f", "late"), then(tx)), timeout=0.25)
+        self.assertEqual(self.db.listdir(), [])
 
     def after_a_conflict(self, edit):
         """Runs edit twice in atomically."""

@@ -111,6 +111,11 @@ class Transaction(Opener):
         self._waits = Waits(self._database._writer(), self._timeout())
         self._handle = self._waits.handle(c.db_batch, 0)
 
+    def _live(self) -> int:
+        handle = super()._live()
+        self._waits.raise_if_timed_out()
+        return handle
+
     def _timeout(self) -> float | None:
         """Returns for how many seconds the next call may wait."""
         each = self._database._opening.write_timeout

@@ -6,6 +6,7 @@ from ctypes import byref, c_uint64
 from typing import Any, Callable
 
 from ._calls import done, new_handle
+from ._errors import timed_out
 from ._library import c
 from ._watch import Cancel, Watch
 
@@ -19,6 +20,7 @@ class Waits:
 
     def __init__(self, database: int, timeout: float | None) -> None:
         self.timeout = timeout
+        self._timed_out = False
         self._database = database
         self._cancel = Cancel() if timeout is not None or c.db_is_guest(database) else None
 
@@ -42,7 +44,17 @@ class Waits:
         """Makes a call on what begin has opened."""
         if self._cancel is None:
             return done(function(*arguments))
-        return Watch(stop=self._cancel, timeout=self.timeout).run_plain(function, *arguments)
+        self.raise_if_timed_out()
+        watch = Watch(stop=self._cancel, timeout=self.timeout)
+        try:
+            return watch.run_plain(function, *arguments)
+        finally:
+            self._timed_out |= watch.timed_out
+
+    def raise_if_timed_out(self) -> None:
+        """A call may succeed just as its timeout passes. That still ends all later calls, which must say why."""
+        if self._timed_out:
+            raise timed_out()
 
     def close(self) -> None:
         if self._cancel:

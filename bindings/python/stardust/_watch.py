@@ -46,7 +46,7 @@ class Watch:
         *, stop: Cancel | None = None, timeout: float | None = None,
     ) -> None:
         self._timeout = timeout
-        self._timed_out = False
+        self.timed_out = False
         self._progress, self._problem = progress, problem
         self._raised: BaseException | None = None
         self._run_callback: Callable[[Callable[[], object]], bool] = self._guarded
@@ -77,7 +77,7 @@ class Watch:
         except Error as error:
             if self._raised is not None:  # Ctrl-C, too, must say if the write may have been made
                 raise self._raised from (error if error.code == "unknown_outcome" else self._raised.__cause__)
-            if self._timed_out and error.status == CANCELED:
+            if self.timed_out and error.status == CANCELED:
                 raise timed_out() from error
             raise
         if self._raised is not None:
@@ -137,7 +137,7 @@ class Watch:
         try:
             return callbacks.get(timeout=None if self._timeout is None else min(self._timeout, threading.TIMEOUT_MAX))
         except queue.Empty:
-            self._timed_out = True
+            self.timed_out = True
             self._own_cancel.now()
             return callbacks.get()
 
