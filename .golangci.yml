@@ -1,5 +1,5 @@
 # What "make lint" runs; docs/testing.md says why these. The arrows
-# between packages are internal/lint's.
+# between packages are internal/testing/lint's.
 version: "2"
 
 run:

@@ -64,7 +64,7 @@ lint: $(BIN)/golangci-lint
 fmt: $(BIN)/golangci-lint
 	$(BIN)/golangci-lint fmt ./...
 
-# The accessors of SlateDB's FlatBuffers, by the compiler that internal/need pins.
+# The accessors of SlateDB's FlatBuffers, by the compiler that internal/testing/need pins.
 # A test holds that they are current.
 generate:
 	@$(GO) run ./tools/needs flatc
@@ -79,24 +79,24 @@ ASUSER := $(BIN)/asuser$(shell $(GO) env GOEXE)
 TEST   := $(GO) test -vet=off -timeout 30m -count=1 -exec $(ASUSER)
 unit race serial encrypted roles: $(ASUSER)
 
-$(ASUSER): $(wildcard tools/asuser/*.go internal/need/*.go)
+$(ASUSER): $(wildcard tools/asuser/*.go internal/testing/need/*.go)
 	$(GO) build -o $@ ./tools/asuser
 
-# A test says itself how it is run: see internal/need/marks.go. MARKED prints a pattern for
+# A test says itself how it is run: see internal/testing/need/marks.go. MARKED prints a pattern for
 # the tests with a mark, and then their packages.
 MARKED       := $(GO) run ./tools/marked
 SKIP_NO_RACE := -skip "$$($(MARKED) NoRace | head -1)"
 
 # What takes long or runs other programs is left out, as are the packages that build programs.
 PACKAGES         := ./...
-PROGRAM_PACKAGES := ./bench/... ./cmd/libstardust ./e2e/... ./internal/compat
+PROGRAM_PACKAGES := ./bench/... ./cmd/libstardust ./e2e/... ./internal/testing/compat
 unit:
 	STARDUST_WITHOUT=programs GOGC=400 $(TEST) -short $(SKIP_NO_RACE) $$($(GO) list -e $(PACKAGES) | grep -vxF "$$($(GO) list -e $(PROGRAM_PACKAGES))")
 
 # Every test runs once, under the race detector or without. Without run the tests that
 # say so, and these packages: one goroutine's arithmetic, programs in other languages, and
 # simulations. They keep the invariants that the race detector turns on.
-SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/chunk ./internal/compat ./internal/dust ./internal/lint ./mirror/simtest
+SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/chunk ./internal/testing/compat ./internal/dust ./internal/testing/lint ./mirror/simtest
 
 # The race detector leaves SQLite, zstd, Argon2 and the search for cut points alone: they
 # compute on memory of their own, and watching them took three quarters of the time.

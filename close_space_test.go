@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // TestClosingOnAFullDiskSaysSo fills the disk before the last pages are written

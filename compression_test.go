@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func openCompressed(t *testing.T, path string, c Compression) *DB {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // mishap is something that a person does to a database's file while a process has it open.

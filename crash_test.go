@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func digestOf(data []byte) Digest { return sha256.Sum256(data) }

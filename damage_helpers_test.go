@@ -11,8 +11,8 @@ import (
 	"github.com/stardustdb/stardust/internal/btree"
 	"github.com/stardustdb/stardust/internal/chunk"
 	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // user is somebody whose every step must succeed.

@@ -13,8 +13,8 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 const testIdentity = need.Identity

@@ -14,8 +14,8 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func TestATrailerThatMovedDespiteAnErrorOverwritesNothing(t *testing.T) {

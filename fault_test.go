@@ -11,8 +11,8 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // faultyDisk fails the nth operation on the file or its log. A full disk keeps failing

@@ -3,7 +3,7 @@ package stardust
 import (
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func TestForgottenChunksLeaveTheCache(t *testing.T) {

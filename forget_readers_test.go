@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/engine"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // A holder may be stopped in the middle of a commit, for as long as it likes.

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // After each session, every page of the tables is zeroed, and set back to each of its earlier states.

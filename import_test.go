@@ -9,7 +9,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust/internal/chunk"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // filesThenDirectories is a file system whose root lists files first, which the

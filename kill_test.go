@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // killedFile names the variable that makes a test binary the process to kill.

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/chunk"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // putInParts uploads data in parts of the given sizes and joins them.

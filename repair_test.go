@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 const rotten = "this content will rot"

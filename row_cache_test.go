@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/chunk"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func TestCachedRowsTakeFromTheBudgetAndGiveWayToAnUpload(t *testing.T) {

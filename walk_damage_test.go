@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // TestWalksAndExportsGoOnPastDamage damages each catalog page in turn. For every file,

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // TestTransactionsPageWithoutGapsOrRepeats uses commits of very different sizes.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // fillRoot creates count files in the root, at most MaxNodes.

@@ -12,8 +12,8 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // TestSnapshotsEndWithTheirDatabase reads through snapshots taken before Close.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // TestCompactGivesSpaceBackWhileOthersRead forgets most of a database, then compacts it

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // TestDamageOfAPageIsNamed flips a bit in each page in turn: the error names the page,

@@ -9,7 +9,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // TestHugeDirectoriesListInBoundedMemory lists a directory of a few thousand nodes, or

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // refusalCase is one cause of an error in docs/objects.md: a call on the

@@ -16,8 +16,8 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // The tests in this file read a database using only docs/formats.md and

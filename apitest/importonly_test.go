@@ -10,7 +10,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // TestOnlySomePathsAreImported changes many paths and imports only some of them.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
-	"github.com/stardustdb/stardust/internal/logtest"
+	"github.com/stardustdb/stardust/internal/testing/logtest"
 )
 
 // expiring is a database with a stored policy, and a clock that the test moves.

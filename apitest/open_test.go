@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // atRest returns the path of a closed database with a file in it.

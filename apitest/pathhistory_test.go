@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // historiesBeneath adds the versions of every path that ever existed under the given one.

@@ -13,8 +13,8 @@ import (
 	"testing/iotest"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func openFast(t testing.TB, options *stardust.Options) *stardust.DB {

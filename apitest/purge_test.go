@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // pathsAt returns the paths and digests of a revision, but for those that skip selects.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // TestPutStoresAndNamesAFileInOneCommit creates a file and its parent directories,

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/plant"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/plant"
 )
 
 // This test knows no rule of retention. It plays a seeded history twice, the second time with acts of

@@ -11,7 +11,7 @@ import (
 	"testing/iotest"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func TestStreamsRefuseWhatTheyCannotDo(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // TestTagsNameRevisions sets, moves and removes tags, and verifies them in the history,

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func TestUsageCountsASharedChunkOnceInEachDirectory(t *testing.T) {

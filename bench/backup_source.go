@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // backupSource is a directory that the case backup stores.

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	gateway "github.com/stardustdb/stardust/gateway/s3"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )

@@ -10,7 +10,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // compression compares a file that compresses its chunks with one that does not.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 	memstore "github.com/stardustdb/stardust/objectstore/memory"
 )
 

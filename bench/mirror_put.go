@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
 	memstore "github.com/stardustdb/stardust/objectstore/memory"
 	"github.com/stardustdb/stardust/objectstore/throttle"

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/slatenode"
+	"github.com/stardustdb/stardust/internal/testing/slatenode"
 )
 
 // nodeFolder holds SlateDB and the program that drives it, which the end-to-end

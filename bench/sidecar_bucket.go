@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/clock"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 const (

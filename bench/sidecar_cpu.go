@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

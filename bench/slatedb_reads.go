@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/slatenode"
+	"github.com/stardustdb/stardust/internal/testing/slatenode"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )

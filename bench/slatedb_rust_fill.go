@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/stardustdb/stardust/internal/slatenode"
+	"github.com/stardustdb/stardust/internal/testing/slatenode"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/stardustdb/stardust/internal/slatenode"
+	"github.com/stardustdb/stardust/internal/testing/slatenode"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func openDB(path string) (*stardust.DB, error) {

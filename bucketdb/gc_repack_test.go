@@ -6,7 +6,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/collect"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 

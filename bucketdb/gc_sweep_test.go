@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // The file is one chunk of the usual size, four million times. That chunk has the row that the last

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // change is a write to a memoryDB: a commit, content without a name, or a forget.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // bug is a wrong text in place of a right one, and the simulation that must notice it.

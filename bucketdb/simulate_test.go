@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 
 	"github.com/stardustdb/stardust/internal/bucketformat"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // simulate runs the schedule of a seed.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/bucketformat"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // In the schedules of seeds above trimmingSeeds, GCs delete tombstones.

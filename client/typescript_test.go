@@ -15,7 +15,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/server"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // updateVariable asks to regenerate the OpenAPI document, the TypeScript types and the

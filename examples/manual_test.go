@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // example is a block of Go in the manual: the body of a function that returns an error, and

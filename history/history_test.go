@@ -11,7 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // play runs steps such as "put a/b text", "mv a b", "rm a" and "patch a {color red}" on a

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/history"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // contents returns what the versions of a path hold, without repetitions in a row.

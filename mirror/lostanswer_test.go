@@ -11,7 +11,7 @@ import (
 	"time"
 
 	gateway "github.com/stardustdb/stardust/gateway/s3"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/crc"
-	"github.com/stardustdb/stardust/internal/s3test"
+	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/s3"

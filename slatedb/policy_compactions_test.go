@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/logtest"
+	"github.com/stardustdb/stardust/internal/testing/logtest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 	"github.com/stardustdb/stardust/slatedb/slatetest"

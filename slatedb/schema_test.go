@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/slatedb/internal/fbverify"
 )
 

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Records what a release offers and stores in internal/compat/testdata/NAME, where the tests
+# Records what a release offers and stores in internal/testing/compat/testdata/NAME, where the tests
 # hold every later version to it. NAME is the release's tag or commit.
 # Needs GNU tar, coreutils and a few minutes.
 set -eu
 [ $# = 1 ] || { echo "usage: $0 NAME" >&2; exit 2; }
 cd "$(dirname -- "$0")/.."
-record=$PWD/internal/compat/testdata/$1
+record=$PWD/internal/testing/compat/testdata/$1
 [ ! -e "$record" ] || { echo "$record exists, and a record never changes" >&2; exit 1; }
 work=$(mktemp -d /tmp/release.XXXXXX) # its name ends up in the record
 trap 'rm -rf "$work"' EXIT
@@ -13,7 +13,7 @@ trap 'rm -rf "$work"' EXIT
 mkdir "$work/source" "$work/stored" "$work/record" "$work/record/examples"
 git archive "$1" | tar -x -C "$work/source"
 (cd "$work/source" && ${GO:-go} build -o ../stardust ./cmd/stardust)
-${GO:-go} test -count=1 -vet=off ./internal/compat -run '^TestRecord$' -record "$work"
+${GO:-go} test -count=1 -vet=off ./internal/testing/compat -run '^TestRecord$' -record "$work"
 cp "$work/source"/*example_test.go "$work/record/examples"
 grep -qr "^func withObjects" "$work/record/examples" || cat >"$work/record/examples/helpers_test.go" <<'END'
 package stardust_test

@@ -19,8 +19,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func TestARefusedBatchNamesItsEditAndLeavesNothing(t *testing.T) {

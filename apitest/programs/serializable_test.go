@@ -21,8 +21,8 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/plant"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/plant"
 )
 
 // slots is the model: the content of the files /0 to /3. An empty one is absent.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // namelessBytes returns the disk use of the open files that had a name in a directory.

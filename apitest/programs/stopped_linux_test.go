@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func TestChildHolds(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/gateway/api"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // appender appends ten lines to /log, each in a commit of its own. It says when it is about to open the database.

@@ -21,7 +21,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/history"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // step is one call, and what every language must answer: JSON, or the status of the error.

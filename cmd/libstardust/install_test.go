@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // The guide's program compiles with the installed library's pkg-config flags and prints

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // TestLibrary installs the library once and runs all its tests.

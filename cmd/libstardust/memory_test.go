@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // faults lists the bugs in testdata/faulty.c. The tools must find them for a clean run

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // firstOutput is what the programs in bindings/README.md print.

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // leaveClaim leaves the claim of a killed writer beside dir/db. It counts on a local disk, too.

@@ -22,8 +22,8 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/internal/clock"
-	"github.com/stardustdb/stardust/internal/noise"
-	"github.com/stardustdb/stardust/internal/s3test"
+	"github.com/stardustdb/stardust/internal/testing/noise"
+	"github.com/stardustdb/stardust/internal/testing/s3test"
 )
 
 // site is a directory in which a service runs, with its file db.

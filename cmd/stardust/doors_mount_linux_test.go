@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/stardustdb/stardust/gateway/mount"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // mounted calls fn with a directory on which the database is mounted, if this machine can do that.

@@ -17,9 +17,9 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
-	"github.com/stardustdb/stardust/internal/s3test"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
+	"github.com/stardustdb/stardust/internal/testing/s3test"
 )
 
 // flakyNetwork stands between a machine and its bucket.

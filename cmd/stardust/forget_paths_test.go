@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func TestAStoredPathIsNeverTakenForAPatternOfOthers(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func TestAKeyMadeOfOtherBytesStillOpens(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // TestPushFollows checks that push follows another process's commits, reports metrics,

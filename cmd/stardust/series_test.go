@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // says runs a command a minute later, and checks its exit code and that it prints each of some texts.

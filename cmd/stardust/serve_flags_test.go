@@ -10,7 +10,7 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/stardustdb/stardust/gateway/accounts"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func TestEveryListenerSpeaksTLSAndSetsSecureCookies(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 
 	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/gateway/accounts"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // proxied is a server behind nginx, both set up as docs/serve.md says.

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // suspend stops a process as Ctrl-Z does.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/stardustdb/stardust/internal/s3test"
+	"github.com/stardustdb/stardust/internal/testing/s3test"
 )
 
 // The store and mirror commands on a real S3 server. $S3 and $Q are the prefix and

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func TestAFileSyncedOnAMountReachesAnotherReplica(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"golang.org/x/sys/unix"
 
-	"github.com/stardustdb/stardust/internal/noise"
-	"github.com/stardustdb/stardust/internal/peertest"
+	"github.com/stardustdb/stardust/internal/testing/noise"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
 // The size of an upload, and where it pauses: late enough for its bytes to wait in a file.

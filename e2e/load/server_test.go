@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/logtest"
-	"github.com/stardustdb/stardust/internal/peertest"
+	"github.com/stardustdb/stardust/internal/testing/logtest"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
 // Environment variables.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // command returns a command for one of the programs that tools/test-platforms.sh builds.

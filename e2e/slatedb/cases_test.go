@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/s3test"
-	"github.com/stardustdb/stardust/internal/slatenode"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/s3test"
+	"github.com/stardustdb/stardust/internal/testing/slatenode"
 	"github.com/stardustdb/stardust/slatedb"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/peertest"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
 // TestARealSlateDBKeepsItsDataInADatabase runs a SlateDB whose bucket is a directory in

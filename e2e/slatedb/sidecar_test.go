@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/peertest"
-	"github.com/stardustdb/stardust/internal/s3test"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
+	"github.com/stardustdb/stardust/internal/testing/s3test"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/slatenode"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/slatenode"
 )
 
 // commandLimit bounds every worker command: a SlateDB that can't reach its endpoint

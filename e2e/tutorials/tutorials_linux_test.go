@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/peertest"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
 func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/gateway/accounts"
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func file(t *testing.T) (*accounts.File, string) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/gateway/accounts"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // A server changes the file unasked, and root may run it.

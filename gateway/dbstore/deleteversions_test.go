@@ -22,7 +22,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/history"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func deleteVersion(t *testing.T, c *awss3.Client, key, id string) error {

@@ -18,7 +18,7 @@ import (
 
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/s3"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // listVersions returns a line for each entry. The SDK sorts a page by kind, so only pages

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // smallDisk returns a file system of 24 MiB, or skips where none can be made.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // What changes a file's time, mode and size, and what doesn't, as POSIX says.

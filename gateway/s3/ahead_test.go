@@ -11,7 +11,7 @@ import (
 	"testing/iotest"
 	"testing/synctest"
 
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/gateway/s3"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/server"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func TestALinkThatCannotBeKeptIsRefusedWithTheCause(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/server"
-	"github.com/stardustdb/stardust/internal/logtest"
+	"github.com/stardustdb/stardust/internal/testing/logtest"
 )
 
 const password = "correct horse"

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/gateway/s3"
-	"github.com/stardustdb/stardust/internal/s3test"
+	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )

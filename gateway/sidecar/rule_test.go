@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/gateway/s3"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"

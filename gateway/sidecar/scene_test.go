@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/logtest"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/logtest"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"

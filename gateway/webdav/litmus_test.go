@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // unsupported lists the litmus tests that fail: encoding/xml accepts a namespace declaration

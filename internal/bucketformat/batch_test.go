@@ -11,9 +11,9 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func compressor(t testing.TB) *Compressor {

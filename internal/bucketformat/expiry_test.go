@@ -15,8 +15,8 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // expiringLog returns a batch with a file, and one that replaces it, forgets and moves.

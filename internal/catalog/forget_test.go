@@ -14,7 +14,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // past writes random histories: nodes are created, changed, moved and removed, as are

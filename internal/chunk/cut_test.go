@@ -10,7 +10,7 @@ import (
 	chunkers "github.com/PlakarKorp/go-cdc-chunkers"
 
 	"github.com/stardustdb/stardust/internal/chunk"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func TestChunksHaveTheSizesOfTheSpec(t *testing.T) {

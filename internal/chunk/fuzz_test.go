@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/chunk"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // FuzzStream derives a payload and write sizes from the input, and expects the same

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/chunk"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden vectors again; then every file ever made stores its payloads twice")

@@ -9,8 +9,8 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // openTest opens a file in a test's own directory; the test closes it.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/heap"
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // recorder records all operations in order.

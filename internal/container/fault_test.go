@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // An operation fails, once or for a while; then the disk recovers. Acknowledged writes

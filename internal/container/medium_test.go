@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // asNobody runs the other process as a user who cannot write in the directory.

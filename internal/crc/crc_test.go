@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/crc"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // The sums are the check values of the catalogue of CRC algorithms.

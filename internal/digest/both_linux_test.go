@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // Assembly has no bounds checks, and loads two blocks at a time. A read past the end is a fault here.

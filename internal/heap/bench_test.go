@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/heap"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // benchChunks is how many chunks of 1 MiB the benchmarks append: 64, or what

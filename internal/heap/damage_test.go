@@ -12,7 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/heap"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func TestWrongLocationsAreDamage(t *testing.T) { inAllForms(t, wrongLocationsAreDamage) }

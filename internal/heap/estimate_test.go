@@ -6,7 +6,7 @@ import (
 
 	"github.com/klauspost/compress"
 
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func TestTheEstimateLetsThroughWhatGetsSmaller(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/heap"
-	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func file(t testing.TB, hook container.Hook) *container.Container {

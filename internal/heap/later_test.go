@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/stardustdb/stardust/internal/heap"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // TestLiveRecordsAreAskedForBeforeTheFirstAppend checks that read-only users do not pay

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // unproven pretends to answer challenges, as a process without the right or the key must.

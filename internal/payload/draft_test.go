@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/heap"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // TestPublishingLooksAtTheRowsThatAreThereThen stores a payload whose chunk is in

@@ -11,8 +11,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func open(t *testing.T, path string, options *stardust.Options) *stardust.DB {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // TestItIsXAES256GCM checks the cipher against the test vectors in its specification,

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func TestWhatWasWrittenIsReadBack(t *testing.T) {

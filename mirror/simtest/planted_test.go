@@ -3,8 +3,8 @@ package simtest_test
 import (
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/plant"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/plant"
 )
 
 func TestTheSimulationCatchesPlantedBugs(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/azuretest"
-	"github.com/stardustdb/stardust/internal/mirrortest"
+	"github.com/stardustdb/stardust/internal/testing/azuretest"
+	"github.com/stardustdb/stardust/internal/testing/mirrortest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/azure"
 	"github.com/stardustdb/stardust/objectstore/storetest"

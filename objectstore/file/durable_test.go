@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )

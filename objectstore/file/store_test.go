@@ -3,8 +3,8 @@ package file_test
 import (
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 	"github.com/stardustdb/stardust/objectstore/storetest"

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"github.com/stardustdb/stardust/internal/gcstest"
+	"github.com/stardustdb/stardust/internal/testing/gcstest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/gcs"
 )

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/gcstest"
-	"github.com/stardustdb/stardust/internal/mirrortest"
+	"github.com/stardustdb/stardust/internal/testing/gcstest"
+	"github.com/stardustdb/stardust/internal/testing/mirrortest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/gcs"
 	"github.com/stardustdb/stardust/objectstore/storetest"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/s3test"
+	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/s3"
 )

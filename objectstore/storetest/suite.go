@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/crc"
-	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

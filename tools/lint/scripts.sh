@@ -16,7 +16,7 @@ sources() {
 }
 
 failed=0
-check() { # thing of internal/need, files, command
+check() { # thing of internal/testing/need, files, command
 	thing=$1 names=$2
 	shift 2
 	if [ -n "$names" ] && "${GO:-go}" run ./tools/needs "$thing"; then

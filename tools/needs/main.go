@@ -10,7 +10,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func main() {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/bucketformat"
-	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/logtest"
+	"github.com/stardustdb/stardust/internal/testing/logtest"
 )
 
 // pipes is a listener in memory, with a backlog.

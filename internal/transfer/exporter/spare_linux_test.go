@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/attributes"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 

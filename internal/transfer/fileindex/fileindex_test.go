@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func someEntries(n int) []Entry {

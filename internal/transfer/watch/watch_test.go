@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // model is a batch handler's view of a directory: the contents of its files.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/peertest"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
 func TestTheProgramOffersWhatEveryReleaseDid(t *testing.T) {
@@ -152,7 +152,7 @@ func (f facts) addOutputs(p program) {
 	p.write("files/docs/note.txt", "a note")
 	p.write("files/docs/other.txt", "in the way of an export")
 	p.write("other.txt", "another file, and a passphrase")
-	must(p.t, os.CopyFS(filepath.Join(p.dir, "slatedb"), os.DirFS("../../slatedb/testdata")))
+	must(p.t, os.CopyFS(filepath.Join(p.dir, "slatedb"), os.DirFS("../../../slatedb/testdata")))
 	for line := range strings.SplitSeq(session, "\n") {
 		args := strings.Fields(line)
 		if !f["command "+args[0]] {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // TestArchitectureNamesEveryPackage checks that the table in docs/architecture.md names
@@ -15,7 +15,7 @@ import (
 // other package.
 func TestArchitectureNamesEveryPackage(t *testing.T) {
 	need.Ask(t, need.Go)
-	page, err := os.ReadFile("../../docs/architecture.md")
+	page, err := os.ReadFile("../../../docs/architecture.md")
 	if err != nil {
 		t.Fatal(err)
 	}

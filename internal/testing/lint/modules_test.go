@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // required returns the versions of modules that a go.mod names.
 func required(t *testing.T, folder string) map[string]string {
 	t.Helper()
 	cmd := exec.Command("go", "mod", "edit", "-json")
-	cmd.Dir = "../../" + folder
+	cmd.Dir = "../../../" + folder
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)

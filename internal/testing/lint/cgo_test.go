@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // TestOnlyTheCLibraryNeedsACompiler: everything else is plain Go, so that it

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/peertest"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
 // identities is SeaweedFS's list of who may do what.

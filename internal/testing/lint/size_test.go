@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // TestTheProgramLinksNoTemplates: html/template, and text/template beneath it,

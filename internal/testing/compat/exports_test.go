@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 const module = "github.com/stardustdb/stardust"
@@ -24,7 +24,7 @@ const module = "github.com/stardustdb/stardust"
 func TestExportsOfEveryReleaseRemain(t *testing.T) {
 	need.Ask(t, need.Go)
 	t.Parallel()
-	now := loadExports(t, "../..")
+	now := loadExports(t, "../../..")
 	eachRelease(t, func(t *testing.T, release string) { checkRecord(t, release, "exports.txt", now.has) })
 }
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/peertest"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
 // In each file a writer died as it overwrote doc, beside a reader. Its successor then died too.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 const module = "github.com/stardustdb/stardust"
@@ -90,8 +90,8 @@ type license struct {
 
 var licenses = []license{
 	{[]string{module + "/internal/transfer/importer", module + "/internal/transfer/exporter"}, []string{"", "internal/engine"}, "commands and programs reach the rules of a backup through the root package alone"},
-	{[]string{"net/http"}, []string{"gateway", "client", "cmd", "bench", "examples/attachments", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "objectstore/internal/wire", "internal/s3test", "internal/gcstest"}, "only gateways, clients, drivers and programs speak HTTP"},
-	{[]string{"github.com/aws/", "github.com/Azure/", "golang.org/x/oauth2"}, []string{"bench", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "internal/s3test", "internal/azuretest"}, "only drivers know a cloud's SDK"},
+	{[]string{"net/http"}, []string{"gateway", "client", "cmd", "bench", "examples/attachments", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "objectstore/internal/wire", "internal/testing/s3test", "internal/testing/gcstest"}, "only gateways, clients, drivers and programs speak HTTP"},
+	{[]string{"github.com/aws/", "github.com/Azure/", "golang.org/x/oauth2"}, []string{"bench", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "internal/testing/s3test", "internal/testing/azuretest"}, "only drivers know a cloud's SDK"},
 }
 
 func checkLicenses(t *testing.T, p *listed, folder string) {

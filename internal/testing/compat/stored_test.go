@@ -14,7 +14,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/peertest"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
 func TestWhatEveryReleaseStoredIsReadAndWritten(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 // TestLinksBetweenPagesLeadSomewhere follows the relative links of the documentation to
 // their files and headings.
 func TestLinksBetweenPagesLeadSomewhere(t *testing.T) {
-	root := os.DirFS("../..")
+	root := os.DirFS("../../..")
 	link := regexp.MustCompile(`\]\(([^:#)\s]*)(?:#([^)\s]+))?\)`)
 	followed := 0
 	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/peertest"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
 // password is that of the user ada.
