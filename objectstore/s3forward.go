@@ -45,6 +45,9 @@ type S3Verbatim struct {
 	Trailer       string
 	TrailerLength int
 	TrailerValue  func() string
+	// SHA256 is the body's digest in hexadecimal, or empty. The driver signs it instead of hashing
+	// the body, and the bucket refuses a body that has another.
+	SHA256 string
 }
 
 type (

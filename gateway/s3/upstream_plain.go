@@ -74,7 +74,7 @@ func (q *request) verbatim(header http.Header, p *auth.Payload) objectstore.S3Ve
 	if p.Received() < p.Size() && strings.EqualFold(q.r.Header.Get("Expect"), "100-continue") {
 		header.Set("Expect", "100-continue")
 	}
-	verbatim := objectstore.S3Verbatim{Header: header}
+	verbatim := objectstore.S3Verbatim{Header: header, SHA256: p.SHA256()}
 	switch declared := p.Declared(); {
 	case !declared.Trailer:
 	case declared.Value != "":

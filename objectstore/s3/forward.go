@@ -89,6 +89,8 @@ func (s *Store) sendingVerbatim(request *objectstore.S3Request) []func(*s3.Optio
 	switch body := request.Body; {
 	case request.Trailer != "":
 		return []func(*s3.Options){withPayloadHash(trailedPayload)}
+	case request.SHA256 != "":
+		return []func(*s3.Options){withPayloadHash(request.SHA256)}
 	case body.Replayable():
 		return nil
 	case s.hasTLS(), s.anonymous:

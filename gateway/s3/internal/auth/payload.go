@@ -67,6 +67,7 @@ type Payload struct {
 	size     int64 // less than 0 of a form's file
 	read     int64
 	checks   []check
+	digest   []byte // the SHA-256 that the request promises; may be nil
 	declared checksum.Declared
 	chunks   *chunkedReader // nil unless aws-chunked
 	err      error          // what Read returned last, io.EOF at a good end
@@ -130,6 +131,7 @@ func (id Identity) Payload(r *http.Request, raw io.Reader, header func(string) (
 		return nil, s3err.TrailerUnannounced.New()
 	}
 	if kind == hashedPayload {
+		p.digest = id.digest
 		p.checks = append(p.checks, check{hash: sha256.New(), want: id.digest, failure: sha256Mismatch})
 	}
 	if err := p.expect(r.Header); err != nil {
@@ -206,6 +208,9 @@ func (p *Payload) Received() int64 { return p.read }
 // Declared returns the checksum that the request promises. Its value is known once
 // the body was read when it comes in the trailer.
 func (p *Payload) Declared() checksum.Declared { return p.declared }
+
+// SHA256 returns the SHA-256 that the request promises of the whole body, in hexadecimal, or "".
+func (p *Payload) SHA256() string { return hex.EncodeToString(p.digest) }
 
 // Read implements io.Reader.
 func (p *Payload) Read(b []byte) (int, error) {
