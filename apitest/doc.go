@@ -1,3 +1,3 @@
 // Package apitest has the tests of package stardust that use only its public API. Those that reach
-// inside it lie beside its source.
+// inside it are in apitest/faults.
 package apitest

@@ -23,7 +23,7 @@ if $native; then
 	${GO:-go} test -vet=off -run $marked
 	echo "32-bit tests: run on this kernel"
 else
-	for package in $packages . ./apitest; do
+	for package in $packages ./apitest/faults ./apitest; do
 		${GO:-go} test -vet=off -c -o /dev/null "$package"
 	done
 	echo "32-bit tests: only compiled, since this kernel runs no 32-bit programs"

@@ -121,7 +121,7 @@ func importsRoot(folder string) bool {
 	if applies("bucketdb/internal", folder) && folder != "bucketdb/internal/rescue" {
 		return false // they work on objects and rows, not on open databases
 	}
-	return strings.HasPrefix(folder, "cmd/") || folder == "e2e/platforms/visitor" || folder == "e2e/workers/worker" || strings.HasPrefix(folder, "gateway") ||
+	return strings.HasPrefix(folder, "cmd/") || folder == "internal/testing/access" || folder == "e2e/platforms/visitor" || folder == "e2e/workers/worker" || strings.HasPrefix(folder, "gateway") ||
 		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || strings.HasPrefix(folder, "history") || folder == ""
 }
 
