@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -182,66 +180,27 @@ func (b *bench) bucketWriters(writers int) error {
 	return nil
 }
 
-// bucketReads compares reads of a live database with those of the same file opened by
-// itself.
-func bucketReads(b *bench) error {
-	const files = 500
-	store := memstore.New(nil)
-	live, err := b.openLive(store, filepath.Join(b.dir, "reads"))
-	if err != nil {
-		return err
-	}
-	for i := range files {
-		if _, err := live.Tree().Put(fmt.Sprintf("file-%d", i), strings.NewReader(fmt.Sprint("content ", i)), nil); err != nil {
-			return errors.Join(err, live.Close())
-		}
-	}
-	if err := live.Close(); err != nil {
-		return err
-	}
-	var ratios, ours, plain []float64
-	for range 2*b.rounds + 1 {
-		if live, err = b.openLive(store, filepath.Join(b.dir, "reads")); err != nil {
-			return err
-		}
-		one, err := readAll(live.DB, files)
-		if err := errors.Join(err, live.Close()); err != nil {
-			return err
-		}
-		db, err := openDB(filepath.Join(b.dir, "reads"))
-		if err != nil {
-			return err
-		}
-		other, err := readAll(db, files)
-		if err := errors.Join(err, db.Close()); err != nil {
-			return err
-		}
-		ratios = append(ratios, other/one)
-		ours, plain = append(ours, one), append(plain, other)
-	}
-	b.add(row{
-		what: "reads of small files from a live database, of the file's", ratio: median(ratios), bar: 0.95,
-		details: fmt.Sprintf("%.1f and %.1f µs of CPU", median(ours), median(plain)),
-	})
-	return nil
-}
-
-// readAll looks each file up and reads it, four times, and returns the CPU time of one in
-// microseconds.
-func readAll(db *stardust.DB, files int) (float64, error) {
-	const times = 4
-	runtime.GC() // what opening left is not the reads'
-	took, err := timed(func() error {
-		for i := range times * files {
-			record, err := db.Tree().Lookup(0, fmt.Sprintf("file-%d", i%files))
-			if err != nil {
-				return err
+// commitRate makes directories, one a commit, for a second.
+func commitRate(db *stardust.DB, callers int, name string) (float64, error) {
+	var group errgroup.Group
+	counts := make([]int, callers)
+	start := time.Now()
+	for caller := range callers {
+		group.Go(func() error {
+			for i := 0; time.Since(start) < time.Second; i++ {
+				node := stardust.NewNode{Name: fmt.Sprintf("%s-%d-%d", name, caller, i)}
+				if _, err := db.Tree().Create(node); err != nil {
+					return err
+				}
+				counts[caller]++
 			}
-			if err := drain(db, record.Digest); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	return float64(took.cpu.Nanoseconds()) / 1e3 / times / float64(files), err
+			return nil
+		})
+	}
+	err := group.Wait()
+	took, total := time.Since(start), 0
+	for _, n := range counts {
+		total += n
+	}
+	return float64(total) / took.Seconds(), err
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -148,4 +149,33 @@ func sourceText(source string, size int64) (text []byte, err error) {
 		return err
 	})
 	return text, err
+}
+
+func drain(db *stardust.DB, digest stardust.Digest) error {
+	stream, err := db.Tree().Open(digest)
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	_, err = io.Copy(io.Discard, stream)
+	return err
+}
+
+// uploadBytes uploads a payload in writes of 1 MiB, as a caller that streams
+// does, and returns its digest.
+func uploadBytes(db *stardust.DB, data []byte) (stardust.Digest, error) {
+	stream, err := db.Tree().Upload()
+	if err != nil {
+		return stardust.Digest{}, err
+	}
+	defer stream.Close()
+	for rest := data; len(rest) > 0; {
+		n := min(1<<20, len(rest))
+		if _, err := stream.Write(rest[:n]); err != nil {
+			return stardust.Digest{}, err
+		}
+		rest = rest[n:]
+	}
+	published, err := stream.Finish()
+	return published.Digest, err
 }

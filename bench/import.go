@@ -37,3 +37,7 @@ func (b *bench) importInto(path string, source fs.FS, options *stardust.ImportOp
 	}
 	return report, errors.Join(err, db.Close())
 }
+
+func openDB(path string) (*stardust.DB, error) {
+	return stardust.Open(path, &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
+}

@@ -28,12 +28,9 @@ import (
 
 func main() {
 	var err error
-	switch {
-	case len(os.Args) > 2 && os.Args[1] == childFlag:
-		err = runChild(os.Args[2:])
-	case len(os.Args) > 2 && os.Args[1] == clientFlag:
+	if len(os.Args) > 2 && os.Args[1] == clientFlag {
 		err = runRangeClient(os.Args[2])
-	default:
+	} else {
 		err = run()
 	}
 	if err != nil {
@@ -50,9 +47,9 @@ type bench struct {
 	name   string          // of the current case
 	size   int64
 	rounds int
-	// objects is how many objects, files or commits the cases of many have.
+	// objects is how many files the cases of many have.
 	objects int
-	files   int    // of a clone or a backup
+	files   int    // of a backup
 	tree    string // the source tree; empty means Go's
 	targets string // a directory in memory, for what the case backup writes
 	rows    []row
@@ -69,8 +66,8 @@ func run() error {
 	only := flag.String("only", "", "run the cases whose name contains this")
 	dir := flag.String("dir", "", "a directory on the disk to measure (default: a temporary one)")
 	flag.IntVar(&b.rounds, "rounds", 3, "rounds of each case; the median ratio counts")
-	flag.IntVar(&b.objects, "objects", 100_000, "objects, files or commits in the cases of many")
-	flag.IntVar(&b.files, "files", 20_000, "files of bucket-clone, and small files of backup")
+	flag.IntVar(&b.objects, "objects", 100_000, "files in the cases of many")
+	flag.IntVar(&b.files, "files", 20_000, "small files of backup, forget and soak-policy")
 	flag.StringVar(&b.tree, "tree", "", "the source tree to back up and mount (default: Go's own)")
 	flag.StringVar(&b.targets, "targets", "/dev/shm", "a directory in memory for the repositories and restores of backup")
 	timeout := flag.Duration("timeout", 0, "give up the cases that are not done after this long (default: never)")
@@ -203,35 +200,21 @@ type benchCase struct {
 
 func cases() []benchCase {
 	return append([]benchCase{
-		{"upload", upload},
-		{"payload-read", read},
 		{"compression", compression},
 		{"encryption", encryption},
 		{"forget", forgetCost},
 		{"backup", backup},
 		{"restore", restoreFromBucket},
-		{"unchanged", unchanged},
 		{"small-files", smallFiles},
 		{"small-jobs", smallJobs},
-		{"directory", directory},
-		{"lookup", lookup},
-		{"commit", commits},
-		{"memory", memory},
 		{"mirror-read", mirrorRead},
 		{"mirror-fetch", mirrorFetch},
-		{"mirror-put", mirrorPut},
-		{"mirror-build", mirrorBuild},
 		{"mirror-sidecar", sidecarReads},
 		{"sidecar-cpu", sidecarCPU},
 		{"endpoint", endpoint},
 		{"bucket-commits", bucketCommits},
-		{"bucket-reads", bucketReads},
-		{"bucket-clone", bucketClone},
-		{"bucket-log-shared", func(b *bench) error { return b.bucketLog(512) }},
-		{"bucket-log-single", func(b *bench) error { return b.bucketLog(1) }},
 		{"slatedb-reads", slateReads},
 		{"slatedb-rust", slateRust},
 		{"slatedb-writes", slateWrites},
-		{"slatedb-observe", slateObserve},
 	}, mountCases()...)
 }

@@ -154,3 +154,11 @@ func (b *bench) waitFor(dir string) error {
 	}
 	return errors.New(dir + " is not there")
 }
+
+// encryptedOptions open a database that is encrypted with a passphrase, as restic's repository is.
+func encryptedOptions() *stardust.Options {
+	return &stardust.Options{
+		Plugins:    stardust.Plugins{Objects: &stardust.ObjectsPlugin{}},
+		Encryption: &stardust.Encryption{Passphrase: passphrase},
+	}
+}

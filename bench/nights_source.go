@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -49,3 +50,5 @@ func (s *nightlySource) change() error {
 func (s *nightlySource) keptBytes() int64 {
 	return nightlyFileSize * int64(s.files+s.rewritten()*(min(s.nights, nightsKept)-1))
 }
+
+func smallFileName(i int) string { return fmt.Sprintf("%d/%d", i/1000, i) }

@@ -137,22 +137,3 @@ func (b *bench) store(p peer, source string) (*repository, error) {
 	}
 	return r, r.run(p.add(r.path, source))
 }
-
-// storing is a step that puts a directory into an empty repository.
-func (b *bench) storing(p peer, source string) step {
-	r := &repository{b: b, peer: p}
-	return step{
-		before: r.create,
-		work:   func() error { return r.run(p.add(r.path, source)) },
-		after:  func() error { return os.RemoveAll(r.home) },
-	}
-}
-
-// storeInTurns has Stardust and a peer store a directory in turns.
-func (b *bench) storeInTurns(p peer, source string) (ours, theirs series, err error) {
-	took, err := turns(b.ctx, b.rounds, b.storing(p.ourSide(), source), b.storing(p, source))
-	if err != nil {
-		return ours, theirs, err
-	}
-	return took[0], took[1], nil
-}

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 )
 
 // smallFiles measures the space that small files take.
@@ -39,4 +41,20 @@ func treeSize(top string) (size float64, err error) {
 		return err
 	})
 	return size, err
+}
+
+// writeSmallFiles writes distinct files, a thousand to a directory: a line, repeated up to 24
+// times, 154 bytes on average.
+func writeSmallFiles(top string, count int) error {
+	for i := range count {
+		dir := filepath.Join(top, strconv.Itoa(i/1000))
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return err
+		}
+		content := bytes.Repeat(fmt.Appendf(nil, "file %d %d\n", i/1000, i%1000), 1+i%24)
+		if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("f%04d.txt", i%1000)), content, 0o600); err != nil {
+			return err
+		}
+	}
+	return nil
 }

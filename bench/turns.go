@@ -68,17 +68,6 @@ func ratios(of, by []float64) []float64 {
 	return out
 }
 
-// fastest returns the least wall time of several steps, round by round.
-func fastest(first series, others ...series) series {
-	least := slices.Clone(first.wall)
-	for _, s := range others {
-		for i := range least {
-			least[i] = min(least[i], s.wall[i])
-		}
-	}
-	return series{wall: least}
-}
-
 // program is a step that runs a program and discards its output.
 func (b *bench) program(name string, args ...string) step {
 	return step{work: func() error {

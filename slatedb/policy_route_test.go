@@ -264,24 +264,3 @@ func TestTagsAreDerivedFromThePathsOfSSTsOnly(t *testing.T) {
 		}
 	}
 }
-
-func BenchmarkRouteOfALocalRead(b *testing.B) {
-	path := sstPath("db", 1)
-	for name, bench := range map[string]struct {
-		policy *slatedb.Policy
-		e      objectstore.Extensions
-	}{
-		"tagged":  {slatedb.NewPolicy(nil), tagged(compactedTag)},
-		"derived": {slatedb.NewPolicy(&slatedb.PolicyOptions{PathTags: true}), objectstore.Extensions{}},
-	} {
-		b.Run(name, func(b *testing.B) {
-			options := &objectstore.GetOptions{Extensions: bench.e}
-			b.ReportAllocs()
-			for b.Loop() {
-				if _, err := bench.policy.ReadRoute(path, options); err != nil {
-					b.Fatal(err)
-				}
-			}
-		})
-	}
-}

@@ -120,3 +120,18 @@ func TestBuildingARecordAllocatesLittle(t *testing.T) {
 		t.Error("the record is no object")
 	}
 }
+
+const digest = "95e84da38cbefdf3f9f6ef02201074c73124f7cf2025d3e1d69e591a410856fb"
+
+// record builds what the database returns for a file.
+func record(entity int64, name, digest string) dust.Value {
+	return dust.NewObject(
+		dust.Member{Name: "entity", Value: dust.NewInt(entity)},
+		dust.Member{Name: "parent", Value: dust.NewInt(0)},
+		dust.Member{Name: "revision", Value: dust.NewInt(entity + 1)},
+		dust.Member{Name: "name", Value: dust.NewString(name)},
+		dust.Member{Name: "kind", Value: dust.NewString("file")},
+		dust.Member{Name: "size", Value: dust.NewInt(14)},
+		dust.Member{Name: "digest", Value: dust.NewObject(dust.Member{Name: "#sha256", Value: dust.NewString(digest)})},
+	)
+}
