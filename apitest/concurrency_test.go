@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -332,17 +332,10 @@ func TestReadAtsRunSideBySideOnOneStream(t *testing.T) {
 	}
 }
 
-// otherProcess names the variable that makes the test binary act as a second process
-// opening the file.
-const otherProcess = "STARDUST_TEST_OTHER_PROCESS"
-
 // TestOtherProcess is the other process: it tries to write, reads, and says
 // what it saw.
 func TestOtherProcess(t *testing.T) {
-	path := os.Getenv(otherProcess)
-	if path == "" {
-		t.Skip("runs within TestOneProcessWritesAndOthersRead")
-	}
+	path := kit.ChildArgs(t)[0]
 	_, err := stardust.Open(path, withObjects())
 	fmt.Println("writer:", codeOf(err), err)
 	options := withObjects()
@@ -377,8 +370,7 @@ func TestOneProcessWritesAndOthersRead(t *testing.T) {
 	path := filepath.Join(need.FastDir(t), "db")
 	db := openAt(t, path, withObjects())
 	create(t, db, `[{name before}]`)
-	command := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestOtherProcess$")
-	command.Env = append(os.Environ(), otherProcess+"="+path)
+	command := kit.Child(t, "TestOtherProcess", path)
 	done := make(chan struct{})
 	var text []byte
 	var failed error

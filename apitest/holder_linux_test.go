@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -23,7 +24,7 @@ func TestAHolderOnAFullVolumeCanMakeRoom(t *testing.T) {
 	t.Cleanup(func() { _ = syscall.Unmount(disk, 0) })
 	x := &expiring{T: t, db: openAt(t, filepath.Join(disk, "db"), withObjects())}
 	x.maintain()
-	x.eventually("the reserve", func() bool {
+	kit.Eventually(x, "the reserve", func() bool {
 		var volume syscall.Statfs_t
 		return syscall.Statfs(disk, &volume) == nil && int64(volume.Bavail)*int64(volume.Bsize) < 8<<20 //nolint:unconvert // its type depends on the platform
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/logtest"
 )
 
@@ -87,15 +88,6 @@ func (x *expiring) maintain() *logtest.Log {
 	})
 	x.Cleanup(work.Wait)
 	return log
-}
-
-func (x *expiring) eventually(what string, done func() bool) {
-	x.Helper()
-	for limit := time.Now().Add(time.Minute); !done(); time.Sleep(10 * time.Millisecond) { //nolint:forbidigo // nothing announces an expiry
-		if time.Now().After(limit) {
-			x.Fatalf("never saw %s", what)
-		}
-	}
 }
 
 func TestExpireReusesSpaceBesideAnOpenReader(t *testing.T) {
@@ -200,7 +192,7 @@ func TestMaintainSparesAnUploadUntilItsNameIsLate(t *testing.T) {
 	x.put("f", []byte("1"))
 	x.put("f", []byte("2"))
 	log := x.maintain()
-	x.eventually("the first version go", func() bool { return !x.has([]byte("1")) })
+	kit.Eventually(x, "the first version go", func() bool { return !x.has([]byte("1")) })
 	x.publish(t.Context(), []byte("nameless"))
 	x.publish(t.Context(), []byte("3"))
 	x.put("f", []byte("3"))
@@ -224,7 +216,7 @@ func TestAPushedFileExpiresToo(t *testing.T) {
 	x.must(bucketdb.RecordPush(x.db, "s3://bucket/db"))
 	x.aDayLater()
 	log := x.maintain()
-	x.eventually("the first version go", func() bool { return !x.has([]byte("1")) })
+	kit.Eventually(x, "the first version go", func() bool { return !x.has([]byte("1")) })
 	if log.String() != "" {
 		t.Errorf("the log has %q", log)
 	}

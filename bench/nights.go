@@ -58,10 +58,7 @@ func (b *bench) runNights(p nightly, files int) error {
 		return err
 	}
 	defer server.stop()
-	proxy, err := newCountingProxy(server.endpoint)
-	if err != nil {
-		return err
-	}
+	proxy := newCountingProxy(server.endpoint)
 	endpoint, stop, err := b.serve(serveHTTP(proxy))
 	if err != nil {
 		return err

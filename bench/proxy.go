@@ -4,8 +4,9 @@ import (
 	"io"
 	"net/http"
 	"net/http/httputil"
-	"net/url"
 	"sync/atomic"
+
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 // traffic is a count of requests, and of the bytes of their bodies and their answers'.
@@ -19,23 +20,13 @@ type countingProxy struct {
 	requests, bytes atomic.Int64
 }
 
-func newCountingProxy(endpoint string) (*countingProxy, error) {
-	target, err := url.Parse(endpoint)
-	if err != nil {
-		return nil, err
+func newCountingProxy(endpoint string) *countingProxy {
+	p := &countingProxy{next: kit.Forward(endpoint)}
+	p.next.ModifyResponse = func(r *http.Response) error {
+		r.Body = countedBody{r.Body, &p.bytes}
+		return nil
 	}
-	p := new(countingProxy)
-	p.next = &httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) {
-			r.SetURL(target)
-			r.Out.Host = r.In.Host // it is signed
-		},
-		ModifyResponse: func(r *http.Response) error {
-			r.Body = countedBody{r.Body, &p.bytes}
-			return nil
-		},
-	}
-	return p, nil
+	return p
 }
 
 func (p *countingProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {

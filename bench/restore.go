@@ -44,10 +44,7 @@ func restoreFromBucket(b *bench) error {
 		return err
 	}
 	defer server.stop()
-	proxy, err := newCountingProxy(server.endpoint)
-	if err != nil {
-		return err
-	}
+	proxy := newCountingProxy(server.endpoint)
 	packs := new(atomic.Int64)
 	endpoint, stop, err := b.serve(serveHTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		<-time.After(restoreLatency)

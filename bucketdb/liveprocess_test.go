@@ -12,7 +12,6 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -22,16 +21,13 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/retry"
 	"github.com/stardustdb/stardust/objectstore/s3"
 )
-
-// liveProcess names the environment variable that makes the test binary run a live
-// database. It holds a role, an S3 endpoint, a bucket and a file.
-const liveProcess = "STARDUST_TEST_LIVE"
 
 func s3Store(t *testing.T, endpoint, bucket string) objectstore.Store {
 	t.Helper()
@@ -45,10 +41,7 @@ func s3Store(t *testing.T, endpoint, bucket string) objectstore.Store {
 // TestLiveProcess is a helper process that keeps a live database open until its input ends.
 // It either writes and prints the outcomes, or only reads.
 func TestLiveProcess(t *testing.T) {
-	role := strings.Split(os.Getenv(liveProcess), "|")
-	if len(role) != 4 {
-		t.Skip("runs within TestKilledWritersLoseAndDoubleNothing")
-	}
+	role := kit.ChildArgs(t)
 	end := make(chan struct{})
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin) // until it ends
@@ -178,8 +171,7 @@ type processes struct {
 // run runs a process, killing it after it reports killAfter writes or stopping it when the
 // channel is closed.
 func (p *processes) run(role, path string, killAfter int, end <-chan struct{}) {
-	command := exec.CommandContext(p.t.Context(), os.Args[0], "-test.run=^TestLiveProcess$", "-test.timeout=15m")
-	command.Env = append(os.Environ(), liveProcess+"="+strings.Join([]string{role, p.endpoint, p.bucket, path}, "|"))
+	command := kit.Child(p.t, "TestLiveProcess", role, p.endpoint, p.bucket, path)
 	in, errIn := command.StdinPipe()
 	out, errOut := command.StdoutPipe()
 	if err := errors.Join(errIn, errOut, command.Start()); err != nil {

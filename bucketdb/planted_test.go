@@ -1,17 +1,11 @@
 package bucketdb
 
 import (
-	"encoding/json"
-	"errors"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/plant"
 )
 
 // bug is a wrong text in place of a right one, and the simulation that must notice it.
@@ -122,40 +116,9 @@ func bugsOfRescue() []bug {
 // that each bug can still be planted.
 func TestSimulationsCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
-	violation := regexp.MustCompile(`seed \d+: .{1,120}|--- FAIL: \w+/\d+`)
 	for _, b := range slices.Concat(bugs(), bugsOfExpiry(), bugsOfTrimming(), bugsOfReplay(), bugsOfRescue()) {
 		t.Run(b.name, func(t *testing.T) {
-			overlay := b.plant(t)
-			if os.Getenv("STARDUST_LONG") == "" {
-				return
-			}
-			out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-failfast", "-overlay", overlay, "-run", "^"+b.simulation+"$", ".").CombinedOutput()
-			if err == nil || !violation.Match(out) {
-				t.Fatalf("not caught: %v\n%s", err, out)
-			}
-			t.Logf("%s", violation.Find(out))
+			plant.Bug{File: b.file, Right: b.right, Wrong: b.wrong}.Check(t, b.simulation)
 		})
 	}
-}
-
-// plant returns the path of an overlay for the go command, in which the file has the bug.
-func (b *bug) plant(t *testing.T) string {
-	t.Helper()
-	source, err := os.ReadFile(b.file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := strings.Count(string(source), b.right); n != 1 {
-		t.Fatalf("%s has %q %d times: adapt the bug to the code", b.file, b.right, n)
-	}
-	dir := t.TempDir()
-	planted, overlay := filepath.Join(dir, filepath.Base(b.file)), filepath.Join(dir, "overlay.json")
-	replace, err := json.Marshal(map[string]map[string]string{"Replace": {b.file: planted}})
-	if err = errors.Join(err,
-		os.WriteFile(planted, []byte(strings.Replace(string(source), b.right, b.wrong, 1)), 0o600),
-		os.WriteFile(overlay, replace, 0o600),
-	); err != nil {
-		t.Fatal(err)
-	}
-	return overlay
 }

@@ -5,12 +5,11 @@ package mirror_test
 import (
 	"fmt"
 	"io"
-	"os"
-	"os/exec"
 	"sync"
 	"syscall"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -18,11 +17,8 @@ import (
 // TestSixtyFourOpenFilesAreEnough runs itself in a process of its own, since
 // the limit is the process's.
 func TestSixtyFourOpenFilesAreEnough(t *testing.T) {
-	const child = "MIRROR_TEST_NOFILE"
-	if os.Getenv(child) == "" {
-		command := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSixtyFourOpenFilesAreEnough$", "-test.v")
-		command.Env = append(os.Environ(), child+"=1")
-		if out, err := command.CombinedOutput(); err != nil {
+	if !kit.IsChild(t) {
+		if out, err := kit.Child(t, t.Name()).CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
 		return

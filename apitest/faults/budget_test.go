@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -211,19 +212,11 @@ func TestNoGoroutineOutlivesClose(t *testing.T) {
 		t.Fatal(err)
 	}
 	// A goroutine that has signaled completion may need a moment to exit.
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for end := time.After(2 * time.Minute); runtime.NumGoroutine() > before; {
-		select {
-		case <-tick.C:
-			continue
-		case <-end:
-		}
-		break
-	}
-	if after := runtime.NumGoroutine(); after > before {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	if kit.Poll(ctx, func() bool { return runtime.NumGoroutine() <= before }) != nil {
 		stacks := make([]byte, 1<<20)
-		t.Errorf("%d goroutines, were %d:\n%s", after, before, stacks[:runtime.Stack(stacks, true)])
+		t.Errorf("%d goroutines, were %d:\n%s", runtime.NumGoroutine(), before, stacks[:runtime.Stack(stacks, true)])
 	}
 	if held := access.Engine(db).Payloads.Held(); held != 0 {
 		t.Errorf("after Close %d bytes of the budget are in use", held)

@@ -113,6 +113,7 @@ func agedFile(t *testing.T, encrypted, bloated bool) []byte {
 // trial is a case under way.
 type trial struct {
 	sweepCase
+	test      *testing.T
 	path      string
 	processes []*process
 	// fates says of each write whether it was made, once anybody has been told or has seen that.
@@ -124,7 +125,7 @@ type trial struct {
 }
 
 func (t *trial) start() *process {
-	p := startWorker(t.path, t.encrypted)
+	p := startWorker(t.test, t.path, t.encrypted)
 	t.processes = append(t.processes, p)
 	return p
 }
@@ -301,6 +302,7 @@ func (t *trial) verify(when string) error {
 // sweep runs cases, several at a time.
 type sweep struct {
 	*errgroup.Group
+	test  *testing.T
 	ctx   context.Context //nolint:containedctx // ends with the first violation
 	dir   string
 	cases atomic.Int64
@@ -312,7 +314,7 @@ func (s *sweep) run(c sweepCase, seed uint64) (*trial, error) {
 		return nil, err
 	}
 	dir := filepath.Join(s.dir, strconv.FormatInt(s.cases.Add(1), 10))
-	t := &trial{sweepCase: c, path: filepath.Join(dir, "db"), fates: make(map[string]bool)}
+	t := &trial{test: s.test, sweepCase: c, path: filepath.Join(dir, "db"), fates: make(map[string]bool)}
 	defer os.RemoveAll(dir)
 	err := errors.Join(os.Mkdir(dir, fs.ModePerm), os.WriteFile(t.path, c.file, 0o600), os.WriteFile(t.path+".journal", nil, 0o600))
 	if err != nil {
@@ -448,7 +450,7 @@ func TestNoOrderOfKillsDamagesADatabase(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
 	need.NotOnWindows(t, "it needs guests")
-	s := &sweep{dir: need.FastDir(t)}
+	s := &sweep{test: t, dir: need.FastDir(t)}
 	s.Group, s.ctx = errgroup.WithContext(t.Context())
 	s.SetLimit(3 * runtime.GOMAXPROCS(0)) // a compaction waits for a reader in a snapshot
 	scenes := s.scenes(t)

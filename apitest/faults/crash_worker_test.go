@@ -23,17 +23,13 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // The processes of the crash sweep. Each obeys one line at a time, answers with one, and adds
 // what it does to the disk to a journal that all of them share.
-
-const (
-	workerFile      = "STARDUST_TEST_WORKER_FILE"
-	workerEncrypted = "STARDUST_TEST_WORKER_ENCRYPTED"
-)
 
 // content is what a path holds: so many bytes of noise. The zero value stands for no file.
 type content struct {
@@ -110,11 +106,12 @@ func madeWrites(db *stardust.DB) (names []string, err error) {
 
 // worker is one process of the sweep.
 type worker struct {
-	path    string
-	db      *stardust.DB
-	batch   *stardust.Batch
-	pinned  *stardust.Snapshot
-	journal *os.File
+	path      string
+	encrypted bool
+	db        *stardust.DB
+	batch     *stardust.Batch
+	pinned    *stardust.Snapshot
+	journal   *os.File
 
 	mu sync.Mutex
 	// The worker counts the moments at which it could die, and the operations that could fail.
@@ -199,7 +196,7 @@ func (w *worker) obey(ctx context.Context, line string) (answer string, err erro
 	verb, argument, _ := strings.Cut(line, " ")
 	switch verb {
 	case "open":
-		o := sweepOptions(os.Getenv(workerEncrypted) == "true")
+		o := sweepOptions(w.encrypted)
 		o.ReadOnly, o.Shared = argument == "reader", argument == "shared"
 		access.SetHook(o, w.hook)
 		w.db, err = stardust.Open(w.path, o)
@@ -286,15 +283,13 @@ func (w *worker) look() (string, error) {
 
 // TestSweepWorker is a process of the crash sweep.
 func TestSweepWorker(t *testing.T) {
-	path := os.Getenv(workerFile)
-	if path == "" {
-		t.Skip("runs within TestNoOrderOfKillsDamagesADatabase")
-	}
+	args := kit.ChildArgs(t)
+	path := args[0]
 	journal, err := os.OpenFile(path+".journal", os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &worker{path: path, journal: journal}
+	w := &worker{path: path, encrypted: args[1] == "true", journal: journal}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		answer, err := w.obey(t.Context(), lines.Text())
 		failure, _ := errors.AsType[*stardust.Error](err)
@@ -325,9 +320,8 @@ type process struct {
 	stderr  bytes.Buffer
 }
 
-func startWorker(path string, encrypted bool) *process {
-	p := &process{command: exec.Command(os.Args[0], "-test.run=^TestSweepWorker$", "-test.timeout=5m")}
-	p.command.Env = append(os.Environ(), workerFile+"="+path, fmt.Sprint(workerEncrypted, "=", encrypted))
+func startWorker(t *testing.T, path string, encrypted bool) *process {
+	p := &process{command: kit.Child(t, "TestSweepWorker", path, fmt.Sprint(encrypted))}
 	p.command.Stderr = &p.stderr
 	in, noIn := p.command.StdinPipe()
 	out, noOut := p.command.StdoutPipe()

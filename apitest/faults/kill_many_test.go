@@ -13,37 +13,30 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
-
-// succeed ends the test at an error.
-func succeed(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // withManyChunks returns a closed database with more chunks than an open reads, and 1 MiB of free
 // space before them. Only its history has files.
 func withManyChunks(t *testing.T) *session {
 	t.Helper()
 	s := newSession(filepath.Join(need.FastDir(t), "db"))
-	succeed(t, s.open())
+	kit.Must(t, s.open())
 	_, err := store(s.db, noise.Bytes(1, 1<<20))
-	succeed(t, err)
+	kit.Must(t, err)
 	batch := s.db.Tree().NewBatch(nil)
 	for i := range 2100 {
-		succeed(t, batch.WriteFile(fmt.Sprint("many/", i), fmt.Append(nil, i), &stardust.PutOptions{Parents: true}))
+		kit.Must(t, batch.WriteFile(fmt.Sprint("many/", i), fmt.Append(nil, i), &stardust.PutOptions{Parents: true}))
 	}
 	_, err = batch.Commit()
-	succeed(t, err)
+	kit.Must(t, err)
 	_, err = s.db.Forget(context.Background(), &stardust.ForgetOptions{Unnamed: true})
-	succeed(t, err)
+	kit.Must(t, err)
 	_, err = s.db.Tree().DeleteAll([]string{"many"}, &stardust.DeleteOptions{Recursive: true})
-	succeed(t, err)
-	succeed(t, s.close())
+	kit.Must(t, err)
+	kit.Must(t, s.close())
 	return s
 }
 
@@ -51,8 +44,8 @@ func withManyChunks(t *testing.T) *session {
 func asIfKilled(t *testing.T, s *session) *session {
 	t.Helper()
 	left := newSession(filepath.Join(need.FastDir(t), "db"))
-	succeed(t, copyFile(s.path, left.path))
-	succeed(t, copyFile(s.path+"-wal", left.path+"-wal"))
+	kit.Must(t, copyFile(s.path, left.path))
+	kit.Must(t, copyFile(s.path+"-wal", left.path+"-wal"))
 	t.Cleanup(func() { _ = left.close() })
 	return left
 }
@@ -60,7 +53,7 @@ func asIfKilled(t *testing.T, s *session) *session {
 func lengthOf(t *testing.T, path string) int64 {
 	t.Helper()
 	info, err := os.Stat(path)
-	succeed(t, err)
+	kit.Must(t, err)
 	return info.Size()
 }
 
@@ -78,26 +71,26 @@ func TestKillsAmongManyChunksLoseNothingAcknowledged(t *testing.T) {
 	for range rounds {
 		acknowledged = append(acknowledged, killOne(t, path, 1+random.IntN(30))...)
 	}
-	succeed(t, verifyKilled(path, acknowledged))
+	kit.Must(t, verifyKilled(path, acknowledged))
 }
 
 func TestAnOpenAfterAKillLeavesTheFreeSpaceForLater(t *testing.T) {
 	need.AlsoEncrypted(t)
 	s := withManyChunks(t)
-	succeed(t, s.open())
+	kit.Must(t, s.open())
 	defer s.close()
 	kept := noise.Bytes(2, 5000)
 	_, err := s.db.Tree().WriteFile("kept", kept, nil)
-	succeed(t, err)
+	kit.Must(t, err)
 	named := lengthOf(t, s.path)
 
 	t.Run("a short tail stays", func(t *testing.T) {
 		left := asIfKilled(t, s)
 		const length = 100_000 // of an upload that was under way
-		succeed(t, os.Truncate(left.path, named+length))
-		succeed(t, left.open())
+		kit.Must(t, os.Truncate(left.path, named+length))
+		kit.Must(t, left.open())
 		_, err := left.db.Tree().WriteFile("next", noise.Bytes(3, 5000), nil)
-		succeed(t, err)
+		kit.Must(t, err)
 		grown := lengthOf(t, left.path) - named
 		if grown <= length {
 			t.Errorf("%d bytes follow the last record: the open has looked for free space", grown)
@@ -107,17 +100,17 @@ func TestAnOpenAfterAKillLeavesTheFreeSpaceForLater(t *testing.T) {
 			t.Errorf("%d bytes are found free later", free)
 		}
 		_, err = left.db.Tree().WriteFile("large", noise.Bytes(4, 5<<20), nil)
-		succeed(t, err)
+		kit.Must(t, err)
 		got, err := left.db.Tree().ReadFile("kept")
 		if err != nil || !bytes.Equal(got, kept) {
 			t.Errorf("the last file before the kill: %d bytes, %v", len(got), err)
 		}
-		succeed(t, checkClean(left.db))
+		kit.Must(t, checkClean(left.db))
 	})
 	t.Run("a long tail is cut off", func(t *testing.T) {
 		left := asIfKilled(t, s)
-		succeed(t, os.Truncate(left.path, named+5<<20))
-		succeed(t, left.open())
+		kit.Must(t, os.Truncate(left.path, named+5<<20))
+		kit.Must(t, left.open())
 		length := lengthOf(t, left.path)
 		if length != named {
 			t.Errorf("the file has %d bytes, its records end at %d", length, named)
@@ -125,16 +118,16 @@ func TestAnOpenAfterAKillLeavesTheFreeSpaceForLater(t *testing.T) {
 	})
 	t.Run("a file that ends too early is refused", func(t *testing.T) {
 		// The newest rows then name the free space at the beginning, and an older one the file's end.
-		succeed(t, access.Engine(s.db).Heap.Learn())
+		kit.Must(t, access.Engine(s.db).Heap.Learn())
 		for i := range 100 {
 			_, err := s.db.Tree().WriteFile("newer", noise.Bytes(uint64(10+i), 100), nil)
-			succeed(t, err)
+			kit.Must(t, err)
 		}
 		if lengthOf(t, s.path) != named {
 			t.Fatal("the file has grown")
 		}
 		left := asIfKilled(t, s)
-		succeed(t, os.Truncate(left.path, named-1))
+		kit.Must(t, os.Truncate(left.path, named-1))
 		err := left.open()
 		if !errors.Is(err, container.ErrTruncated) {
 			t.Errorf("open: %v", err)

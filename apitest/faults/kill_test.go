@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -14,11 +13,9 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
-
-// killedFile names the variable that makes a test binary the process to kill.
-const killedFile = "STARDUST_TEST_KILLED_FILE"
 
 // killedPayload is the payload of the nth file of a worker in a round.
 func killedPayload(name string) []byte {
@@ -35,10 +32,7 @@ func killedPayload(name string) []byte {
 // TestKilledProcess is the process that gets killed: it uploads and commits until then,
 // printing what was acknowledged.
 func TestKilledProcess(t *testing.T) {
-	path := os.Getenv(killedFile)
-	if path == "" {
-		t.Skip("runs within TestKilledProcessLosesNothingAcknowledged")
-	}
+	path := kit.ChildArgs(t)[0]
 	db, err := stardust.Open(path, &newSession(path).options)
 	if err != nil {
 		t.Fatal(err)
@@ -101,8 +95,7 @@ func TestKilledProcessLosesNothingAcknowledged(t *testing.T) {
 // files. It returns the names of all that it acknowledged.
 func killOne(t *testing.T, path string, n int) (names []string) {
 	t.Helper()
-	command := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestKilledProcess$", "-test.timeout=5m")
-	command.Env = append(os.Environ(), killedFile+"="+path)
+	command := kit.Child(t, "TestKilledProcess", path)
 	out, err := command.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/testing/access"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -41,20 +42,20 @@ func (l *steadyLoad) overwrite(db *stardust.DB) {
 		for file := range 10 {
 			l.writes++
 			attributes, err := stardust.Parse(fmt.Appendf(nil, `{note "%x"}`, noise.Bytes(l.writes, 8000)), stardust.DUST)
-			succeed(l.t, err)
-			succeed(l.t, batch.WriteFile(fmt.Sprint(file), noise.Bytes(l.writes, 1000), &stardust.PutOptions{Attributes: attributes}))
+			kit.Must(l.t, err)
+			kit.Must(l.t, batch.WriteFile(fmt.Sprint(file), noise.Bytes(l.writes, 1000), &stardust.PutOptions{Attributes: attributes}))
 		}
 		_, err := batch.Commit()
-		succeed(l.t, err)
+		kit.Must(l.t, err)
 	}
 	batch := db.Tree().NewBatch(nil)
 	none, err := stardust.Parse([]byte(`{note null}`), stardust.DUST)
-	succeed(l.t, err)
+	kit.Must(l.t, err)
 	for file := range 10 {
-		succeed(l.t, batch.WriteFile(fmt.Sprint(file), fmt.Append(nil, l.writes, file), &stardust.PutOptions{Attributes: none}))
+		kit.Must(l.t, batch.WriteFile(fmt.Sprint(file), fmt.Append(nil, l.writes, file), &stardust.PutOptions{Attributes: none}))
 	}
 	_, err = batch.Commit()
-	succeed(l.t, err)
+	kit.Must(l.t, err)
 }
 
 // expectBounded calls round, and Expire after it, many times. Neither the file's length nor its use of
@@ -62,15 +63,15 @@ func (l *steadyLoad) overwrite(db *stardust.DB) {
 func (l *steadyLoad) expectBounded(round func()) {
 	const early, late, slack = 4, 12, 48 << 10
 	ctx := context.Background()
-	succeed(l.t, l.open())
-	succeed(l.t, l.db.SetRetention(ctx, &stardust.ForgetOptions{KeepWithin: time.Second}))
+	kit.Must(l.t, l.open())
+	kit.Must(l.t, l.db.SetRetention(ctx, &stardust.ForgetOptions{KeepWithin: time.Second}))
 	var longest, largest int64
 	for i := range early + late {
 		round()
 		l.ahead.Add(int64(time.Hour))
-		succeed(l.t, l.db.Expire(ctx, nil))
+		kit.Must(l.t, l.db.Expire(ctx, nil))
 		length, stored, err := access.Engine(l.db).Container.Sizes()
-		succeed(l.t, err)
+		kit.Must(l.t, err)
 		l.t.Logf("round %d: %d bytes, %d on the disk", i, length, stored)
 		if i < early {
 			longest, largest = max(longest, length), max(largest, stored)
@@ -78,7 +79,7 @@ func (l *steadyLoad) expectBounded(round func()) {
 			l.t.Fatalf("the first rounds needed only %d and %d", longest, largest)
 		}
 	}
-	succeed(l.t, checkClean(l.db))
+	kit.Must(l.t, checkClean(l.db))
 }
 
 func TestSteadyOverwritesKeepTheFileBounded(t *testing.T) {
@@ -90,8 +91,8 @@ func TestSteadyOverwritesKeepTheFileBounded(t *testing.T) {
 	t.Run("a writer for each round", func(t *testing.T) {
 		l := newSteadyLoad(t)
 		l.expectBounded(func() {
-			succeed(t, l.close())
-			succeed(t, l.open())
+			kit.Must(t, l.close())
+			kit.Must(t, l.open())
 			l.overwrite(l.db)
 		})
 	})
@@ -99,9 +100,9 @@ func TestSteadyOverwritesKeepTheFileBounded(t *testing.T) {
 		need.NotOnWindows(t, need.NoGuests)
 		l := newSteadyLoad(t)
 		l.options.Shared = true
-		succeed(t, l.open())
+		kit.Must(t, l.open())
 		guest, err := stardust.Open(l.path, &l.options)
-		succeed(t, err)
+		kit.Must(t, err)
 		defer guest.Close()
 		l.expectBounded(func() { l.overwrite(guest) })
 	})
@@ -111,10 +112,10 @@ func TestTheLogReturnsToItsUsualSize(t *testing.T) {
 	need.AlsoEncrypted(t)
 	const usual = 9 << 20
 	l := newSteadyLoad(t)
-	succeed(t, l.open())
+	kit.Must(t, l.open())
 	logSize := func() int64 {
 		info, err := os.Stat(l.path + "-wal")
-		succeed(t, err)
+		kit.Must(t, err)
 		return info.Size()
 	}
 	err := access.Engine(l.db).Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) error {
@@ -124,15 +125,15 @@ func TestTheLogReturnsToItsUsualSize(t *testing.T) {
 		}
 		return err
 	})
-	succeed(t, err)
+	kit.Must(t, err)
 	l.overwrite(l.db)
 	if logSize() > usual {
 		t.Errorf("the log has %d bytes", logSize())
 	}
 	killed := newSession(l.path + ".killed")
-	succeed(t, errors.Join(copyFile(l.path, killed.path), copyFile(l.path+"-wal", killed.path+"-wal"), killed.open()))
+	kit.Must(t, errors.Join(copyFile(l.path, killed.path), copyFile(l.path+"-wal", killed.path+"-wal"), killed.open()))
 	last, err := killed.db.Tree().ReadFile("9")
-	succeed(t, errors.Join(err, checkClean(killed.db), killed.close()))
+	kit.Must(t, errors.Join(err, checkClean(killed.db), killed.close()))
 	if string(last) != fmt.Sprint(l.writes, 9) {
 		t.Errorf("after a kill the last file has %q", last)
 	}

@@ -10,15 +10,11 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-func ok(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var ok = kit.Must
 
 // errorOf drops a result.
 func errorOf[T any](_ T, err error) error { return err }
@@ -79,20 +75,12 @@ func wantSound(t *testing.T, db *stardust.DB) {
 	}
 }
 
-// childVariable has the database of a test that runs as another process.
-const childVariable = "STARDUST_TEST_CHILD"
-
-// childPath returns that database, and skips the test in any other process.
-func childPath(t *testing.T) string {
-	if os.Getenv(childVariable) == "" {
-		t.Skip("runs as the child of another test")
-	}
-	return os.Getenv(childVariable)
-}
+// childPath returns the database of a test that runs as another process, and skips it in this one.
+func childPath(t *testing.T) string { return kit.ChildArgs(t)[0] }
 
 // child returns the command that runs one test as another process.
 func child(t *testing.T, test, path string) *exec.Cmd {
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+test+"$", "-test.timeout=10m")
-	cmd.Env, cmd.Stderr = append(os.Environ(), childVariable+"="+path), os.Stderr
+	cmd := kit.Child(t, test, path)
+	cmd.Stderr = os.Stderr
 	return cmd
 }

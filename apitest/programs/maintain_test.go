@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/logtest"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -23,16 +24,11 @@ func keepLittle(t *testing.T, db *stardust.DB) {
 func wantExpiry(t *testing.T, db *stardust.DB) {
 	t.Helper()
 	first := write(t, db.Tree(), "/f", "first")
-	deadline := time.Now().Add(time.Minute)
-	for time.Now().Before(deadline) {
+	kit.Eventually(t, "the first version has expired", func() bool {
 		write(t, db.Tree(), "/f", time.Now().String())
 		_, err := db.AsOf(first.Revision)
-		if codeOf(err) == stardust.CodeForgotten {
-			return
-		}
-		time.Sleep(100 * time.Millisecond) //nolint:forbidigo // nothing announces an expiry
-	}
-	t.Fatal("nothing has expired")
+		return codeOf(err) == stardust.CodeForgotten
+	})
 }
 
 func TestOneWorkerMaintainsThroughTakeovers(t *testing.T) {

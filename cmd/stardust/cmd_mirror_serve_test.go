@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -14,13 +13,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -124,18 +123,10 @@ func (s *served) page(name string) (code int, text string) {
 // waitReady waits until the endpoint says that it is warm.
 func (s *served) waitReady() {
 	s.t.Helper()
-	ticks := time.NewTicker(10 * time.Millisecond)
-	defer ticks.Stop()
-	for {
-		if code, _ := s.page("readyz"); code == http.StatusOK {
-			return
-		}
-		select {
-		case <-ticks.C:
-		case <-s.t.Context().Done():
-			s.t.Fatal("never ready")
-		}
-	}
+	kit.Eventually(s.t, "the sidecar is ready", func() bool {
+		code, _ := s.page("readyz")
+		return code == http.StatusOK
+	})
 }
 
 // status returns /status.json.
@@ -318,11 +309,7 @@ func TestServePolicies(t *testing.T) {
 				t.Errorf("%s: %q, %v", key, got, err)
 			}
 		}
-		ticks := time.NewTicker(10 * time.Millisecond)
-		defer ticks.Stop()
-		for s.status().Bytes > 20 { // evictions are in the background
-			<-ticks.C
-		}
+		kit.Eventually(t, "the oldest copies are evicted", func() bool { return s.status().Bytes <= 20 })
 		if got, err := s.get(keys[0]); err != nil || got != keys[0] {
 			t.Errorf("an evicted object: %q, %v", got, err)
 		}
@@ -451,35 +438,14 @@ func TestServeFinishesAnUploadWhenItIsTerminated(t *testing.T) {
 // waitForTemporary waits until the mirror is writing a local copy.
 func waitForTemporary(t *testing.T, dir string) {
 	t.Helper()
-	ticks := time.NewTicker(5 * time.Millisecond)
-	defer ticks.Stop()
-	for {
-		if found, err := filepath.Glob(filepath.Join(dir, "*.obj.[0-9]*")); err == nil && len(found) > 0 {
-			return
-		}
-		select {
-		case <-ticks.C:
-		case <-t.Context().Done():
-			t.Fatal("no upload ever began")
-		}
-	}
+	kit.Eventually(t, "an upload has begun", func() bool {
+		found, err := filepath.Glob(filepath.Join(dir, "*.obj.[0-9]*"))
+		return err == nil && len(found) > 0
+	})
 }
 
 // waitRefused waits until nothing is listening at an address.
 func waitRefused(t *testing.T, address string) {
 	t.Helper()
-	ticks := time.NewTicker(5 * time.Millisecond)
-	defer ticks.Stop()
-	for {
-		conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", address)
-		if err != nil {
-			return
-		}
-		conn.Close()
-		select {
-		case <-ticks.C:
-		case <-t.Context().Done():
-			t.Fatal("it listens still")
-		}
-	}
+	kit.Eventually(t, "nothing listens", func() bool { return !kit.Listens(t.Context(), address) })
 }

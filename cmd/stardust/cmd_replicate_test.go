@@ -6,22 +6,18 @@ import (
 	"bufio"
 	"context"
 	"io"
-	"log"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"filippo.io/age"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 )
@@ -154,17 +150,12 @@ func TestPushFollowIsStoppedWhileItOpensTheBucket(t *testing.T) {
 	for _, answers := range []bool{false, true} {
 		asked, ask := context.WithCancel(t.Context())
 		allowed, allow := context.WithCancel(t.Context())
-		slow := httptest.NewServer(&httputil.ReverseProxy{
-			ErrorLog: log.New(io.Discard, "", 0),
-			Rewrite: func(r *httputil.ProxyRequest) {
-				ask()
-				<-allowed.Done()
-				r.Out.URL.Scheme, r.Out.URL.Host, _ = strings.Cut(server.Endpoint, "://")
-			},
+		slow := kit.Proxy(t, server.Endpoint, func(*http.Request) {
+			ask()
+			<-allowed.Done()
 		})
-		t.Cleanup(slow.Close)
 		timeout := map[bool]string{false: "100ms", true: "1h"}[answers]
-		p := start(t, s.dir, "push", "db", strings.Replace(s.url, server.Endpoint, slow.URL, 1), "--follow", "--stop-timeout", timeout)
+		p := start(t, s.dir, "push", "db", strings.Replace(s.url, server.Endpoint, slow, 1), "--follow", "--stop-timeout", timeout)
 		<-asked.Done()
 		s.signal(p, syscall.SIGTERM)
 		if !answers {
@@ -331,9 +322,7 @@ func TestReplicateContinuesARestoreThatWasEnded(t *testing.T) {
 	next := s.elsewhere()
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		p := next.start("echo started", "--limit-download", "10kB")
-		for !open.Exists(filepath.Join(next.dir, "db.clone")) {
-			_ = clock.Sleep(t.Context(), 10*time.Millisecond)
-		}
+		kit.Eventually(t, "the restore has begun", func() bool { return open.Exists(filepath.Join(next.dir, "db.clone")) })
 		s.signal(p, sig)
 		code, stderr := p.end(t)
 		if code == 0 || p.stdout.Len() > 0 || open.Exists(filepath.Join(next.dir, "db")) {

@@ -16,6 +16,7 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -144,13 +145,10 @@ func TestAReplicaSaysWhileItCannotFollowAndGoesOn(t *testing.T) {
 	reader := serveSocket(t, filepath.Join(dir, "replica"), "--read-only", "--upstream", bucket)
 	await := func(path string, want int) {
 		t.Helper()
-		for range 600 {
-			if code, _ := fetch(t, reader, "GET", path, ""); code == want {
-				return
-			}
-			time.Sleep(100 * time.Millisecond) //nolint:forbidigo // nothing announces readiness
-		}
-		t.Fatalf("%s never answered %d", path, want)
+		kit.Eventually(t, fmt.Sprint(path, " answers ", want), func() bool {
+			code, _ := fetch(t, reader, "GET", path, "")
+			return code == want
+		})
 	}
 	await("/readyz", http.StatusOK)
 	batches, _ := filepath.Glob(filepath.Join(dir, "bucket", "log", "0*"))

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
 	"os"
 	"os/exec"
 	"slices"
@@ -17,6 +16,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
@@ -89,9 +89,7 @@ func TestAMachineComesBackThroughAKillAndAnOutage(t *testing.T) {
 	need.Ask(t, need.Rsync, need.ACLTools)
 	t.Parallel()
 	server, dir := s3test.StartMinIO(t), need.FastDir(t)
-	network := &flakyNetwork{next: &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
-		r.Out.URL.Scheme, r.Out.URL.Host, _ = strings.Cut(server.Endpoint, "://")
-	}}}
+	network := &flakyNetwork{next: kit.Forward(server.Endpoint)}
 	front := httptest.NewServer(network)
 	defer front.Close()
 	identity, err := age.GenerateX25519Identity()

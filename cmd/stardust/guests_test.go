@@ -17,6 +17,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -183,11 +184,7 @@ func TestWatchAppliesThePolicy(t *testing.T) {
 func waitForOnePayload(t *testing.T, dir string, size int) {
 	t.Helper()
 	want := fmt.Sprintf(`"payloads":1,"payloadBytes":%d,`, size)
-	for limit := time.Now().Add(time.Minute); !strings.Contains(succeeds(t, dir, "info db --json"), want); time.Sleep(200 * time.Millisecond) { //nolint:forbidigo // nothing announces an expiry
-		if time.Now().After(limit) {
-			t.Fatal("the old versions stay")
-		}
-	}
+	kit.Eventually(t, "the old versions are gone", func() bool { return strings.Contains(succeeds(t, dir, "info db --json"), want) })
 }
 
 func TestWatchGoesOnBesideAGuestThatWaits(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -137,22 +137,13 @@ func localFiles(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-// waitForFile polls until a file exists. Another process creates it, so there is
-// nothing to wait on; the test's timeout ends the wait if it never appears.
+// waitForFile waits until another process has created a file.
 func waitForFile(t *testing.T, name string) {
 	t.Helper()
-	ticks := time.NewTicker(5 * time.Millisecond)
-	defer ticks.Stop()
-	for {
-		if _, err := os.Stat(name); err == nil {
-			return
-		}
-		select {
-		case <-ticks.C:
-		case <-t.Context().Done():
-			t.Fatalf("%s never appeared", name)
-		}
-	}
+	kit.Eventually(t, name+" exists", func() bool {
+		_, err := os.Stat(name)
+		return err == nil
+	})
 }
 
 // startWith starts a command and, if wanted is set, feeds file to its standard input.

@@ -15,6 +15,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
@@ -79,9 +80,7 @@ func (l *laptop) killedImport() {
 	if err := cmd.Start(); err != nil {
 		l.t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); !slices.Contains(read(), "endless") && time.Now().Before(deadline); {
-		time.Sleep(10 * time.Millisecond) //nolint:forbidigo // nothing announces the read
-	}
+	kit.Eventually(l.t, "the import reads the endless file", func() bool { return slices.Contains(read(), "endless") })
 	// Meanwhile this machine can read, and a second job is told why it cannot write.
 	l.run("ls", l.url)
 	if out, err := l.command("mkdir", l.url, "second", "--lock-timeout", "0").CombinedOutput(); err == nil || !strings.Contains(string(out), "another command on this machine") {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -10,7 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -50,17 +49,10 @@ func TestWatchStartsBesideASharedProgram(t *testing.T) {
 	saveFiles(t, dir, map[string]string{"source/f": "text"})
 	watch := start(t, dir, "watch", "db", "source", "/watched")
 	defer kill(watch)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for {
+	kit.Eventually(t, "the file is imported", func() bool {
 		_, err := tree.Stat("/watched/f")
-		if err == nil {
-			break
-		}
-		if clock.Sleep(ctx, 20*time.Millisecond) != nil {
-			t.Fatal(err)
-		}
-	}
+		return err == nil
+	})
 	if err := errors.Join(watch.Process.Signal(os.Interrupt), watch.Wait()); err != nil {
 		t.Error(err)
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -39,26 +39,14 @@ func TestPushFollows(t *testing.T) {
 	}
 	pushed := func(revision string) {
 		t.Helper()
-		tick := time.NewTicker(10 * time.Millisecond)
-		defer tick.Stop()
-		for end := time.After(2 * time.Minute); ; {
+		kit.Eventually(t, "revision "+revision+" is pushed", func() bool {
 			answer, err := http.Get(url)
-			if err != nil {
-				t.Fatal(err)
-			}
+			kit.Must(t, err)
+			defer answer.Body.Close()
 			page, err := io.ReadAll(answer.Body)
-			if answer.Body.Close(); err != nil {
-				t.Fatal(err)
-			}
-			if strings.Contains(string(page), "\nstardust_bucket_pushed_revision "+revision+"\n") {
-				return
-			}
-			select {
-			case <-tick.C:
-			case <-end:
-				t.Fatalf("revision %s was not pushed:\n%s", revision, page)
-			}
-		}
+			kit.Must(t, err)
+			return strings.Contains(string(page), "\nstardust_bucket_pushed_revision "+revision+"\n")
+		})
 	}
 	pushed("2")
 	put("second")

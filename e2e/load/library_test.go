@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 // figures are the results of a load run.
@@ -27,8 +27,7 @@ type figures struct {
 // library measures the library alone in a separate process, with the same number of callers.
 func library(t *testing.T, d time.Duration) figures {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestLibraryAlone$")
-	cmd.Env = append(os.Environ(), libraryVariable+"="+d.String())
+	cmd := kit.Child(t, "TestLibraryAlone", d.String())
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
@@ -43,10 +42,8 @@ func library(t *testing.T, d time.Duration) figures {
 
 // TestLibraryAlone is the process that library starts.
 func TestLibraryAlone(t *testing.T) {
-	d, err := time.ParseDuration(os.Getenv(libraryVariable))
-	if err != nil {
-		t.Skip("runs as a process of another test")
-	}
+	d, err := time.ParseDuration(kit.ChildArgs(t)[0])
+	kit.Must(t, err)
 	// As in "stardust serve", callers take turns, or the library would refuse them for lack
 	// of memory.
 	const memory, turns = 96 << 20, 12

@@ -22,9 +22,8 @@ import (
 
 // Environment variables.
 const (
-	longVariable    = "STARDUST_LONG"
-	phaseVariable   = "STARDUST_LOAD"
-	libraryVariable = "STARDUST_TEST_LIBRARY"
+	longVariable  = "STARDUST_LONG"
+	phaseVariable = "STARDUST_LOAD"
 )
 
 // The key of S3 clients.

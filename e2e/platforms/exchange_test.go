@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -38,12 +39,7 @@ func built(t *testing.T) string {
 	return dir
 }
 
-func must(t *testing.T, errs ...error) {
-	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
-}
+var must = kit.Must
 
 // visitor is a running visitor.
 type visitor struct {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
@@ -27,12 +28,7 @@ func run(t *testing.T, dir string, args ...string) string {
 	return string(out)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = kit.Must
 
 func needRust(t *testing.T) {
 	t.Helper()

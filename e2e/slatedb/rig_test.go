@@ -4,11 +4,9 @@ import (
 	"iter"
 	"maps"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/peertest"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
@@ -80,15 +78,7 @@ func (r *rig) has(path objectstore.Path) bool {
 
 // proxy returns an endpoint that shows each request to see, and passes it on.
 func (r *rig) proxy(endpoint string, see func(*http.Request)) string {
-	r.Helper()
-	target, err := url.Parse(endpoint)
-	r.must(err)
-	server := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(p *httputil.ProxyRequest) {
-		see(p.In)
-		p.Out.URL.Scheme, p.Out.URL.Host = target.Scheme, target.Host // the header Host is signed, and stays
-	}})
-	r.Cleanup(server.Close)
-	return server.URL
+	return kit.Proxy(r.T, endpoint, see)
 }
 
 // wantLocalReads checks that the sidecar has had reads of SSTs, and a copy for each.

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/peertest"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 )
@@ -172,24 +173,7 @@ func (s *sidecar) localObjects() map[string]string {
 	return objects
 }
 
-// eventually waits until a condition of another process holds.
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), commandLimit)
-	defer cancel()
-	for tick := time.NewTicker(50 * time.Millisecond); ; {
-		if holds() {
-			tick.Stop()
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			tick.Stop()
-			t.Fatalf("not within %v: %s", commandLimit, what)
-		}
-	}
-}
+var eventually = kit.Eventually
 
 func tail(text string) string {
 	if len(text) > 4000 {

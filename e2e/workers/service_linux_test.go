@@ -15,16 +15,11 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = kit.Must
 
 func runIn(t *testing.T, dir string, line ...string) {
 	t.Helper()
@@ -78,11 +73,9 @@ func newService(t *testing.T) *service {
 // await fails the test unless something comes true.
 func (s *service) await(what string, isTrue func() bool) {
 	s.Helper()
-	for began := time.Now(); !isTrue(); {
-		if s.Failed() || time.Since(began) > 3*time.Minute {
-			s.Fatal("gave up on ", what)
-		}
-		must(s.T, clock.Sleep(s.Context(), 10*time.Millisecond))
+	kit.Eventually(s.T, what, func() bool { return s.Failed() || isTrue() })
+	if s.Failed() {
+		s.Fatal("gave up on ", what)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -48,10 +49,7 @@ func TestAFormIsStoredWholeOrNotAtAll(t *testing.T) {
 
 // TestService is the process under load.
 func TestService(t *testing.T) {
-	file := os.Getenv("ATTACHMENTS_FILE")
-	if file == "" {
-		t.Skip("runs as the child of other tests")
-	}
+	file := kit.ChildArgs(t)[0]
 	must(t, run(file, "0"))
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -25,8 +26,8 @@ import (
 // startService starts a worker on a file, and returns its address.
 func startService(t *testing.T, file string) (service *exec.Cmd, address string) {
 	t.Helper()
-	service = exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestService$", "-test.timeout=10m")
-	service.Env, service.Stderr = append(os.Environ(), "GOGC=100", "ATTACHMENTS_FILE="+file), os.Stderr
+	service = kit.Child(t, "TestService", file)
+	service.Env, service.Stderr = append(service.Env, "GOGC=100"), os.Stderr
 	out, err := service.StdoutPipe()
 	must(t, cmp.Or(err, service.Start()))
 	_, err = fmt.Fscanf(out, "http://%s\n", &address)
@@ -113,9 +114,4 @@ func wantUploads(t *testing.T, file string, numbers []uint64) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = kit.Must

@@ -9,21 +9,17 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
-)
-
-// Parameters for the child processes of TestTwoProcessesLoseNothing.
-const (
-	pathVariable = "STARDUST_TEST_ACCOUNTS"
-	nameVariable = "STARDUST_TEST_NAME"
 )
 
 const changesEach = 40
 
 func TestTwoProcessesLoseNothing(t *testing.T) {
 	need.Ask(t, need.Symlinks)
-	if path := os.Getenv(pathVariable); path != "" {
-		changeAccounts(t, path, os.Getenv(nameVariable))
+	if kit.IsChild(t) {
+		args := kit.ChildArgs(t)
+		changeAccounts(t, args[0], args[1])
 		return
 	}
 	path := filepath.Join(t.TempDir(), "accounts")
@@ -39,8 +35,7 @@ func TestTwoProcessesLoseNothing(t *testing.T) {
 	var started []io.Closer
 	var running []*exec.Cmd
 	for i, at := range []string{path, link} {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestTwoProcessesLoseNothing$")
-		cmd.Env = append(os.Environ(), pathVariable+"="+at, fmt.Sprintf("%s=p%d", nameVariable, i))
+		cmd := kit.Child(t, t.Name(), at, fmt.Sprint("p", i))
 		cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 		start, err := cmd.StdinPipe()
 		if err != nil {

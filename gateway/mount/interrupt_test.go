@@ -8,18 +8,12 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
-	"time"
+
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 // endless is a length whose commit no test would see end.
 const endless = "4T"
-
-// until waits for a condition, as long as the test may run.
-func until(holds func() bool) {
-	for !holds() {
-		<-time.After(time.Millisecond)
-	}
-}
 
 // committing reports whether a commit is reading a file.
 func (f *fixture) committing() bool {
@@ -49,7 +43,7 @@ func TestALongCommitBlocksNoListingAndEndsWithItsProgram(t *testing.T) {
 	f := mounted(t, nil)
 	f.sh("echo kept >image")
 	cmd := f.begin("exec truncate -s " + endless + " image")
-	until(f.committing)
+	kit.Eventually(t, "a commit is under way", f.committing)
 	if got := f.sh("ls -l >/dev/null; head -n 1 image; echo x >other; stat -c %s image"); got != "kept\n4398046511104\n" {
 		t.Errorf("meanwhile: %q", got)
 	}
@@ -59,7 +53,7 @@ func TestALongCommitBlocksNoListingAndEndsWithItsProgram(t *testing.T) {
 	if cmd.Wait() == nil {
 		t.Error("the program succeeded")
 	}
-	until(func() bool { return len(f.mount.shared.allFiles()) == 0 })
+	kit.Eventually(t, "no file is open", func() bool { return len(f.mount.shared.allFiles()) == 0 })
 	if got := f.content("image"); got != "kept\n" {
 		t.Errorf("the file is %q", got)
 	}
@@ -69,21 +63,21 @@ func TestALongCommitBlocksNoListingAndEndsWithItsProgram(t *testing.T) {
 func TestALongCommitOutlastsItsProgramButNotItsFile(t *testing.T) {
 	f := mounted(t, nil)
 	cmd := f.begin("exec dd if=/bin/sh of=image bs=1 count=4 seek=" + endless)
-	until(f.committing)
+	kit.Eventually(t, "a commit is under way", f.committing)
 	if cmd.Process.Kill() != nil || cmd.Wait() == nil {
 		t.Error("the program was not killed")
 	}
-	until(f.committing)
+	kit.Eventually(t, "a commit is under way", f.committing)
 	if got := f.sh("mv image moved; tail -c 3 moved; rm moved; ls"); got != "ELF" {
 		t.Errorf("meanwhile: %q", got)
 	}
-	until(func() bool { return len(f.mount.shared.allFiles()) == 0 })
+	kit.Eventually(t, "no file is open", func() bool { return len(f.mount.shared.allFiles()) == 0 })
 }
 
 func TestUnmountDoesNotWaitForZeros(t *testing.T) {
 	f := mounted(t, nil)
 	cmd := f.begin("exec truncate -s " + endless + " image 2>/dev/null")
-	until(f.committing)
+	kit.Eventually(t, "a commit is under way", f.committing)
 	err := f.mount.Unmount()
 	if f.mount = nil; cmd.Wait() == nil || err != nil && !errors.Is(err, errLengthened) {
 		t.Errorf("the program succeeded, or %v", err)

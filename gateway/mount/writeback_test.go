@@ -8,20 +8,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 // awaitCommit waits for a revision after the given one.
 func (f *fixture) awaitCommit(after int64) {
 	f.t.Helper()
-	look, over := time.NewTicker(5*time.Millisecond), time.After(time.Minute)
-	defer look.Stop()
-	for f.revision() == after {
-		select {
-		case <-look.C:
-		case <-over:
-			f.t.Fatal("nothing was committed")
-		}
-	}
+	kit.Eventually(f.t, "something is committed", func() bool { return f.revision() != after })
 }
 
 func TestAFileThatStaysOpenIsCommitted(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/gateway/server"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 // speak opens a connection, sends text, and leaves the rest to the caller.
@@ -26,18 +27,6 @@ func (w *world) speak(text string) net.Conn {
 		w.t.Fatal(err)
 	}
 	return conn
-}
-
-// eventually waits until something holds.
-func (w *world) eventually(what string, holds func() bool) {
-	w.t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(2 * time.Minute); !holds(); <-tick.C {
-		if time.Now().After(end) {
-			w.t.Fatalf("it never came to be that %s", what)
-		}
-	}
 }
 
 // Clients that disconnect midway leak no files, goroutines or space. Only resumable uploads
@@ -74,7 +63,7 @@ func TestClientsThatVanishLeaveNothing(t *testing.T) {
 	for _, conn := range open {
 		_ = conn.Close()
 	}
-	w.eventually("every upload that can be resumed has what arrived", func() bool {
+	kit.Eventually(w.t, "every upload that can be resumed has what arrived", func() bool {
 		_, text := w.do("GET", "/v1/uploads", "")
 		return strings.Count(text, `"offset":400000`) == len(resumable) && !strings.Contains(text, `"active":true`)
 	})
@@ -84,7 +73,7 @@ func TestClientsThatVanishLeaveNothing(t *testing.T) {
 	if _, err := os.Stat(uploads); !os.IsNotExist(err) {
 		t.Errorf("the directory of uploads: %v", err)
 	}
-	w.eventually("no goroutine of theirs is left", func() bool {
+	kit.Eventually(w.t, "no goroutine of theirs is left", func() bool {
 		http.DefaultClient.CloseIdleConnections()
 		return runtime.NumGoroutine() <= base
 	})

@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
-	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,6 +24,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/logtest"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/mirror"
@@ -45,18 +45,8 @@ type proxy struct {
 }
 
 func newProxy(t *testing.T, server string) (*proxy, string) {
-	t.Helper()
-	target, err := url.Parse(server)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &proxy{ReverseProxy: &httputil.ReverseProxy{
-		// The host is signed, so it must not change.
-		Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = target.Scheme, target.Host },
-	}}
-	listener := httptest.NewServer(p)
-	t.Cleanup(listener.Close)
-	return p, listener.URL
+	p := &proxy{ReverseProxy: kit.Forward(server)}
+	return p, kit.Serve(t, p)
 }
 
 func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -11,24 +11,12 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )
 
-// The test binary is also the other process: with this variable set to a
-// directory it increments the counter there and prints what it did.
-const workerVariable = "STARDUST_FILE_TEST_WORKER"
-
-func TestMain(m *testing.M) {
-	if dir := os.Getenv(workerVariable); dir != "" {
-		if err := work(dir); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-		return
-	}
-	os.Exit(m.Run())
-}
+func TestOtherProcess(t *testing.T) { kit.Must(t, work(kit.ChildArgs(t)[0])) }
 
 // increments is how often each process increments the counter.
 const increments = 40
@@ -85,8 +73,7 @@ func TestConditionsHoldBetweenProcesses(t *testing.T) {
 	var workers []*exec.Cmd
 	var outputs [processes]strings.Builder
 	for i := range processes {
-		worker := exec.Command(os.Args[0])
-		worker.Env = append(os.Environ(), workerVariable+"="+dir)
+		worker := kit.Child(t, "TestOtherProcess", dir)
 		worker.Stdout, worker.Stderr = &outputs[i], os.Stderr
 		if err := worker.Start(); err != nil {
 			t.Fatal(err)

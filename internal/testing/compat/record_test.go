@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 var recordIn = flag.String("record", "", "directory with a release's source/ and its program, in which to write record/")
@@ -64,12 +66,7 @@ func readLines(t *testing.T, path string) []string {
 	return strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = kit.Must
 
 // facts is a set of lines.
 type facts map[string]bool

@@ -3,12 +3,13 @@ package peertest
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 // startTimeout bounds how long a server may take to answer.
@@ -47,40 +48,21 @@ func start(t testing.TB, command func(host, port string) []string) (string, erro
 	if err := process.Start(); err != nil {
 		return "", err
 	}
-	ended := make(chan struct{})
+	running, ended := context.WithCancel(context.Background())
 	go func() {
-		defer close(ended)
+		defer ended()
 		_ = process.Wait() // it is killed: the error says so
 	}()
 	stop := func() {
 		_ = process.Process.Kill()
-		<-ended
+		<-running.Done()
 	}
-	if err := waitReady(t.Context(), address, ended); err != nil {
+	ctx, cancel := context.WithTimeout(running, startTimeout)
+	defer cancel()
+	if err := kit.Poll(ctx, func() bool { return kit.Listens(ctx, address) }); err != nil {
 		stop()
-		return "", fmt.Errorf("starting %s: %w\n%s", line[0], err, &output)
+		return "", fmt.Errorf("%s ended or never answered: %w\n%s", line[0], err, &output)
 	}
 	t.Cleanup(stop)
 	return address, nil
-}
-
-// waitReady returns once the server takes a connection, or its process ended.
-func waitReady(ctx context.Context, address string, ended <-chan struct{}) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	ticks := time.NewTicker(20 * time.Millisecond)
-	defer ticks.Stop()
-	for {
-		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
-		if err == nil {
-			return conn.Close()
-		}
-		select {
-		case <-ended:
-			return errors.New("the process has ended")
-		case <-ctx.Done():
-			return fmt.Errorf("no answer at %s: %w", address, err)
-		case <-ticks.C:
-		}
-	}
 }

@@ -22,7 +22,8 @@ type Bug struct {
 }
 
 // Check fails unless a test of the caller's package, run with the bug, fails with a message that
-// begins with "seed N: ". Without [need.LongVariable] it only checks that the bug still fits the source.
+// begins with "seed N: ", or in a subtest with a seed for its name.
+// Without [need.LongVariable] it only checks that the bug still fits the source.
 func (b Bug) Check(t *testing.T, test string) {
 	t.Helper()
 	overlay := b.overlay(t)
@@ -30,7 +31,7 @@ func (b Bug) Check(t *testing.T, test string) {
 		return
 	}
 	out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-failfast", "-overlay", overlay, "-run", "^"+test+"$", ".").CombinedOutput()
-	violation := regexp.MustCompile(`seed \d+: .{1,160}`).Find(out)
+	violation := regexp.MustCompile(`seed \d+: .{1,160}|--- FAIL: \w+/\d+`).Find(out)
 	if err == nil || violation == nil {
 		t.Fatalf("not caught: %v\n%s", err, out)
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -17,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
@@ -130,30 +130,13 @@ func (s *Server) start(ctx context.Context, args []string) error {
 		s.process = nil
 		return err
 	}
-	if err := s.waitReady(ctx); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	if err := kit.Poll(ctx, func() bool { return kit.Listens(ctx, s.address) }); err != nil {
 		s.stop()
 		return fmt.Errorf("starting %s: %w\n%s", s.program, err, s.output)
 	}
 	return nil
-}
-
-// waitReady returns once the server answers a request, or its process has ended.
-func (s *Server) waitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	ticks := time.NewTicker(20 * time.Millisecond)
-	defer ticks.Stop()
-	for {
-		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", s.address)
-		if err == nil {
-			return conn.Close()
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("no answer at %s: %w", s.address, err)
-		case <-ticks.C:
-		}
-	}
 }
 
 // Stop kills the server, as a crash would, and waits for its process.

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -249,16 +249,14 @@ func TestTheEndOfTheDirectoryEndsTheWatch(t *testing.T) {
 	}
 }
 
-const limitedEnv = "STARDUST_TEST_LIMITED"
-
 // TestTheLimitOfWatchesIsTold runs in its own namespace with a low watch limit.
 func TestTheLimitOfWatchesIsTold(t *testing.T) {
-	if dir := os.Getenv(limitedEnv); dir != "" {
+	if kit.IsChild(t) {
 		if err := os.WriteFile("/proc/sys/user/max_inotify_watches", []byte("2"), 0); err != nil {
 			fmt.Println("cannot limit:", err)
 			return
 		}
-		_, err := newTree(dir, nil)
+		_, err := newTree(kit.ChildArgs(t)[0], nil)
 		fmt.Println("error:", err)
 		return
 	}
@@ -266,8 +264,7 @@ func TestTheLimitOfWatchesIsTold(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(dir, "a", "b", "c"), 0o777); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestTheLimitOfWatchesIsTold$")
-	cmd.Env = append(os.Environ(), limitedEnv+"="+dir)
+	cmd := kit.Child(t, t.Name(), dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:  syscall.CLONE_NEWUSER,
 		UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},

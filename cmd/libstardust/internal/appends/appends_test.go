@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 func open(t *testing.T) stardust.Tree {
@@ -22,12 +23,7 @@ func open(t *testing.T) stardust.Tree {
 	return tree
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = kit.Must
 
 func add(a *Appender, name, text string) error {
 	_, err := a.Append(context.Background(), name, io.NewSectionReader(strings.NewReader(text), 0, int64(len(text))), stardust.PutOptions{Parents: true})
