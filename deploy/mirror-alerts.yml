@@ -44,7 +44,7 @@ groups:
         annotations: {summary: "The bucket throttles or fails calls, which are retried"}
       - alert: MirrorAnswersInOutage
         expr: increase(stardust_sidecar_unconfirmed_reads_total[10m]) > 0
-        annotations: {summary: "Copies answer for a bucket that is down; if other clients change objects, use --no-outage-fallback"}
+        annotations: {summary: "Copies answer for a bucket that is down; if other clients change objects, use --consistent"}
       - alert: MirrorRefusals
         expr: sum without (operation, status) (rate(stardust_s3_requests_total{status=~"400|403"}[5m])) > 0.1
         for: 5m

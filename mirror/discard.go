@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -95,7 +96,7 @@ func (m *Mirror) hideAndRemove(path objectstore.Path, why reason) bool {
 	}
 	m.evictions.enqueue(path, &eviction{binding: true, guarded: true})
 	if idle && (why.cause == unreadable || why.cause == overwrittenByOthers && !m.options.StreamMisses) {
-		m.prefetch([]objectstore.Path{path})
+		m.downloads.Launch(path, download.Demand{Background: true, Prefetch: true, Detached: why.cause == overwrittenByOthers})
 	}
 	return true
 }

@@ -27,10 +27,8 @@ type evictor struct {
 // eviction is the removal of one local copy.
 type eviction struct {
 	turn *order.Turn
-	// guarded removes the copy only if it is still the entry only, about which the
-	// decision was made; nil: a file without an entry.
+	// guarded removes only files that have no entry: a copy is newer than the decision.
 	guarded bool
-	only    *local.Entry
 	// binding evictions remove what must not be served. No later operation cancels them, and they
 	// happen at the close, too. One that is not guarded follows a write, and leaves a copy whose
 	// ETag is keep.
@@ -139,7 +137,7 @@ func (v *evictor) forget(path objectstore.Path, keep string) {
 
 func (v *evictor) remove(e *eviction) (bool, error) {
 	path := e.turn.Path
-	if e.guarded && v.local.Index.Get(path) != e.only {
+	if e.guarded && v.local.Contains(path) {
 		return false, nil
 	}
 	if current := v.local.Index.Get(path); e.binding && current != nil && current.IsOf(e.keep) {

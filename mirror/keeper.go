@@ -95,6 +95,10 @@ func (k *keeper) failed(path objectstore.Path, err error) {
 	if errors.Is(err, objectstore.ErrNotFound) && k.deleted(path) {
 		return
 	}
+	if errors.Is(err, ErrDiskStalled) { // that says nothing of the object, which is due as soon as the disk answers
+		k.note(path)
+		return
+	}
 	k.update(path, func(a *absence) {
 		now := k.m.options.Clock.Now()
 		a.clear()
@@ -103,7 +107,6 @@ func (k *keeper) failed(path objectstore.Path, err error) {
 		case k.isLasting(err):
 			a.among = &k.refused
 			a.due = now.Add(k.m.options.RemoteScanInterval)
-		case errors.Is(err, ErrDiskStalled): // due as soon as the disk answers
 		case errors.Is(err, download.ErrDamagedRemote):
 			a.due = now.Add(damagePause)
 		case !now.Before(a.due):
@@ -235,6 +238,7 @@ func (k *keeper) list(ctx context.Context) (failed error) {
 				failed = err
 				break
 			}
+			k.m.Compare(ctx, object) // a stale copy is a missing one
 			k.update(object.Path, func(a *absence) { a.listed, a.size = true, object.Size })
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/mirror/internal/draft"
@@ -53,7 +54,8 @@ type Mirror struct {
 	stop       context.CancelFunc
 	background sync.WaitGroup
 
-	refusesOffsets atomic.Bool // see list
+	refusesOffsets atomic.Bool               // see list
+	confirmPaused  atomic.Pointer[time.Time] // until when; see confirmBeforeRead
 
 	closed atomic.Bool
 	gate   gate

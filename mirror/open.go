@@ -82,6 +82,11 @@ func (m *Mirror) recover(ctx context.Context) (*local.Recovery, error) {
 		_, _, changes := m.local.Index.Totals()
 		m.savedIndex.Store(changes)
 	}
+	if m.options.ConfirmRecovered {
+		for _, x := range m.local.Index.All() {
+			m.local.Index.SetUnconfirmed(x.Entry, true)
+		}
+	}
 	m.startup = r.Result
 	m.logger.Info("mirror is open", "directory", m.local.Dir, "remote", m.options.Identity,
 		"recovered", r.Result.Recovered, "from_index", r.Result.FromIndex,

@@ -106,6 +106,10 @@ type Options struct {
 	// no copy, reads go on in the remote, and removals are put off. So does a disk that is late by as
 	// much over the calls of one file. Open itself waits. With it, no Body is an objectstore.FileBody.
 	DiskTimeout time.Duration
+	// ConfirmRecovered has the remote confirm each copy that Open has found, since the last mirror may have
+	// ended before it could remove a stale one. The scan does that, or else the first [ReadThrough]
+	// with a HEAD. If the remote does not answer that within two seconds, the copy is read.
+	ConfirmRecovered bool
 	// Inspector checks the downloads of which the remote has no CRC; nil means none.
 	Inspector Inspector
 	// StorePieceSums gives each copy of more than 64 KiB a file with a checksum for every 4 KiB, which

@@ -147,6 +147,7 @@ func (m *Mirror) getDownloaded(ctx context.Context, path objectstore.Path, optio
 // none. When the local disk fails, it answers from the remote: a cache that
 // can't keep an object is slower, not broken.
 func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	m.confirmBeforeRead(ctx, path)
 	for try := range maxReadTries {
 		result, err := m.serve(ctx, path, options)
 		if errors.Is(err, objectstore.ErrPrecondition) && options.Version == "" {

@@ -11,12 +11,12 @@ import (
 )
 
 // Confirm makes a HEAD in the remote if the mirror has bytes of the object, and returns its answer.
-// Once it has succeeded, no read gets an older version. If the mirror has no bytes, it returns nil
-// and makes no call. Of the options, which may be nil, it uses Version and Extensions. The errors
-// are the remote's. It may be called concurrently.
+// Once it has succeeded, no read gets an older version. If the mirror has no bytes and awaits none, it
+// returns nil and makes no call: whatever is read then comes from a later call to the remote. Of the options,
+// which may be nil, it uses Version and Extensions. The errors are the remote's. It may be called concurrently.
 func (m *Mirror) Confirm(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	// The draft comes first: it may become the copy in between.
-	if m.drafts.Find(path) == nil && !m.local.Contains(path) {
+	if m.drafts.Find(path) == nil && m.ordering.Settled(path, func() bool { return !m.local.Contains(path) }) {
 		return nil, nil
 	}
 	options = cmp.Or(options, &objectstore.GetOptions{})

@@ -1,12 +1,14 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -18,6 +20,10 @@ import (
 
 // scanner finds local copies of objects that others have deleted remotely (RFC
 // 0034, Remote Scan) or that were overwritten there.
+//
+// It lists each folder that has copies. A copy that the listing does not confirm is judged alone, by a
+// HEAD, and is hidden from reads at once if it is stale. Removals and downloads follow, and no judgment
+// waits for them.
 type scanner struct {
 	m     *Mirror
 	mu    sync.Mutex      // one scan at a time
@@ -27,8 +33,8 @@ type scanner struct {
 	result   ScanResult
 }
 
-// scanRetries bounds the retries of a call or a refetch in a periodic scan. The next scan tries
-// again, and meanwhile a prefix or an object that keeps failing must not hold up the others.
+// scanRetries bounds the retries of a call in a periodic scan. The next scan tries again, and
+// meanwhile a prefix or an object that keeps failing must not hold up the others.
 const scanRetries = 10
 
 // loop scans at once and then every interval, until ctx ends.
@@ -38,7 +44,7 @@ func (s *scanner) loop(ctx context.Context, interval time.Duration) {
 		if s.m.keeper != nil {
 			s.m.local.ForgetVanished()
 		}
-		if result, err := s.scan(ctx, retry); err != nil && ctx.Err() == nil {
+		if result, err := s.scan(ctx, retry, false); err != nil && ctx.Err() == nil {
 			s.m.logger.Warn("remote scan partly failed", "failed_prefixes", result.Failed, "error", err)
 		}
 		if s.m.options.Clock.Sleep(ctx, interval) != nil {
@@ -47,17 +53,16 @@ func (s *scanner) loop(ctx context.Context, interval time.Duration) {
 	}
 }
 
-// Scan makes one remote scan now: it removes the local copies of objects that
-// are no longer in the remote, and refetches those that were overwritten. It
-// returns what it did, and an error that joins those of the LIST and HEAD calls
-// that failed; their local copies are left alone.
+// Scan makes one remote scan now: it removes the local copies of objects that are no longer in the
+// remote or that it denies, and refetches those that were overwritten. It returns what it did, and an
+// error that has the first failed call of each prefix. Copies that it could not judge are left alone.
 func (m *Mirror) Scan(ctx context.Context) (ScanResult, error) {
 	leave, err := m.enter("scan", "")
 	if err != nil {
 		return ScanResult{}, err
 	}
 	defer leave()
-	return m.scanner.scan(ctx, m.retry)
+	return m.scanner.scan(ctx, m.retry, true)
 }
 
 func (s *scanner) lastResult() ScanResult {
@@ -70,9 +75,18 @@ func (s *scanner) lastResult() ScanResult {
 type suspect struct {
 	path  objectstore.Path
 	entry *local.Entry // nil: the map has lost track of it
+	// listedOther says that the listing has shown another version.
+	listedOther bool
 }
 
-func (s *scanner) scan(ctx context.Context, retry *source.Retrier) (ScanResult, error) {
+// findings are the stale copies of one scan, which are hidden already.
+type findings struct {
+	removals  []objectstore.Path
+	refetches []*download.Flight
+}
+
+// scan makes one scan. awaitRefetches has it end only with the downloads that it has begun.
+func (s *scanner) scan(ctx context.Context, retry *source.Retrier, awaitRefetches bool) (ScanResult, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.retry = retry
@@ -84,27 +98,29 @@ func (s *scanner) scan(ctx context.Context, retry *source.Retrier) (ScanResult, 
 	if err != nil {
 		errs = m.fail("scan", "", local.Fail("list the directory", "", err))
 	}
+	var found findings
 	for _, parent := range slices.Sorted(maps.Keys(groups)) {
 		if ctx.Err() != nil {
 			errs = errors.Join(errs, m.fail("scan", "", ctx.Err()))
 			break
 		}
 		result.Prefixes++
-		absent, changed, err := s.compare(ctx, parent, groups[parent])
+		doubted, err := s.compare(ctx, parent, groups[parent])
+		for _, x := range doubted {
+			err = cmp.Or(err, s.judge(ctx, x, &found))
+		}
 		if err != nil {
 			result.Failed++
 			errs = errors.Join(errs, err)
-			continue
 		}
-		result.Removed += s.remove(absent)
-		for _, x := range absent {
-			m.keeper.deleted(x.path)
-		}
-		for _, x := range changed {
-			errs = errors.Join(errs, s.renew(ctx, x, &result))
-			if ctx.Err() != nil {
-				break
-			}
+	}
+	result.Removed, result.Refetched = s.remove(found.removals), len(found.refetches)
+	if awaitRefetches {
+		failed, err := countFailures(ctx, found.refetches)
+		result.Removed += failed
+		result.Refetched -= failed
+		if err != nil {
+			errs = errors.Join(errs, m.fail("scan", "", err))
 		}
 	}
 	result.Finished = m.options.Clock.Now()
@@ -119,6 +135,21 @@ func (s *scanner) scan(ctx context.Context, retry *source.Retrier) (ScanResult, 
 	return result, errs
 }
 
+// countFailures waits for downloads. The error is that of ctx.
+func countFailures(ctx context.Context, flights []*download.Flight) (failed int, _ error) {
+	for _, f := range flights {
+		select {
+		case <-f.Done():
+		case <-ctx.Done():
+			return failed, ctx.Err()
+		}
+		if f.Err() != nil {
+			failed++
+		}
+	}
+	return failed, nil
+}
+
 // snapshot returns the local files by the parent of their object's path. It
 // reads the directory, not the map, and it comes before every LIST: files are
 // installed only after they exist remotely, so one that appears later is never
@@ -130,7 +161,7 @@ func (s *scanner) snapshot(ctx context.Context) (groups map[string][]suspect, co
 	groups = map[string][]suspect{}
 	add := func(path objectstore.Path) {
 		count++
-		groups[path.Parent()] = append(groups[path.Parent()], suspect{path, d.Index.Get(path)})
+		groups[path.Parent()] = append(groups[path.Parent()], suspect{path: path, entry: d.Index.Get(path)})
 	}
 	for file, err := range d.FS.List(d.Dir) {
 		if err == nil {
@@ -184,11 +215,11 @@ func (s *scanner) readPath(ctx context.Context, name local.FileName) (objectstor
 // begins a new list at the second: about a page.
 const scanLeap = 1000
 
-// compare returns the suspects under a parent that the remote doesn't list, and
-// those that it lists as another version. It lists from the first local name to
-// the last and holds no more than a page. Not every store lists in byte order, so a suspect that the
-// list seems to pass over is asked for by name, as all are where listing is not allowed.
-func (s *scanner) compare(ctx context.Context, parent string, suspects []suspect) (absent, changed []suspect, err error) {
+// compare returns the suspects under a parent that the remote does not list as they are, also beside
+// an error. It lists from the first local name to the last and holds no more than a page. Not every
+// store lists in byte order, so a suspect that the list passes over may still exist. Where listing is
+// not allowed, all are returned.
+func (s *scanner) compare(ctx context.Context, parent string, suspects []suspect) (doubted []suspect, err error) {
 	prefix := ""
 	if parent != "" {
 		prefix = parent + "/"
@@ -196,72 +227,50 @@ func (s *scanner) compare(ctx context.Context, parent string, suspects []suspect
 	slices.SortFunc(suspects, func(a, b suspect) int { return strings.Compare(string(a.path), string(b.path)) })
 	// A path may have files under both its plain and its hashed name, but is listed once.
 	suspects = slices.CompactFunc(suspects, func(a, b suspect) bool { return a.path == b.path })
-	judge := func(x suspect, listed *objectstore.ObjectMeta) error {
-		if listed == nil {
-			object, err := s.m.head(ctx, s.retry, x.path)
-			if errors.Is(err, objectstore.ErrNotFound) {
-				absent = append(absent, x)
-				return nil
-			} else if err != nil {
-				return err
-			}
-			listed = &object
+	note := func(x suspect, listed *objectstore.ObjectMeta) {
+		x.listedOther = listed != nil && x.differsFrom(listed)
+		doubt := listed == nil || x.listedOther
+		s.m.local.Index.SetUnconfirmed(x.entry, doubt) // reads need not wait for the scan to get there
+		if doubt {
+			doubted = append(doubted, x)
 		}
-		if x.differsFrom(listed) {
-			changed = append(changed, x)
-		}
-		return nil
 	}
-	for from := 0; from < len(suspects); {
-		next, err := s.listFrom(ctx, prefix, suspects, from, judge)
-		if err != nil {
-			return nil, nil, err
-		}
-		from = next
+	for len(suspects) > 0 && err == nil {
+		suspects, err = s.listFrom(ctx, prefix, suspects, note)
 	}
-	return absent, changed, nil
+	if errors.Is(err, objectstore.ErrPermissionDenied) {
+		return append(doubted, suspects...), nil
+	}
+	return doubted, err
 }
 
-// listFrom makes one list that begins at suspect number next, and judges those
-// that it passes. It returns the number of the suspect to continue with.
-func (s *scanner) listFrom(ctx context.Context, prefix string, suspects []suspect, next int, judge func(suspect, *objectstore.ObjectMeta) error) (int, error) {
-	options := objectstore.ListOptions{Prefix: prefix, Offset: justBefore(suspects[next].path)}
-	first, others := next, 0
+// listFrom makes one list that begins at the first suspect, and notes those that it passes. It
+// returns the others.
+func (s *scanner) listFrom(ctx context.Context, prefix string, suspects []suspect, note func(suspect, *objectstore.ObjectMeta)) ([]suspect, error) {
+	options := objectstore.ListOptions{Prefix: prefix, Offset: justBefore(suspects[0].path)}
+	next, others := 0, 0
 	for object, err := range s.m.list(ctx, s.retry, options) {
-		if errors.Is(err, objectstore.ErrPermissionDenied) {
-			break
-		} else if err != nil {
-			return 0, err
+		if err != nil {
+			return suspects[next:], err
 		}
+		others++
 		for ; next < len(suspects) && suspects[next].path < object.Path; next++ {
 			others = 0
-			if err := judge(suspects[next], nil); err != nil {
-				return 0, err
-			}
+			note(suspects[next], nil)
 		}
-		switch {
-		case next == len(suspects):
-			return next, nil
-		case suspects[next].path == object.Path:
+		if next < len(suspects) && suspects[next].path == object.Path {
 			others = 0
-			if err := judge(suspects[next], new(object)); err != nil {
-				return 0, err
-			}
-			if next++; next == len(suspects) {
-				return next, nil
-			}
-		default:
-			if others++; others >= scanLeap && next > first && justBefore(suspects[next].path) > string(object.Path) {
-				return next, nil
-			}
+			note(suspects[next], new(object))
+			next++
+		}
+		if next == len(suspects) || others >= scanLeap && next > 0 && justBefore(suspects[next].path) > string(object.Path) {
+			return suspects[next:], nil
 		}
 	}
-	for ; next < len(suspects); next++ {
-		if err := judge(suspects[next], nil); err != nil {
-			return 0, err
-		}
+	for _, x := range suspects[next:] {
+		note(x, nil)
 	}
-	return next, nil
+	return nil, nil
 }
 
 // justBefore returns a string that sorts before a path, with few paths between.
@@ -282,62 +291,52 @@ func (x suspect) differsFrom(object *objectstore.ObjectMeta) bool {
 	return x.entry != nil && source.Differs(x.entry.Meta(x.path), *object)
 }
 
-// renew refetches a copy that was listed as another version, and counts it in result. It
-// removes the copy only if that fails for good: a policy may rely on the path staying local.
-func (s *scanner) renew(ctx context.Context, x suspect, result *ScanResult) error {
+// judge asks for one object by name, and hides its copy if that is stale. A listing alone does not
+// decide, since some stores spell an ETag differently there. But it counts if the HEAD fails.
+func (s *scanner) judge(ctx context.Context, x suspect, found *findings) error {
 	m := s.m
-	// Some stores spell an ETag differently in lists.
 	object, err := m.head(ctx, s.retry, x.path)
 	switch {
-	case errors.Is(err, objectstore.ErrNotFound):
-	case err != nil:
-		return err
-	case !x.differsFrom(&object) || m.local.Index.Get(x.path) != x.entry:
+	// To those who may not list, S3 says 403 for a deleted object.
+	case errors.Is(err, objectstore.ErrNotFound), errors.Is(err, objectstore.ErrPermissionDenied):
+		if x.entry != nil {
+			m.discard(x.path, reason{cause: deletedByOthers, of: x.entry})
+		}
+		found.removals = append(found.removals, x.path)
 		return nil
-	case !m.ordering.Idle(x.path):
-		return nil // a refetch would undo a queued eviction; the next scan looks again
-	default:
-		m.logger.Warn("refetching overwritten object", "path", x.path)
-		ctx, giveUp := context.WithCancelCause(ctx)
-		defer giveUp(nil)
-		f := m.downloads.Launch(x.path, download.Demand{Force: true})
-		if s.retry.Max != m.retry.Max {
-			// Only the scan leaves: whoever has joined the download keeps its retries.
-			f.WhenFailing(scanRetries, giveUp)
-		}
-		if m.await(ctx, f) == nil {
-			result.Refetched++
-			return nil
-		}
-		if err := context.Cause(ctx); err != nil {
-			return m.fail("scan", x.path, err)
+	case err == nil && !x.differsFrom(&object):
+		m.local.Index.SetUnconfirmed(x.entry, false)
+	case err == nil, x.listedOther && ctx.Err() == nil:
+		idle := m.ordering.Idle(x.path) // or a download would cancel an eviction that waits
+		if m.discard(x.path, overwritten(x.entry)).had && idle {
+			found.refetch(m.downloads.Launch(x.path, download.Demand{Background: true, Detached: true}))
 		}
 	}
-	result.Removed += s.remove([]suspect{x})
-	return nil
+	return err
 }
 
-// remove removes local copies, each in its turn like an eviction, unless the
-// snapshot's copy has been replaced. It waits for them and returns how many it
-// removed.
-func (s *scanner) remove(suspects []suspect) int {
+// refetch adds a download, which is nil if the new version is local already.
+func (f *findings) refetch(flight *download.Flight) {
+	if flight != nil {
+		f.refetches = append(f.refetches, flight)
+	}
+}
+
+// remove removes the files of paths that have no copy, each in its turn like an eviction. It waits
+// for them and returns how many it removed.
+func (s *scanner) remove(paths []objectstore.Path) int {
 	var wg sync.WaitGroup
-	var mu sync.Mutex
-	removed := 0
-	for _, x := range suspects {
+	var removed atomic.Int64
+	for _, path := range paths {
 		wg.Add(1)
-		s.m.evictions.enqueue(x.path, &eviction{guarded: true, only: x.entry, done: func(did bool, _ error) {
+		s.m.evictions.enqueue(path, &eviction{guarded: true, done: func(did bool, _ error) {
 			defer wg.Done()
 			if did {
-				mu.Lock()
-				removed++
-				mu.Unlock()
-				s.m.logger.Info("removing the local copy of a deleted or overwritten object", "path", x.path)
+				removed.Add(1)
+				s.m.logger.Info("removing the local copy of a deleted object", "path", path)
 			}
 		}})
 	}
 	wg.Wait() // each ends by itself, at Close too: they are the evictor's
-	mu.Lock()
-	defer mu.Unlock()
-	return removed
+	return int(removed.Load())
 }

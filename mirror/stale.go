@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"errors"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -17,9 +18,18 @@ import (
 //     caller gets the answer.
 //   - An entry of a listing is a hint, and so is a caller's If-Match. Some stores spell an ETag
 //     differently in listings, and a page may be older than the copy. A HEAD decides.
+//
+// A copy is unconfirmed while the scan has such a hint against it, and with Options.ConfirmRecovered
+// from Open on. A read on the route ReadThrough asks the remote about it first.
 
-// confirmations is how many HEADs are made at a time for one listing.
-const confirmations = 16
+const (
+	// confirmations is how many HEADs are made at a time for one listing.
+	confirmations = 16
+	// confirmTimeout is how long a read waits for the remote's word on an unconfirmed copy. If that
+	// does not come, no read asks for confirmPause: copies must be of use in an outage.
+	confirmTimeout = 2 * time.Second
+	confirmPause   = 10 * time.Second
+)
 
 // witness is the remote as reads call it: it compares each answer with what is local.
 type witness struct {
@@ -44,6 +54,8 @@ func (w witness) Get(ctx context.Context, path objectstore.Path, options *object
 		e := m.local.Index.Get(path)
 		if e != nil && source.Differs(e.Meta(path), result.Meta) {
 			m.discard(path, overwritten(e))
+		} else {
+			m.local.Index.SetUnconfirmed(e, false)
 		}
 		return result, nil
 	}
@@ -78,6 +90,22 @@ func refutes(err error, options *objectstore.GetOptions, version objectstore.Obj
 // confirm asks the remote for the version of an object, which drops what differs.
 func (m *Mirror) confirm(ctx context.Context, path objectstore.Path) (*objectstore.GetResult, error) {
 	return source.Head(ctx, m.witness, path, objectstore.Extensions{}, m.options.StallTimeout)
+}
+
+// confirmBeforeRead asks the remote about a copy that is unconfirmed, and drops it if it is stale.
+func (m *Mirror) confirmBeforeRead(ctx context.Context, path objectstore.Path) {
+	if !m.local.Index.IsUnconfirmed(path) {
+		return
+	}
+	clock := m.options.Clock
+	pausedUntil := m.confirmPaused.Load()
+	if pausedUntil != nil && clock.Now().Before(*pausedUntil) {
+		return
+	}
+	_, err := source.Head(ctx, m.witness, path, objectstore.Extensions{}, confirmTimeout)
+	if objectstore.IsTransient(err) && ctx.Err() == nil {
+		m.confirmPaused.Store(new(clock.Now().Add(confirmPause)))
+	}
 }
 
 // Compare tells the mirror what the remote has said of some objects in an answer that went past it,

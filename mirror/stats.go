@@ -90,10 +90,10 @@ type ScanResult struct {
 	// Local is the number of local files looked at, Prefixes the number of
 	// LIST calls made, Removed the local copies absent remotely.
 	Local, Prefixes, Removed int
-	// Refetched counts copies of overwritten objects that were replaced. Those that
-	// could not be are counted in Removed.
+	// Refetched counts copies of overwritten objects that are downloaded again. [Mirror.Scan] waits
+	// for those, and counts the failed ones in Removed.
 	Refetched int
-	// Failed counts prefixes whose LIST failed; their files were left alone.
+	// Failed counts prefixes in which a LIST or a HEAD failed.
 	Failed int
 }
 

@@ -20,6 +20,7 @@ type mirrorMountFlags struct {
 	refresh    time.Duration
 	unchecked  bool
 	allowOther bool
+	consistent bool // only to be refused
 }
 
 func newMirrorMountCommand(e *env) *cobra.Command {
@@ -41,6 +42,9 @@ docs/mount.md for keys that are not valid paths.`,
 			if err := f.policy.check(cmd); err != nil {
 				return err
 			}
+			if f.consistent {
+				return ui.Usagef("--consistent: a mount cannot promise that, since the kernel answers reads from its cache; use mirror serve --consistent")
+			}
 			if f.refresh < 0 {
 				return ui.Usagef("--refresh %v: it cannot be negative", f.refresh)
 			}
@@ -55,6 +59,7 @@ docs/mount.md for keys that are not valid paths.`,
 	flags.DurationVar(&f.refresh, "refresh", storemount.DefaultRefresh, "how long to cache names and sizes")
 	flags.BoolVar(&f.unchecked, "no-verification", false, "do not verify local copies on read")
 	flags.BoolVar(&f.allowOther, "allow-other", false, "allow access by other users")
+	flags.BoolVar(&f.consistent, "consistent", false, "refused: only mirror serve can have every read confirmed")
 	return cmd
 }
 
@@ -80,7 +85,7 @@ func (f *mirrorMountFlags) run(ctx context.Context, e *env, dir string) error {
 	options := mirror.Options{
 		RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0, Verify: !f.unchecked, Logger: e.ServiceLogger(),
 		StreamMisses: true, DetachDownloads: true, RecreateDir: true, Retention: retentionOf(policy),
-		DiskTimeout: sidecar.DefaultDiskTimeout,
+		DiskTimeout: sidecar.DefaultDiskTimeout, ConfirmRecovered: f.policy.name != "slatedb",
 	}
 	return f.openWith(ctx, e, policy, options, func(m *mirror.Mirror) error {
 		defer sidecar.ServeControl(ctx, m, f.dir, options.Logger)()

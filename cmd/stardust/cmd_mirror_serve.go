@@ -30,22 +30,23 @@ const (
 // serveFlags are the flags of mirror serve.
 type serveFlags struct {
 	mirrorFlags
-	listen    string
-	bucket    string
-	accessKey string
-	anonymous bool
-	readOnly  bool
-	writeOnce bool
-	strict    bool // --no-outage-fallback
-	region    string
-	certFile  string
-	keyFile   string
-	poll      time.Duration
-	unchecked bool
-	requests  int
-	calls     int
-	bandwidth byteSize
-	origins   []string
+	listen     string
+	bucket     string
+	accessKey  string
+	anonymous  bool
+	readOnly   bool
+	writeOnce  bool
+	consistent bool
+	strict     bool // --no-outage-fallback
+	region     string
+	certFile   string
+	keyFile    string
+	poll       time.Duration
+	unchecked  bool
+	requests   int
+	calls      int
+	bandwidth  byteSize
+	origins    []string
 }
 
 func newMirrorServeCommand(e *env) *cobra.Command {
@@ -57,6 +58,10 @@ func newMirrorServeCommand(e *env) *cobra.Command {
 here instead of at the bucket. With --policy slatedb the program is a SlateDB in any
 language, and every read of a compacted SST is local.
 
+Give one of two modes. With --consistent, the bucket confirms every read, so none is
+stale; SlateDB's SSTs need no confirming. With --write-once, you promise that no other
+client changes objects, and copies answer by themselves.
+
 Clients sign with the endpoint's own keys: the access key is --access-key or
 $` + envAccessKey + `, the secret key $` + envSecretKey + `. If neither is set,
 a pair is generated and printed. Upstream credentials come from the standard AWS
@@ -66,8 +71,8 @@ The endpoint also serves /healthz, /readyz (200 once warming has ended), /metric
 requests, the mirror, and upstream calls), /status and /status.json. --verbose logs
 every request and every upstream call. On SIGINT or SIGTERM, the server finishes
 active requests and exits.`,
-		Example: `  stardust mirror serve --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root db --listen 127.0.0.1:9000
-  stardust mirror serve --upstream file:///srv/objects --dir /var/lib/mirror --policy lru --limit 10GiB --no-outage-fallback`,
+		Example: `  stardust mirror serve --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root db --consistent
+  stardust mirror serve --upstream file:///srv/objects --dir /var/lib/mirror --policy lru --limit 10GiB --write-once`,
 		Args: arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(); err != nil {
@@ -75,6 +80,9 @@ active requests and exits.`,
 			}
 			if err := f.policy.check(cmd); err != nil {
 				return err
+			}
+			if f.consistent && f.writeOnce {
+				return ui.Usagef("--consistent and --write-once exclude each other: give --consistent if other clients change objects")
 			}
 			if f.requests < 0 {
 				return ui.Usagef("--max-requests %d: it cannot be negative", f.requests)
@@ -96,8 +104,9 @@ active requests and exits.`,
 	flags.StringVar(&f.accessKey, "access-key", "", "access key that clients sign with; overrides the environment")
 	flags.BoolVar(&f.anonymous, "anonymous", false, "also serve unsigned requests; only on loopback addresses")
 	flags.BoolVar(&f.readOnly, "read-only", false, "refuse every request that would change the bucket")
+	flags.BoolVar(&f.consistent, "consistent", false, "have the bucket confirm every read, so that none is stale; reads fail in an outage")
 	flags.BoolVar(&f.writeOnce, "write-once", false, "no other client overwrites or deletes objects: copies also answer HEADs and conditional GETs")
-	flags.BoolVar(&f.strict, "no-outage-fallback", false, "in an outage, fail HEADs and conditional GETs instead of answering from a copy; use it if other clients change objects")
+	flags.BoolVar(&f.strict, "no-outage-fallback", false, "without a mode: in an outage, fail HEADs and conditional GETs instead of answering from a copy")
 	flags.StringVar(&f.region, "region", "us-east-1", "region for S3 signatures")
 	flags.StringArrayVar(&f.origins, "cors-origin", nil, "let web pages from this origin, such as https://example.com, use the bucket with their keys; may be repeated")
 	flags.StringVar(&f.certFile, "tls-cert", "", "TLS certificate chain file")
@@ -159,8 +168,8 @@ func serveMirror(ctx context.Context, e *env, f *serveFlags) (err error) {
 		fmt.Fprintf(e.Err, "with --anonymous, every user of this machine can write and delete the objects of %s; --read-only prevents that\n", open.Redacted(f.upstream))
 	}
 	if options.AnswersInOutages() {
-		fmt.Fprintln(e.Err, "in an outage of the upstream, copies answer HEADs, so a move can lose a file that another client has changed; "+
-			"--no-outage-fallback prevents that, and --write-once says that no other client changes objects")
+		fmt.Fprintln(e.Err, "if another client changes an object, a read can get the old one, and a move in an outage can lose a file; "+
+			"--consistent prevents that, and --write-once says that no other client changes objects")
 	}
 	e.FlushErr() // the keys and warnings are out before the first answer
 	return s3.NewServer(s, serverOptions).Serve(ctx, listener)
@@ -186,7 +195,8 @@ func (f *serveFlags) options(e *env, store objectstore.Store, credentials map[st
 	options := sidecar.Options{
 		Upstream: store, Dir: f.dir, Bucket: f.bucket,
 		Credentials: credentials, Anonymous: f.anonymous, Region: f.region, CORSOrigins: f.origins,
-		WithoutVerification: f.unchecked, ReadOnly: f.readOnly, WriteOnce: f.writeOnce, WithoutOutageFallback: f.strict,
+		WithoutVerification: f.unchecked, ReadOnly: f.readOnly,
+		Consistent: f.consistent, WriteOnce: f.writeOnce, WithoutOutageFallback: f.strict,
 		Mirror: mirror.Options{
 			Identity: f.identity, DownloadConcurrency: f.downloads, RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0,
 		},

@@ -71,11 +71,11 @@ func TestWithWriteOnceACopyAnswersAHEAD(t *testing.T) {
 }
 
 func TestASidecarSaysAtItsStartIfCopiesAnswerInAnOutage(t *testing.T) {
-	for flag, risky := range map[string]bool{"--policy=all": true, "--no-outage-fallback": false, "--write-once": false, "--policy=slatedb": false} {
+	for flag, risky := range map[string]bool{"--policy=all": true, "--no-outage-fallback": false, "--write-once": false, "--consistent": false, "--policy=slatedb": false} {
 		s := serve(t, upstreamDir(t, "object"), "--upstream", "./up", flag)
 		s.waitReady()
 		s.stop()
-		if strings.Contains(s.said.String(), "--no-outage-fallback prevents that") != risky {
+		if strings.Contains(s.said.String(), "--consistent prevents that") != risky {
 			t.Errorf("with %s it said %q; a warning: want %v", flag, &s.said, risky)
 		}
 	}

@@ -14,13 +14,15 @@ import (
 	"github.com/stardustdb/stardust/slatedb"
 )
 
-// A HEAD or a conditional GET asks the bucket; only bytes come from the copy.
+// A read is confirmed by a HEAD in the bucket, and only its bytes come from the copy.
 //
-// Clients decide by such answers: to skip an upload, to delete what they have moved, to join ranges.
-// So a copy that another client has made stale must not give them. There are two exceptions. An
-// object that is written once cannot be stale. And in an outage (outage.go) the copy is all that there
-// is, unless Options.WithoutOutageFallback is set. Neither holds for SlateDB's boundary files, by which
-// a writer learns that it is fenced.
+// With Options.Consistent that holds for every read, and with Options.WriteOnce for none. By default
+// it holds for questions: HEADs and conditional GETs. Clients decide by those to skip an upload, to
+// delete what they have moved, or to join ranges. In an outage (outage.go) the copy answers them all
+// the same, unless Options.WithoutOutageFallback is set.
+//
+// In every mode, SlateDB's compacted SSTs need no confirming, and its boundary files come from the
+// bucket: a writer learns by them that it is fenced.
 
 const (
 	// confirmPatience is how long a question is repeated before its client gets the error. It is longer
@@ -44,17 +46,18 @@ func (c *fallback) read(ctx context.Context, path objectstore.Path, options *obj
 	if slatedb.IsBoundary(path) {
 		return c.upstream.Get(ctx, path, options)
 	}
-	if c.isWrittenOnce(path) || !isQuestion(options) && !isNumbered(path) {
+	if c.isWrittenOnce(path) || !c.consistent && !isQuestion(options) && !isNumbered(path) {
 		return c.readMirror(ctx, path, options)
 	}
 	now, err := c.confirm(ctx, path, options)
-	if errors.Is(err, errOutage) {
+	switch {
+	case errors.Is(err, errOutage):
 		return c.readUnconfirmed(ctx, path, options)
-	}
-	if err != nil {
+	case err != nil && (options.Head || objectstore.IsTransient(err)):
 		return nil, err
-	}
-	if now == nil {
+	case err != nil:
+		return c.upstream.Get(ctx, path, options) // the refusal of a HEAD has no body, and so no code
+	case now == nil:
 		return c.readMirror(ctx, path, options)
 	}
 	if options.Version == "" {
@@ -64,12 +67,23 @@ func (c *fallback) read(ctx context.Context, path objectstore.Path, options *obj
 		return nil, withValidators(err, now)
 	}
 	if options.Head {
-		return now, nil
+		return new(*now), nil // other reads share it
+	}
+	return c.readConfirmed(ctx, path, options, now)
+}
+
+// readConfirmed answers a GET with the version that the bucket has just named, or a later one.
+func (c *fallback) readConfirmed(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions, now *objectstore.GetResult) (*objectstore.GetResult, error) {
+	if now.Meta.ETag == "" {
+		return c.upstream.Get(ctx, path, options) // nothing shows that the copy is of that version
 	}
 	pinned := &objectstore.GetOptions{Range: options.Range, Version: options.Version, IfMatch: now.Meta.ETag, Extensions: options.Extensions}
 	result, err := c.readMirror(ctx, path, pinned)
 	if errors.Is(err, objectstore.ErrPrecondition) {
 		return c.upstream.Get(ctx, path, options) // it has changed again
+	}
+	if err == nil && result.Meta.Size == now.Meta.Size { // an ETag stands only for the bytes
+		result.Meta, result.Attributes, result.Headers = now.Meta, now.Attributes, now.Headers
 	}
 	return result, err
 }
@@ -118,10 +132,12 @@ func (c *fallback) confirm(ctx context.Context, path objectstore.Path, options *
 			}
 		}
 	})
-	now, err := c.ask(asking, path, options)
+	key := roundKey{path, options.Version, objectstore.RequesterPays(ctx)}
+	now, err := c.rounds.share(asking, key, func() (*objectstore.GetResult, error) { return c.ask(asking, path, options) })
 	if errors.Is(err, errOutage) || errors.Is(err, context.Canceled) && errors.Is(context.Cause(asking), errOutage) {
 		c.metrics.unconfirmed.Inc()
-		c.logger.Warn("the upstream does not answer; a copy answers in its place", "path", path.String(), "error", c.outage.calls.Failure())
+		c.logger.Warn("the upstream does not answer, so a copy does; if another client has changed the object, a move or a sync "+
+			"can now lose a file; --consistent prevents that", "path", path.String(), "error", c.outage.calls.Failure())
 		return nil, errOutage
 	}
 	return now, err

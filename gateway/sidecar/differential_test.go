@@ -31,6 +31,8 @@ type twin struct {
 	other  *party // another client, always directly
 	random *rand.Rand
 	log    []string // the gists of what client was told
+	// consistent says that the sidecar is, so that nothing stale is excused.
+	consistent bool
 }
 
 var twinKeys = []string{"a", "dir/b", "dir/c d+é&", "e"}
@@ -138,9 +140,10 @@ func (w *twin) upload(key string) {
 		case summed != nil:
 			headers = []string{"X-Amz-Checksum-Crc32", "auto"}
 		case i == len(contents)-1 && w.random.IntN(3) == 0:
-			// The sidecar refuses a range of an object that is longer than its stale copy.
 			from := pick(w, twinKeys...)
-			w.ask("GET", "", "list-type=2&prefix="+url.QueryEscape(from), "")
+			if !w.consistent { // the sidecar refuses a range of an object that is longer than its stale copy
+				w.ask("GET", "", "list-type=2&prefix="+url.QueryEscape(from), "")
+			}
 			content, headers = "", []string{"X-Amz-Copy-Source", w.client.source(from), "X-Amz-Copy-Source-Range", "bytes=0-0"}
 		}
 		got := w.client.do("PUT", key, fmt.Sprint(upload, "&partNumber=", i+1), content, headers...)
@@ -202,15 +205,21 @@ func (w *twin) getPlainly(key string, stale bool) {
 // changed, and of which the sidecar has seen no proof.
 func (w *twin) step(stale map[string]bool) string {
 	key := pick(w, twinKeys...)
-	w.getPlainly(key, stale[key]) // so that there are copies, and reads of them
+	if !w.consistent || w.random.IntN(2) == 0 { // or no other request would meet a stale copy
+		w.getPlainly(key, stale[key]) // so that there are copies, and reads of them
+	}
 	from := pick(w, twinWrites, twinWrites, twinReads, twinReads, twinQuestions, nil)
 	if from == nil {
-		stale[key] = true
+		stale[key] = !w.consistent
 		if w.random.IntN(3) == 0 {
 			w.other.do("DELETE", key, "", "")
 			return "another client deletes " + key
 		}
-		w.other.do("PUT", key, "", w.content(), append(w.properties(), "Content-Md5", "auto")...)
+		content := w.content()
+		if old := w.other.do("GET", key, "", ""); w.consistent && old.status == http.StatusOK {
+			content = pick(w, content, content, old.body) // the ETag then hides the change
+		}
+		w.other.do("PUT", key, "", content, append(w.properties(), "Content-Md5", "auto")...)
 		return "another client overwrites " + key
 	}
 	name := pick(w, slices.Sorted(maps.Keys(from))...)
@@ -240,7 +249,7 @@ func (w *twin) holdings() (all []string) {
 
 // sidecarBefore starts a sidecar in front of a new versioned bucket, or of a prefix that ends in "/".
 // It keeps all objects. around may be nil.
-func sidecarBefore(t *testing.T, server *s3test.Server, bucket, below string, around *weather) (s *Sidecar, client, other *party) {
+func sidecarBefore(t *testing.T, server *s3test.Server, bucket, below string, around *weather, consistent bool) (s *Sidecar, client, other *party) {
 	t.Helper()
 	other = serverParty(t, server, bucket, below)
 	other.must("PUT", "", "", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")
@@ -257,6 +266,7 @@ func sidecarBefore(t *testing.T, server *s3test.Server, bucket, below string, ar
 	}
 	upstream := prefix.New(store, objectstore.Path(strings.TrimSuffix(below, "/")))
 	o := mirroring(t, upstream, &mirror.KeepAll{WithoutWarming: true})
+	o.Consistent = consistent
 	if around != nil {
 		around.surround(&o)
 	}
@@ -267,12 +277,12 @@ func sidecarBefore(t *testing.T, server *s3test.Server, bucket, below string, ar
 
 // The promise of the sidecar. Two clients make the same requests, one directly and one through it, each
 // beside another writer. The bucket throttles, and the sidecar's disk stalls, fills and flips bits. They
-// get the same answers, but for a stale plain GET.
+// get the same answers, but for a stale plain GET in the default mode.
 func TestTheSameRequestsLeaveTheSameBucketThroughTheSidecar(t *testing.T) {
 	need.Long(t)
 	t.Setenv("AWS_CA_BUNDLE", "")
 	server := s3test.StartMinIO(t)
-	seeds := uint64(2)
+	seeds := uint64(3)
 	if os.Getenv("STARDUST_LONG") != "" {
 		seeds = 40
 	}
@@ -280,14 +290,15 @@ func TestTheSameRequestsLeaveTheSameBucketThroughTheSidecar(t *testing.T) {
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			direct := &twin{other: serverParty(t, server, fmt.Sprint("direct-", seed), ""), random: rand.New(rand.NewPCG(seed, 0))}
+			direct.consistent = seed%3 > 0
 			direct.client = serverParty(t, server, direct.other.bucket, "")
 			direct.other.must("PUT", "", "", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")
-			through := &twin{random: rand.New(rand.NewPCG(seed, 0))}
+			through := &twin{random: rand.New(rand.NewPCG(seed, 0)), consistent: direct.consistent}
 			same, rough := newWeather(seed), newWeather(seed)
 			defer rough.clear()
 			direct.client.link = &same.link
 			var s *Sidecar
-			s, through.client, through.other = sidecarBefore(t, server, fmt.Sprint("behind-", seed), []string{"in side/é+&/", ""}[seed%2], rough)
+			s, through.client, through.other = sidecarBefore(t, server, fmt.Sprint("behind-", seed), []string{"in side/é+&/", ""}[seed%2], rough, direct.consistent)
 			stale, staleToo := map[string]bool{}, map[string]bool{}
 			for step := range 300 {
 				direct.log, through.log = nil, nil
@@ -323,7 +334,7 @@ func TestTheSameRequestsLeaveTheSameBucketThroughTheSidecar(t *testing.T) {
 func TestNoReadHasBytesOfTwoVersionsWhileAnotherClientOverwrites(t *testing.T) {
 	need.Long(t)
 	t.Setenv("AWS_CA_BUNDLE", "")
-	_, client, other := sidecarBefore(t, s3test.StartMinIO(t), "behind", "", nil)
+	_, client, other := sidecarBefore(t, s3test.StartMinIO(t), "behind", "", nil, false)
 	const size, piece = 3 << 20, 1 << 20
 	letters := map[string]string{}
 	for letter := range strings.SplitSeq("abcdefghijklmnop", "") {

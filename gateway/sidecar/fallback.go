@@ -22,15 +22,17 @@ import (
 // isn't local.
 type fallback struct {
 	*mirror.Mirror
-	upstream  objectstore.Store
-	identity  string // of the directory
-	writeOnce bool   // Options.WriteOnce
-	clock     mirror.Clock
-	metrics   *metrics
-	logger    *slog.Logger
+	upstream   objectstore.Store
+	identity   string // of the directory
+	writeOnce  bool   // Options.WriteOnce
+	consistent bool   // Options.Consistent
+	clock      mirror.Clock
+	metrics    *metrics
+	logger     *slog.Logger
 
 	outage      *outage // nil if no copy answers in one
 	unconfirmed *unconfirmed
+	rounds      rounds
 }
 
 var _ objectstore.MultipartStore = (*fallback)(nil)

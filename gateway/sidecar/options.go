@@ -37,6 +37,10 @@ type Options struct {
 	Anonymous   bool
 	// ReadOnly refuses every request that would change something, signed or not.
 	ReadOnly bool
+	// Consistent has every read confirmed by a request to the upstream that began after the read arrived.
+	// Concurrent reads share that request, and in an outage they get the upstream's error. SlateDB's
+	// compacted SSTs, which never change, are not confirmed. It excludes WriteOnce.
+	Consistent bool
 	// WriteOnce says that no other client overwrites or deletes an object that is mirrored. A copy
 	// then answers HEADs and conditional GETs too, which otherwise ask the upstream.
 	WriteOnce bool
@@ -114,6 +118,8 @@ func (o *Options) check() error {
 		return fmt.Errorf("sidecar: the bucket name %q is the path of a page of the sidecar; choose another", o.Bucket)
 	case (o.Database == nil) == (o.Policy == nil):
 		return errors.New("sidecar: exactly one of Database and Policy must be set")
+	case o.Consistent && o.WriteOnce:
+		return errors.New("sidecar: Consistent and WriteOnce exclude each other")
 	case o.UpstreamCalls < 0 || o.UpstreamBytesPerSecond < 0:
 		return errors.New("sidecar: UpstreamCalls and UpstreamBytesPerSecond cannot be negative")
 	case len(o.Credentials) == 0 && !o.Anonymous:
@@ -125,7 +131,7 @@ func (o *Options) check() error {
 // AnswersInOutages reports whether a copy that others may have made stale answers HEADs and conditional
 // GETs in an outage. Under Database none does, since only SSTs have copies.
 func (o *Options) AnswersInOutages() bool {
-	return o.Database == nil && !o.WriteOnce && !o.WithoutOutageFallback
+	return o.Database == nil && !o.Consistent && !o.WriteOnce && !o.WithoutOutageFallback
 }
 
 // policy returns the mirror's policy, and the SlateDB policy if it is one.
@@ -152,6 +158,7 @@ func (o *Options) mirror(database *slatedb.Policy) *mirror.Options {
 	options.Verify, options.KeepUploads = !o.WithoutVerification, true
 	options.StreamMisses, options.DetachDownloads, options.RecreateDir = true, true, true
 	options.StorePieceSums, options.DiskTimeout = true, cmp.Or(options.DiskTimeout, DefaultDiskTimeout)
+	options.ConfirmRecovered = database == nil // SSTs never change
 	if options.Inspector == nil {
 		options.Inspector = slatedb.Inspector{}
 	}
@@ -171,16 +178,20 @@ func (o *Options) mirror(database *slatedb.Policy) *mirror.Options {
 }
 
 func (o *Options) endpoint(front *fallback, observe func(s3.Observation)) s3.Options {
-	return s3.Options{
+	options := s3.Options{
 		Bucket: o.Bucket, Credentials: o.Credentials, Anonymous: o.Anonymous, Region: o.Region,
 		CORSOrigins:           o.CORSOrigins,
 		MaxConcurrentRequests: o.MaxConcurrentRequests,
 		Now:                   o.Now, Logger: o.Logger, Observe: observe,
-		Upstream: bucketBehind(front), CheckSource: front.Revalidate, CheckDelete: front.checkDelete, Extensions: markCalls,
+		Upstream: bucketBehind(front), CheckDelete: front.checkDelete, Extensions: markCalls,
 		Authorize: func(_ context.Context, access s3.Access) bool { return !access.Write || !o.ReadOnly },
 		// For an S3 bucket that a wrapper hides. Other stores would ignore the request for encryption.
 		ForwardStorage: strings.HasPrefix(o.Upstream.String(), "s3://"),
 	}
+	if !o.Consistent { // a stale copy may have told the client the source's size
+		options.CheckSource = front.Revalidate
+	}
+	return options
 }
 
 // clock returns the clock of the background work.

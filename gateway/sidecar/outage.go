@@ -20,19 +20,26 @@ import (
 // fails or takes long only raises a doubt. The sidecar then probes the bucket with HEADs, past those
 // limits, until one is answered. The bucket is down once that has gone on for outageAfter, and no
 // other call was answered in that time. A refusal is an answer, and so is throttling.
+//
+// An idle sidecar probes too. Otherwise the first read in a long outage would wait for all of
+// outageAfter, which is longer than some clients do.
 
 const (
 	outageAfter = 10 * time.Second
 	// probeInterval is the pause between probes, and probeTimeout how long one waits for its answer.
 	probeInterval = 500 * time.Millisecond
 	probeTimeout  = 15 * time.Second
+	// idleProbe is the pause between probes while nothing is in doubt, and no other call is answered.
+	idleProbe = 4 * time.Second
 )
 
 // outage knows whether the bucket is down. A nil outage never says so. It may be used concurrently.
 type outage struct {
 	bucket objectstore.Store // without limits and retries
-	calls  *objectmetrics.Collectors
-	after  time.Duration // outageAfter
+	// uncounted is the same for idle probes, whose refusals would raise an operator's alerts.
+	uncounted objectstore.Store
+	calls     *objectmetrics.Collectors
+	after     time.Duration // outageAfter
 	// clock is the system's, by which clients give up too.
 	clock mirror.SystemClock
 
@@ -56,25 +63,31 @@ func (o *outage) isDown() bool {
 	return since != nil && !since.After(start) && !o.calls.LastAnswer().After(start)
 }
 
-// watch probes the bucket whenever there is a doubt, until ctx ends.
+// watch probes the bucket whenever there is a doubt or a silence, until ctx ends.
 func (o *outage) watch(ctx context.Context) {
+	var probed time.Time
 	for o.clock.Sleep(ctx, probeInterval) == nil {
+		now, bucket := o.clock.Now(), o.bucket
 		doubted := o.doubted.Swap(false) || isNoAnswer(o.calls.Failure())
 		if !doubted && o.since.Load() == nil {
-			continue
+			if min(now.Sub(probed), now.Sub(o.calls.LastAnswer())) < idleProbe {
+				continue
+			}
+			bucket = o.uncounted
 		}
-		o.since.CompareAndSwap(nil, new(o.clock.Now()))
-		if !isNoAnswer(o.probe(ctx)) {
+		probed = now
+		o.since.CompareAndSwap(nil, &now)
+		if !isNoAnswer(probe(ctx, bucket)) {
 			o.since.Store(nil)
 		}
 	}
 }
 
 // probe asks for a key that no object has. Any answer will do.
-func (o *outage) probe(ctx context.Context) error {
+func probe(ctx context.Context, bucket objectstore.Store) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	_, err := o.bucket.Get(ctx, identityKey, &objectstore.GetOptions{Head: true})
+	_, err := bucket.Get(ctx, identityKey, &objectstore.GetOptions{Head: true})
 	return err
 }
 

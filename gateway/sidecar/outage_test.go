@@ -82,6 +82,27 @@ func TestACopyAnswersOnlyAfterTenSecondsOfOutageAndNotForABoundary(t *testing.T)
 	}
 }
 
+func TestTheFirstReadInALongOutageDoesNotWait(t *testing.T) {
+	for _, hangs := range []bool{false, true} {
+		inScene(t, func(s *scene) {
+			link := s.startWithStaleCopy()
+			pass(time.Minute)
+			if s.Status().Error != "" || strings.Contains(s.call("GET", "/metrics", nil, nil).body, `op="head",result="not_found"`) {
+				s.Error("idle probes are counted")
+			}
+			s.fail("", errDown)
+			if hangs {
+				link.delay.Store(int64(time.Hour))
+			}
+			pass(15 * time.Second)
+			s.wantHead("the first", http.StatusOK, 0, outageLook)
+			if !strings.Contains(s.log.String(), "can now lose a file; --consistent prevents that\" path=gone") {
+				s.Errorf("no warning:\n%s", &s.log)
+			}
+		})
+	}
+}
+
 func TestASlowBucketIsNoOutage(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault  func(since time.Duration, path string) error
@@ -146,12 +167,12 @@ func TestTheDriverTellsThrottlingFromAFailure(t *testing.T) {
 	t.Setenv("AWS_CA_BUNDLE", "")
 	for status, failed := range map[int]bool{429: false, 503: false, 403: false, 404: false, 500: true, 502: true, 504: true} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
-		probing := &outage{bucket: upstreamOf(t, server.URL, "bucket")}
-		if isNoAnswer(probing.probe(t.Context())) != failed {
+		bucket := upstreamOf(t, server.URL, "bucket")
+		if isNoAnswer(probe(t.Context(), bucket)) != failed {
 			t.Errorf("status %d counts as a failure: want %v", status, failed)
 		}
 		server.Close()
-		if !isNoAnswer(probing.probe(t.Context())) {
+		if !isNoAnswer(probe(t.Context(), bucket)) {
 			t.Error("a refused connection counts as an answer")
 		}
 	}

@@ -50,7 +50,7 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	}
 	options.Logger = limitLog(options.Logger, options.clock())
 	calls := objectmetrics.NewCollectors(prometheus.Labels{"store": "upstream"})
-	counted := options.counted(calls)
+	bare, counted := options.Upstream, options.counted(calls)
 	options.Upstream = options.bounded(counted)
 	policy, database := options.policy()
 	m, err := mirror.Open(ctx, options.Dir, options.Upstream, policy, options.mirror(database))
@@ -60,13 +60,13 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	s := &Sidecar{options: options, mirror: m, database: database, calls: calls, ready: make(chan struct{})}
 	s.start.Store(&startup{})
 	if options.AnswersInOutages() {
-		s.outage = &outage{bucket: counted, calls: calls, after: outageAfter}
+		s.outage = &outage{bucket: counted, uncounted: bare, calls: calls, after: outageAfter}
 	}
 	metrics, err := newMetrics(s)
 	if err == nil {
 		front := &fallback{
 			Mirror: m, upstream: options.Upstream, identity: cmp.Or(options.Mirror.Identity, options.Upstream.String()),
-			writeOnce: options.WriteOnce, clock: options.clock(), metrics: metrics, logger: options.Logger,
+			writeOnce: options.WriteOnce, consistent: options.Consistent, clock: options.clock(), metrics: metrics, logger: options.Logger,
 			outage: s.outage, unconfirmed: newUnconfirmed(options.clock()),
 		}
 		s.endpoint, err = s3.NewHandler(front, options.endpoint(front, func(o s3.Observation) {

@@ -79,7 +79,7 @@ func (s *Sidecar) triedAll() bool {
 	handle := s.mirror.Handle()
 	w := handle.Warmth()
 	switch {
-	case handle.DiskErr() != nil:
+	case handle.DiskErr() != nil && !errors.Is(handle.DiskErr(), mirror.ErrDiskStalled): // a stall is only a pause
 		return true
 	case !w.Listed && !errors.Is(w.Err, objectstore.ErrPermissionDenied), w.Missing > w.Failing:
 		return false

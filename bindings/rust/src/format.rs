@@ -56,9 +56,13 @@ pub fn decode_sums(record: &[u8; SUMS_RECORD], block: u32) -> Option<PieceSums> 
 pub fn is_compacted_sst(path: &Path) -> bool {
     let mut segments = path.as_ref().rsplit('/');
     let stem = segments.next().and_then(|name| name.strip_suffix(".sst"));
-    let is_digit = |c: u8| c.is_ascii_digit() || c.is_ascii_uppercase();
-    stem.is_some_and(|id| id.len() == ULID_LENGTH && id.bytes().all(is_digit))
-        && segments.next() == Some("compacted")
+    stem.is_some_and(is_ulid) && segments.next() == Some("compacted")
+}
+
+/// Must accept no more than the sidecar does, which has other objects confirmed by the bucket.
+fn is_ulid(id: &str) -> bool {
+    let is_digit = |c: u8| c.is_ascii_digit() || c.is_ascii_uppercase() && !b"ILOU".contains(&c);
+    id.len() == ULID_LENGTH && id < "8" && id.bytes().all(is_digit)
 }
 
 /// Returns the name of the file that holds an SST's bytes.
@@ -226,6 +230,9 @@ pub mod tests {
         assert!(is_compacted_sst(&SST.replace("path/to/db/", "").into()));
         for other in [&SST.replace("compacted", "wal"), "db/compacted/1.sst", ""] {
             assert!(!is_compacted_sst(&other.into()), "{other}");
+        }
+        for no_ulid in [SST.replace("01M", "81M"), SST.replace("01M", "01U")] {
+            assert!(!is_compacted_sst(&no_ulid.as_str().into()), "{no_ulid}");
         }
     }
 

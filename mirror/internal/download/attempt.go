@@ -187,13 +187,13 @@ func (d *Queue) pause(ctx context.Context, f *Flight, retries *int, err error) e
 	if final != nil {
 		return final
 	}
-	if d.Detach && f.slotted {
+	if f.slotted && (d.Detach || f.isDetached()) {
 		defer d.rest(ctx)()
 	}
 	if err := d.Retry.Clock.Sleep(ctx, delay); err != nil {
 		return err
 	}
-	f.retrying(*retries, err)
+	f.retrying(err)
 	return nil
 }
 

@@ -44,8 +44,6 @@ type Flight struct {
 	interest   int
 	watchers   []Watcher
 	cancel     context.CancelFunc // while running
-	impatient  func(error)        // see WhenFailing; may be nil
-	patience   int
 
 	// detached: it goes on without interest, until another operation waits for its path.
 	detached bool
@@ -113,6 +111,13 @@ func (f *Flight) replaces() bool {
 	return f.force
 }
 
+// isDetached reports whether the download goes on when nobody waits for it.
+func (f *Flight) isDetached() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.detached
+}
+
 // begin starts the download; cancel is called when nobody is interested in it
 // any more. It returns false, with the flight's end decided, when there is
 // nothing to download: current is a local copy that will do, or all have left.
@@ -146,24 +151,12 @@ func (f *Flight) askAgain() bool {
 	return again
 }
 
-// WhenFailing has tell called with the remote's error once the download has been
-// retried more than patience times without progress. Only the scan asks for it.
-func (f *Flight) WhenFailing(patience int, tell func(error)) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.impatient, f.patience = tell, patience
-}
-
-// retrying counts a retry after err, the nth without progress.
-func (f *Flight) retrying(n int, err error) {
+// retrying counts a retry after err.
+func (f *Flight) retrying(err error) {
 	f.retries.Add(1)
 	f.mu.Lock()
-	tell, patience := f.impatient, f.patience
+	defer f.mu.Unlock()
 	f.failure = err
-	f.mu.Unlock()
-	if tell != nil && n > patience {
-		tell(err)
-	}
 }
 
 // awaited reports whether more than its being detached keeps the flight going.

@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Entry is a local copy in memory. Its fields never change, except retired. It takes 64
-// bytes on purpose: there may be millions.
+// Entry is a local copy in memory. Its fields never change, except the last two. It takes
+// 64 bytes on purpose: there may be millions.
 type Entry struct {
 	Size       int64
 	modified   int64                   // nanoseconds since 1970, or noTime
@@ -24,6 +24,8 @@ type Entry struct {
 	// retired says that the copy was replaced or removed, so its files are not to be kept
 	// open. The mutex of OpenFiles guards it.
 	retired bool
+	// unconfirmed says that the remote should be asked before the copy is read. The mutex of Index guards it.
+	unconfirmed bool
 }
 
 // noTime stands for the zero time.Time, which has no nanoseconds.
@@ -202,4 +204,21 @@ func (x *Index) All() []Indexed {
 		all = append(all, Indexed{path, e})
 	}
 	return all
+}
+
+// IsUnconfirmed reports whether a path has a copy about which the remote should be asked.
+func (x *Index) IsUnconfirmed(path objectstore.Path) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	e := x.entries[path]
+	return e != nil && e.unconfirmed
+}
+
+// SetUnconfirmed marks a copy for [Index.IsUnconfirmed], or takes the mark off. e may be nil.
+func (x *Index) SetUnconfirmed(e *Entry, unconfirmed bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if e != nil {
+		e.unconfirmed = unconfirmed
+	}
 }

@@ -1,0 +1,140 @@
+package sidecar
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// late is a store whose answers to HEADs take a while to come back.
+type late struct {
+	objectstore.Store
+	head        time.Duration
+	heads, gets atomic.Int64
+}
+
+func (l *late) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	result, err := l.Store.Get(ctx, path, options)
+	if !options.Head {
+		l.gets.Add(1)
+		return result, err
+	}
+	l.heads.Add(1)
+	select {
+	case <-time.After(l.head):
+		return result, err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// startConsistent starts a sidecar that has a copy of "k".
+func (s *scene) startConsistent(link *late) {
+	s.write("k", 1000)
+	link.Store, s.given.Upstream, s.given.Consistent = s.given.Upstream, link, true
+	s.startKeepingAll()
+	link.heads.Store(0)
+	link.gets.Store(0)
+}
+
+func TestConcurrentReadsShareAHeadAndMoveNoContent(t *testing.T) {
+	inScene(t, func(s *scene) {
+		link := &late{head: 100 * time.Millisecond}
+		s.startConsistent(link)
+		var readers sync.WaitGroup
+		for range 50 {
+			readers.Go(func() { s.read("k") })
+		}
+		readers.Wait()
+		s.read(s.ssts[0])
+		if link.heads.Load() != 2 || link.gets.Load() != 0 {
+			s.Errorf("%d HEADs and %d GETs, want the first reader's HEAD and one for the others", link.heads.Load(), link.gets.Load())
+		}
+	})
+}
+
+func TestAReadDoesNotShareAHeadThatBeganBeforeIt(t *testing.T) {
+	for name, change := range map[string]func(s *scene){
+		"another client": func(s *scene) { s.write("k", 2000) },
+		"the same sidecar": func(s *scene) {
+			s.wantStatus(http.StatusOK, request{method: http.MethodPut, key: "k", body: []byte("new")})
+		},
+	} {
+		for _, delay := range []time.Duration{roundPatience / 2, 4 * roundPatience} {
+			t.Run(fmt.Sprint(name, delay), func(t *testing.T) {
+				inScene(t, func(s *scene) {
+					s.startConsistent(&late{head: delay})
+					var first sync.WaitGroup
+					defer first.Wait()
+					first.Go(func() { s.wantStatus(http.StatusOK, request{method: http.MethodGet, key: "k"}) })
+					synctest.Wait()
+					change(s)
+					s.read("k")
+				})
+			})
+		}
+	}
+}
+
+func TestReadsOutlastTheOneThatMadeTheirHead(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.startConsistent(&late{head: 2 * silenceTimeout})
+		hasty := &caller{client: s.client, impatient: true}
+		var readers sync.WaitGroup
+		for range 2 { // the second opens the round that the patient reader joins
+			readers.Go(func() { hasty.call(http.MethodGet, "/mirror/k", nil, nil) })
+			synctest.Wait()
+		}
+		s.read("k")
+		readers.Wait()
+	})
+}
+
+func TestAConsistentReadHasTheNewAttributesOfTheSameBytes(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.startConsistent(&late{})
+		data, _, _ := objectstore.ReadAll(s.Context(), s.bucket, "k")
+		s.disk.SetCapacity(0) // so that the copy keeps its label
+		_, err := s.bucket.Put(s.Context(), "k", objectstore.Bytes(data), &objectstore.PutOptions{Attributes: objectstore.Attributes{ContentType: "a/b"}})
+		if err != nil {
+			s.Fatal(err)
+		}
+		got, err := s.client.Get("http://localhost/mirror/k")
+		if err != nil {
+			s.Fatal(err)
+		}
+		defer got.Body.Close()
+		if got.Header.Get("Content-Type") != "a/b" {
+			s.Error(got.Header)
+		}
+	})
+}
+
+func TestAConsistentSidecarGivesTheBucketsErrorInAnOutage(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.startConsistent(&late{})
+		s.fail("", errDown)
+		pass(time.Minute)
+		for _, method := range []string{http.MethodGet, http.MethodHead} {
+			s.wantStatus(http.StatusInternalServerError, request{method: method, key: "k"})
+		}
+		s.read(s.ssts[0])
+	})
+}
+
+func TestTheTwoModesExcludeEachOther(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.given.Consistent, s.given.WriteOnce = true, true
+		if _, err := New(s.Context(), s.given); err == nil || !strings.Contains(err.Error(), "exclude") {
+			s.Error(err)
+		}
+	})
+}
