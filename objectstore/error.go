@@ -31,8 +31,12 @@ var (
 	ErrArchived = fmt.Errorf("%w: the object is archived, and must be restored before it is read", ErrPermissionDenied)
 	// ErrUnauthenticated: the credentials are missing or wrong.
 	ErrUnauthenticated = errors.New("credentials missing or not valid")
+	// ErrClock: the server refuses the time at which a request was signed.
+	ErrClock = errors.New("this machine's clock differs too much from the server's")
 	// ErrUnsupported: the store cannot do this operation at all.
 	ErrUnsupported = errors.New("operation not supported by this store")
+	// ErrNoCreateOnly: the store refuses create-only writes, or lets them overwrite. It wraps ErrUnsupported.
+	ErrNoCreateOnly = fmt.Errorf("%w: create-only writes are not honored", ErrUnsupported)
 	// ErrInvalidPath: the path is not valid, or this store cannot hold it.
 	ErrInvalidPath = errors.New("invalid path")
 	// ErrInvalidRange: the range begins beyond the object's end, or is malformed.

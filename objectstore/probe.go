@@ -17,7 +17,7 @@ const probeRacers = 32
 // ProbeCreate finds out whether store honors create-only writes under a race:
 // of 32 concurrent ones to one new object under prefix (which may be empty),
 // exactly one may win, and the object must hold the winner's bytes. It returns
-// nil when that holds, ErrUnsupported when it does not, and the store's own
+// nil when that holds, ErrNoCreateOnly when it does not, and the store's own
 // error when the probe could not be made. It deletes the object it made, if it may.
 func ProbeCreate(ctx context.Context, store Store, prefix Path) error {
 	path, err := prefix.Join("probe-" + rand.Text())
@@ -61,16 +61,20 @@ func ProbeCreate(ctx context.Context, store Store, prefix Path) error {
 	unsupported := func(format string, args ...any) error {
 		return &Error{
 			Op: "probe create", Store: store.String(), Path: string(path),
-			Err: fmt.Errorf("%w: create-only writes are not honored: "+format, append([]any{ErrUnsupported}, args...)...),
+			Err: fmt.Errorf("%w: "+format, append([]any{ErrNoCreateOnly}, args...)...),
 		}
 	}
 	switch {
 	case errors.Is(failed, ErrUnsupported):
-		return unsupported("the store refuses them (%w)", errs[slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, ErrUnsupported) })])
+		refusal := errs[slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, ErrUnsupported) })]
+		if call, ok := errors.AsType[*Error](refusal); ok {
+			refusal = call.Err
+		}
+		return unsupported("the store refuses them (%w)", refusal)
 	case failed != nil:
 		return failed
 	case len(winners) > 1:
-		return unsupported("%d of %d racing ones succeeded", len(winners), probeRacers)
+		return unsupported("%d of %d racing ones succeeded; some servers honor them only while the bucket's versioning is off", len(winners), probeRacers)
 	}
 	data, _, err := ReadAll(ctx, store, path)
 	switch {

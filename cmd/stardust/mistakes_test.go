@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
@@ -62,13 +63,8 @@ func TestAMistakeThatWaitingCannotCureFailsAtOnce(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%.2s %s %s", test.url, test.variable, test.want), func(t *testing.T) {
 			dir := t.TempDir()
-			for name, value := range map[string]string{
-				"AWS_ENDPOINT_URL": "http://" + plain, "AWS_ACCESS_KEY_ID": "practice", "AWS_SECRET_ACCESS_KEY": "practice-secret",
-				"AWS_REGION": "us-east-1", "AWS_EC2_METADATA_DISABLED": "true", "XDG_CACHE_HOME": dir,
-				"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
-			} {
-				t.Setenv(name, value)
-			}
+			practiceKeys(t)
+			t.Setenv("AWS_ENDPOINT_URL", "http://"+plain)
 			if test.variable != "" {
 				t.Setenv(test.variable, test.value)
 			}
@@ -82,5 +78,82 @@ func TestAMistakeThatWaitingCannotCureFailsAtOnce(t *testing.T) {
 				t.Errorf("exit code %d: %s", code, said)
 			}
 		})
+	}
+}
+
+func TestARefusalNamesItsCause(t *testing.T) {
+	refuse := func(status int, code string) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("X-Ms-Error-Code", code)
+			w.WriteHeader(status)
+			fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", code)
+		}
+	}
+	anHourAhead := func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Date", time.Now().Add(time.Hour).UTC().Format(http.TimeFormat))
+		refuse(http.StatusForbidden, "AuthenticationFailed")(w, r)
+	}
+	emptyBucket := func(put http.HandlerFunc) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case r.Method == http.MethodPut:
+				put(w, r)
+			case r.URL.Query().Has("list-type"):
+				fmt.Fprint(w, "<ListBucketResult><Name>b</Name><IsTruncated>false</IsTruncated></ListBucketResult>")
+			default:
+				refuse(http.StatusNotFound, "NoSuchKey")(w, r)
+			}
+		}
+	}
+	const s3, azure = "s3://b/db?endpoint=", "az://b/db?account=a&endpoint="
+	for _, test := range []struct {
+		url    string
+		server http.HandlerFunc
+		want   string
+	}{
+		{s3, refuse(http.StatusForbidden, "SignatureDoesNotMatch"), "credentials missing or not valid (SignatureDoesNotMatch)"},
+		{s3, refuse(http.StatusForbidden, "InvalidAccessKeyId"), "credentials missing or not valid (InvalidAccessKeyId)"},
+		{s3, refuse(http.StatusForbidden, "AccessDenied"), "permission denied (AccessDenied)"},
+		{s3, refuse(http.StatusForbidden, "RequestTimeTooSkewed"), "clock differs"},
+		{s3, emptyBucket(refuse(http.StatusNotImplemented, "NotImplemented")), "create-only writes are not honored (NotImplemented)"},
+		{s3, emptyBucket(func(http.ResponseWriter, *http.Request) {}), "versioning"},
+		{azure, refuse(http.StatusForbidden, "AuthenticationFailed"), "credentials missing or not valid: 403 Forbidden: AuthenticationFailed"},
+		{azure, anHourAhead, "clock differs"},
+	} {
+		t.Run(test.want, func(t *testing.T) {
+			server := httptest.NewServer(test.server)
+			defer server.Close()
+			practiceKeys(t)
+			t.Setenv("AZURE_STORAGE_KEY", "cHJhY3RpY2U=")
+			e, _ := testEnv()
+			said := new(strings.Builder)
+			e.Err = said
+			code := run(t.Context(), e, []string{"push", "--outage-timeout", "1ms", emptyDatabase(t), test.url + server.URL})
+			if code == ui.ExitOK || !strings.Contains(said.String(), test.want) {
+				t.Errorf("exit code %d: %s", code, said)
+			}
+		})
+	}
+}
+
+func emptyDatabase(t *testing.T) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "empty")
+	e, _ := testEnv()
+	if code := run(t.Context(), e, []string{"create", file}); code != ui.ExitOK {
+		t.Fatalf("create: exit code %d", code)
+	}
+	return file
+}
+
+// practiceKeys gives the test keys for S3, and neither the machine's own nor its cache.
+func practiceKeys(t *testing.T) {
+	t.Helper()
+	for name, value := range map[string]string{
+		"AWS_ACCESS_KEY_ID": "practice", "AWS_SECRET_ACCESS_KEY": "practice-secret",
+		"AWS_REGION": "us-east-1", "AWS_EC2_METADATA_DISABLED": "true", "XDG_CACHE_HOME": t.TempDir(),
+		"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
+	} {
+		t.Setenv(name, value)
 	}
 }

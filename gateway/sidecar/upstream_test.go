@@ -382,3 +382,34 @@ func TestWarmingSurvivesAStallOfAnyCall(t *testing.T) {
 		})
 	}
 }
+
+func TestAClientOutlivesTheTemporaryCredentialsOfTheSidecar(t *testing.T) {
+	issuer := s3test.StartIssuer(t)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if !issuer.Refuses(w, r) {
+			w.Header().Set("Etag", `"e"`)
+			_, _ = io.WriteString(w, "<ListBucketResult><Name>bucket</Name><IsTruncated>false</IsTruncated></ListBucketResult>")
+		}
+	}))
+	t.Cleanup(server.Close)
+	upstream, err := s3.New(t.Context(), s3.Options{Bucket: "bucket", Endpoint: server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := mirroring(t, upstream, &mirror.KeepAll{WithoutWarming: true})
+	o.Anonymous = true
+	s, _, endpoint := serve(t, o)
+	<-s.Ready()
+	client := sidecarParty(t, endpoint)
+	for _, call := range [][3]string{{"GET", "", ""}, {"GET", "acl", ""}, {"PUT", "", "small"}, {"PUT", "", strings.Repeat("x", 2<<20)}} {
+		issuer.Expire()
+		got := client.do(call[0], "k", call[1], call[2])
+		if got.status >= http.StatusInternalServerError { // which every client repeats
+			got = client.do(call[0], "k", call[1], call[2])
+		}
+		if got.status != http.StatusOK {
+			t.Errorf("%s %q with %d bytes: %d %s", call[0], call[1], len(call[2]), got.status, got.body)
+		}
+	}
+}

@@ -4,15 +4,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/azure"
+	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
 // entra returns a store whose server is also its authority, which knows one client's secret. The
@@ -80,6 +87,34 @@ func TestARefusalByEntraIsOneLineWithoutTheSecret(t *testing.T) {
 func TestAnAuthorityThatDoesNotAnswerIsAnOutage(t *testing.T) {
 	need.NoRace(t) // azidentity repeats the request for ten seconds
 	if err := entra(t, "meets-an-outage").Delete(t.Context(), "k"); !objectstore.IsTransient(err) {
+		t.Error(err)
+	}
+}
+
+// numbered hands out the tokens 1, 2 and so on.
+type numbered struct{ last atomic.Int64 }
+
+func (n *numbered) GetToken(context.Context, policy.TokenRequestOptions) (azcore.AccessToken, error) {
+	return azcore.AccessToken{Token: fmt.Sprint(n.last.Add(1)), ExpiresOn: time.Now().Add(time.Hour)}, nil
+}
+
+func TestACallWhoseTokenHasExpiredIsSentAgainWithANewOne(t *testing.T) {
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); r.Header.Get("Authorization") == "Bearer 2" && string(body) == "data" {
+			w.Header().Set("Etag", `"e"`)
+			w.WriteHeader(http.StatusCreated)
+			return
+		}
+		w.Header().Set("WWW-Authenticate", "Bearer authorization_uri=https://"+r.Host+"/tenant/oauth2/authorize resource_id=https://storage.azure.com")
+		w.Header().Set("X-Ms-Error-Code", "InvalidAuthenticationInfo")
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	defer server.Close()
+	store, err := azure.New(azure.Options{Container: "container", Account: "account", Endpoint: server.URL, HTTPClient: server.Client(), Credential: new(numbered)})
+	if err == nil {
+		_, err = retry.New(store, &retry.Options{MaxRetries: 1}).Put(t.Context(), "k", objectstore.Bytes([]byte("data")), nil)
+	}
+	if err != nil {
 		t.Error(err)
 	}
 }

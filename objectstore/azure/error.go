@@ -65,6 +65,9 @@ func classifyResponse(response *azcore.ResponseError, err error) error {
 	case bloberror.InvalidBlockList, bloberror.InvalidBlockID, bloberror.InvalidBlobOrBlock:
 		return fmt.Errorf("%w: %w", objectstore.ErrInvalidPart, err)
 	case bloberror.AuthenticationFailed, bloberror.InvalidAuthenticationInfo:
+		if isSkewed(response.RawResponse) {
+			err = fmt.Errorf("%w: %w", objectstore.ErrClock, err)
+		}
 		return fmt.Errorf("%w: %w", objectstore.ErrUnauthenticated, err)
 	case bloberror.BlobImmutableDueToPolicy, "BlobImmutableDueToLegalHold":
 		return fmt.Errorf("%w: %w", objectstore.ErrLocked, err)
@@ -81,6 +84,15 @@ func classifyResponse(response *azcore.ResponseError, err error) error {
 		return fmt.Errorf("%w: %w", sentinel, err)
 	}
 	return err
+}
+
+// isSkewed reports whether the server's clock is farther from ours than the 15 minutes that Azure allows.
+func isSkewed(answer *http.Response) bool {
+	if answer == nil {
+		return false
+	}
+	theirs, err := http.ParseTime(answer.Header.Get("Date"))
+	return err == nil && time.Since(theirs).Abs() > 15*time.Minute
 }
 
 func retryAfter(response *azcore.ResponseError) time.Duration {

@@ -2,14 +2,12 @@ package gcs
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
 	"time"
 
 	"golang.org/x/oauth2"
-	"golang.org/x/oauth2/google"
 
 	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
@@ -70,34 +68,14 @@ func client(ctx context.Context, o Options, secrets *redact.Secrets) (*http.Clie
 	// Tokens are fetched, again and again, by requests of this client, and
 	// outlive the context of New.
 	ctx = context.WithValue(context.WithoutCancel(ctx), oauth2.HTTPClient, plain)
-	if o.Tokens == nil {
-		credentials, err := google.FindDefaultCredentials(ctx, scope)
-		if err != nil {
-			return nil, fmt.Errorf("%w: %w", objectstore.ErrUnauthenticated, err)
-		}
-		var file struct {
-			RefreshToken string `json:"refresh_token"`
-			ClientSecret string `json:"client_secret"`
-		}
-		_ = json.Unmarshal(credentials.JSON, &file) // a machine's own credentials have no file
-		secrets.Add(file.RefreshToken, file.ClientSecret)
-		o.Tokens = credentials.TokenSource
+	if _, err := tokenSource(ctx, o, secrets); err != nil {
+		return nil, err
 	}
-	return oauth2.NewClient(ctx, notedTokens{o.Tokens, secrets}), nil
-}
-
-// notedTokens notes the tokens of a source as secrets.
-type notedTokens struct {
-	source  oauth2.TokenSource
-	secrets *redact.Secrets
-}
-
-func (n notedTokens) Token() (*oauth2.Token, error) {
-	token, err := n.source.Token()
-	if token != nil {
-		n.secrets.Add(token.AccessToken, token.RefreshToken)
-	}
-	return token, err
+	authorized := *plain
+	authorized.Transport = bearer{next: plain.Transport, tokens: wire.NewLease(func(context.Context) (*oauth2.Token, time.Time, error) {
+		return newToken(ctx, o, secrets)
+	})}
+	return &authorized, nil
 }
 
 // String returns the bucket's URL, with the endpoint when it is not Google's.

@@ -17,6 +17,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/stardustdb/stardust/objectstore"
 )
 
 // Without TLS, a server that does not count bytes cannot tell that a body was
@@ -132,7 +134,7 @@ func newChunkSigner(authorization, date string, credentials aws.Credentials) (*c
 		return nil, errors.New("the request is not signed in the form that a chunked body needs")
 	}
 	if accessKey != credentials.AccessKeyID {
-		return nil, errors.New("the credentials changed while the request was signed")
+		return nil, objectstore.Transient(errors.New("the credentials changed while the request was signed"), 0)
 	}
 	key := []byte("AWS4" + credentials.SecretAccessKey)
 	for _, part := range parts {

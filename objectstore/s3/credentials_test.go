@@ -10,8 +10,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/retry"
 	"github.com/stardustdb/stardust/objectstore/s3"
 )
 
@@ -58,5 +61,36 @@ func TestAnExpiredTokenIsNamedAlsoByAHead(t *testing.T) {
 	}
 	if !errors.Is(err, objectstore.ErrUnauthenticated) || !strings.Contains(err.Error(), "ExpiredToken") {
 		t.Error(err)
+	}
+}
+
+func TestACallWhoseTokenHasExpiredIsTriedAgainWithANewOne(t *testing.T) {
+	issuer := s3test.StartIssuer(t)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !issuer.Refuses(w, r) {
+			_, _ = io.WriteString(w, "x")
+		}
+	}))
+	defer server.Close()
+	driver, err := s3.New(t.Context(), s3.Options{Bucket: "b", Endpoint: server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	store := retry.New(driver, &retry.Options{MaxRetries: 1, Backoff: objectstore.Backoff{Init: time.Microsecond}})
+	for name, call := range map[string]func() error{
+		"put":  func() error { _, err := store.Put(t.Context(), "k", objectstore.Bytes(nil), nil); return err },
+		"get":  func() error { _, _, err := objectstore.ReadAll(t.Context(), store, "k"); return err },
+		"head": func() error { _, err := objectstore.Head(t.Context(), store, "k"); return err },
+		"forward": func() error {
+			_, err := store.(objectstore.S3Forwarder).ForwardS3(t.Context(), &objectstore.S3Request{Method: http.MethodGet, Key: "k", Query: "acl"})
+			return err
+		},
+	} {
+		for range 2 {
+			if err := call(); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+			issuer.Expire()
+		}
 	}
 }

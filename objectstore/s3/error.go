@@ -31,6 +31,9 @@ func classify(err error) error {
 		if sentinel := sentinelOf(api.ErrorCode()); sentinel != nil {
 			return fmt.Errorf("%w: %w", sentinel, err)
 		}
+		if api.ErrorCode() == "RequestTimeTooSkewed" { // the SDK signs the next request by the server's clock
+			return objectstore.Transient(fmt.Errorf("%w: %w", objectstore.ErrClock, err), 0)
+		}
 		if isThrottlingCode(api.ErrorCode()) {
 			return objectstore.Throttled(err, retryAfter(err))
 		}
@@ -74,6 +77,14 @@ func (s *Store) withRefusal(err error) error {
 		return err
 	}
 	return refusal
+}
+
+// statusOf returns the HTTP status of the answer in an error, or zero.
+func statusOf(err error) int {
+	if response, ok := errors.AsType[*smithyhttp.ResponseError](err); ok {
+		return response.HTTPStatusCode()
+	}
+	return 0
 }
 
 // otherRegion returns the bucket's region, if a request was refused for going to another.
@@ -143,7 +154,7 @@ func isThrottlingCode(code string) bool {
 
 func isTransientCode(code string) bool {
 	switch code {
-	case "InternalError", "RequestTimeout", "RequestTimeTooSkewed", "OperationAborted",
+	case "InternalError", "RequestTimeout", "OperationAborted",
 		"ConditionalRequestConflict", "BadDigest", "IncompleteBody", "XAmzContentSHA256Mismatch":
 		return true
 	default:

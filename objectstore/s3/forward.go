@@ -37,7 +37,7 @@ func (s *Store) ForwardS3(ctx context.Context, request *objectstore.S3Request) (
 		switch status, known := answer.HTTPStatusCode(), classify(err); {
 		case status == http.StatusNotFound && !errors.Is(known, objectstore.ErrNoBucket):
 			kind = objectstore.ErrNotFound // such as a setting that was never made
-		case status == http.StatusConflict, status == http.StatusBadRequest && objectstore.IsTransient(known):
+		case status == http.StatusConflict, status == http.StatusBadRequest && objectstore.IsTransient(known) && !objectstore.IsTransient(err):
 			kind = objectstore.ErrInvalidOption
 		}
 	}
@@ -159,21 +159,24 @@ func (g *guise) HandleDeserialize(ctx context.Context, in middleware.Deserialize
 
 // putVerbatim is put with the headers that the caller has chosen.
 func (s *Store) putVerbatim(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions, verbatim objectstore.S3Verbatim) (*objectstore.PutResult, error) {
-	match, noneMatch, err := conditions(options.Mode, options.UpdateVersion)
-	if err := errors.Join(check(ctx, path), err); err != nil {
+	if err := check(ctx, path); err != nil {
 		return nil, err
 	}
 	header := http.Header{}
 	maps.Copy(header, verbatim.Header)
-	for name, value := range map[string]*string{"If-Match": match, "If-None-Match": noneMatch, "X-Amz-Tagging": tagging(options.Tags)} {
-		if value != nil {
-			header.Set(name, *value)
-		}
-	}
 	verbatim.Header = header
-	answer, err := s.send(ctx, &objectstore.S3Request{Method: http.MethodPut, Key: path, S3Verbatim: verbatim, Body: body})
+	var answer http.Header
+	err := s.write(ctx, path, options.Mode, options.UpdateVersion, body.Replayable(), func(match, noneMatch *string) (err error) {
+		for name, value := range map[string]*string{"If-Match": match, "If-None-Match": noneMatch, "X-Amz-Tagging": tagging(options.Tags)} {
+			if value != nil {
+				header.Set(name, *value)
+			}
+		}
+		answer, err = s.send(ctx, &objectstore.S3Request{Method: http.MethodPut, Key: path, S3Verbatim: verbatim, Body: body})
+		return err
+	})
 	if err != nil {
-		return nil, writeError(err, options.Mode)
+		return nil, err
 	}
 	result := &objectstore.PutResult{ETag: strings.Trim(answer.Get("Etag"), `"`), Version: answer.Get("X-Amz-Version-Id"), Headers: describe(answer)}
 	// A versioned bucket may lock what is written, and does not say so here.

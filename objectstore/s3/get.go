@@ -12,7 +12,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
-	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/internal/wire"
@@ -36,28 +35,28 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 		return nil, s.fail(objectstore.OpGet, path, err)
 	}
 	result, err := s.get(ctx, path, options)
-	if err != nil && options.Head {
-		err = s.explainHead(ctx, path, err)
-	}
 	if err != nil {
 		return nil, s.fail(objectstore.OpGet, path, err)
 	}
 	return result, nil
 }
 
-// explainHead asks again with a GET after a HEAD was a "bad request": only a body can say that
-// the token has expired.
-func (s *Store) explainHead(ctx context.Context, path objectstore.Path, refused error) error {
-	if response, ok := errors.AsType[*smithyhttp.ResponseError](refused); !ok || response.HTTPStatusCode() != http.StatusBadRequest {
-		return refused
+// headObject sends a HEAD. Its refusal has no body to name a wrong key, an expired token or a wrong
+// clock, so a GET then asks for the reason.
+func (s *Store) headObject(ctx context.Context, input *s3.HeadObjectInput) (*s3.HeadObjectOutput, error) {
+	output, err := s.client.HeadObject(ctx, input)
+	status := statusOf(err)
+	if status != http.StatusBadRequest && status != http.StatusForbidden {
+		return output, err
 	}
-	output, err := s.client.GetObject(ctx, &s3.GetObjectInput{Bucket: s.bucket, Key: key(path), Range: aws.String("bytes=0-0")})
-	if err == nil {
-		_ = output.Body.Close()
-	} else if errors.Is(classify(err), objectstore.ErrUnauthenticated) || otherRegion(err) != "" {
-		return err
+	got, reason := s.client.GetObject(ctx, &s3.GetObjectInput{Bucket: input.Bucket, Key: input.Key, VersionId: input.VersionId, Range: aws.String("bytes=0-0")})
+	if reason == nil {
+		_ = got.Body.Close()
 	}
-	return refused
+	if statusOf(reason) == status || otherRegion(reason) != "" {
+		return nil, reason
+	}
+	return s.client.HeadObject(ctx, input) // the credentials may have been renewed meanwhile
 }
 
 // maxRaces bounds how often a read whose conditions need two requests starts
@@ -155,7 +154,7 @@ func (s *Store) head(ctx context.Context, path objectstore.Path, sent, wanted *o
 	if _, asked := objectstore.ExtensionOf[objectstore.AskChecksum](wanted.Extensions); asked {
 		input.ChecksumMode = types.ChecksumModeEnabled
 	}
-	output, err := s.client.HeadObject(ctx, input)
+	output, err := s.headObject(ctx, input)
 	if err != nil {
 		return nil, err
 	}

@@ -119,10 +119,6 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 	if err := errors.Join(check(ctx, path), checkID(id)); err != nil {
 		return nil, err
 	}
-	match, noneMatch, err := conditions(options.Mode, options.UpdateVersion)
-	if err != nil {
-		return nil, err
-	}
 	if err := objectstore.CheckParts(parts, 0, nil); err != nil {
 		return nil, err
 	}
@@ -131,12 +127,16 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 		completed = append(completed, completedPart(part))
 	}
 	verbatim, chosen := objectstore.ExtensionOf[objectstore.S3Verbatim](options.Extensions)
-	output, err := s.client.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
-		Bucket: s.bucket, Key: key(path), UploadId: &id, IfMatch: match, IfNoneMatch: noneMatch,
-		MultipartUpload: &types.CompletedMultipartUpload{Parts: completed},
-	}, withVerbatim(verbatim))
+	var output *s3.CompleteMultipartUploadOutput
+	err := s.write(ctx, path, options.Mode, options.UpdateVersion, true, func(match, noneMatch *string) (err error) {
+		output, err = s.client.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
+			Bucket: s.bucket, Key: key(path), UploadId: &id, IfMatch: match, IfNoneMatch: noneMatch,
+			MultipartUpload: &types.CompletedMultipartUpload{Parts: completed},
+		}, withVerbatim(verbatim))
+		return err
+	})
 	if err != nil {
-		return nil, writeError(err, options.Mode)
+		return nil, err
 	}
 	if output.ETag == nil {
 		return nil, wire.Lacking("ETag of the object")

@@ -2,8 +2,10 @@ package s3
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
-	"fmt"
+	"hash/crc32"
+	"io"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -15,8 +17,7 @@ import (
 )
 
 // Put implements objectstore.Store in one request. A body made with
-// objectstore.Stream is sent as it is read, without being held: over TLS with a
-// trailing checksum, otherwise in signed chunks.
+// objectstore.Stream is sent as it is read, without being held.
 func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	if options == nil {
 		options = &objectstore.PutOptions{}
@@ -36,49 +37,47 @@ func (s *Store) put(ctx context.Context, path objectstore.Path, body objectstore
 	if err := errors.Join(check(ctx, path), body.Validate(), err); err != nil {
 		return nil, err
 	}
-	match, noneMatch, err := conditions(options.Mode, options.UpdateVersion)
+	sum, err := s.checksumAhead(body)
 	if err != nil {
 		return nil, err
 	}
-	reader, source := wire.NewSource(ctx, body)
-	output, err := s.client.PutObject(ctx, &s3.PutObjectInput{
-		Bucket: s.bucket, Key: key(path), Body: reader, ContentLength: aws.Int64(body.Size()),
-		ContentType: h.contentType, ContentEncoding: h.contentEncoding, ContentDisposition: h.contentDisposition,
-		ContentLanguage: h.contentLanguage, CacheControl: h.cacheControl, Metadata: h.metadata,
-		Tagging: tagging(options.Tags), IfMatch: match, IfNoneMatch: noneMatch,
-	}, append(s.sending(body), withStorage(options.Extensions))...)
+	var output *s3.PutObjectOutput
+	err = s.write(ctx, path, options.Mode, options.UpdateVersion, body.Replayable(), func(match, noneMatch *string) (err error) {
+		reader, source := wire.NewSource(ctx, body)
+		output, err = s.client.PutObject(ctx, &s3.PutObjectInput{
+			Bucket: s.bucket, Key: key(path), Body: reader, ContentLength: aws.Int64(body.Size()),
+			ContentType: h.contentType, ContentEncoding: h.contentEncoding, ContentDisposition: h.contentDisposition,
+			ContentLanguage: h.contentLanguage, CacheControl: h.cacheControl, Metadata: h.metadata,
+			Tagging: tagging(options.Tags), IfMatch: match, IfNoneMatch: noneMatch, ChecksumCRC32: sum,
+		}, append(s.sending(body), withStorage(options.Extensions))...)
+		return source.Cause(err)
+	})
 	if err != nil {
-		return nil, writeError(source.Cause(err), options.Mode)
+		return nil, err
 	}
 	return &objectstore.PutResult{ETag: unquote(output.ETag), Version: aws.ToString(output.VersionId)}, nil
 }
 
-// conditions returns the headers of a mode.
-func conditions(mode objectstore.PutMode, update objectstore.UpdateVersion) (match, noneMatch *string, err error) {
-	if err := mode.Validate(update); err != nil {
-		return nil, nil, err
+// checksumAhead returns the checksum of a body for its header, where the SDK would send one after
+// the body and the server may not take that, as Ceph does not. Otherwise it returns nil.
+func (s *Store) checksumAhead(body objectstore.Body) (*string, error) {
+	wanted := s.client.Options().RequestChecksumCalculation == aws.RequestChecksumCalculationWhenSupported
+	if !wanted || s.isAmazon() || !s.hasTLS() || !body.Replayable() {
+		return nil, nil
 	}
-	switch mode {
-	case objectstore.Create:
-		return nil, aws.String("*"), nil
-	case objectstore.Update:
-		if update.ETag == "" {
-			return nil, nil, fmt.Errorf("%w: S3 updates by ETag, not by version", objectstore.ErrUnsupported)
-		}
-		return aws.String(quote(update.ETag)), nil, nil
-	default:
-		return nil, nil, nil
-	}
+	sum := crc32.NewIEEE()
+	_, err := io.Copy(sum, body.Open())
+	return aws.String(base64.StdEncoding.EncodeToString(sum.Sum(nil))), err
 }
 
-// sending returns the options of a request with this body. The SDK reads a body
-// twice, for its checksums, unless it can send them after it, which needs TLS.
-// What can be read once only is signed in chunks otherwise.
+// sending returns the options of a request with this body. The SDK reads a body twice, for its
+// checksums. What can be read once only has them after it at Amazon. Elsewhere TLS protects it, or
+// else it is signed in chunks.
 func (s *Store) sending(body objectstore.Body) []func(*s3.Options) {
 	switch {
-	case body.Replayable(), s.hasTLS():
+	case body.Replayable(), s.isAmazon():
 		return nil
-	case s.anonymous:
+	case s.hasTLS(), s.anonymous:
 		return []func(*s3.Options){withoutChecksums, unsigned}
 	default:
 		return []func(*s3.Options){signedChunks(body.Size(), s.client.Options().Credentials)}
@@ -90,9 +89,11 @@ func unsigned(o *s3.Options) {
 	o.APIOptions = append(o.APIOptions, v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware)
 }
 
+// isAmazon reports whether requests go to the endpoint that the SDK finds by itself.
+func (s *Store) isAmazon() bool { return s.client.Options().BaseEndpoint == nil }
+
 // hasTLS reports whether requests go over TLS, as all but those to a plain http
 // endpoint do.
 func (s *Store) hasTLS() bool {
-	endpoint := s.client.Options().BaseEndpoint
-	return endpoint == nil || !strings.HasPrefix(*endpoint, "http:")
+	return s.isAmazon() || !strings.HasPrefix(*s.client.Options().BaseEndpoint, "http:")
 }

@@ -2,20 +2,18 @@ package s3
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/url"
-	"os/exec"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
-	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/stardustdb/stardust/internal/redact"
@@ -41,7 +39,8 @@ type Options struct {
 	Profile string
 	// AccessKeyID, SecretAccessKey and SessionToken are credentials; when
 	// empty they come from the environment, the profile, or the machine's
-	// role. Keys in a profile's files are read again when those change.
+	// role. Keys in a profile's files are read again when those change, and
+	// temporary ones are renewed before they end.
 	AccessKeyID, SecretAccessKey, SessionToken string
 	// Anonymous sends requests without credentials.
 	Anonymous bool
@@ -76,6 +75,8 @@ type Store struct {
 	// anonymous requests carry no signature.
 	anonymous bool
 	secrets   *redact.Secrets
+	// etags says how the server takes an ETag in a write's If-Match.
+	etags atomic.Int32
 }
 
 var (
@@ -119,8 +120,9 @@ func New(ctx context.Context, options Options) (*Store, error) {
 	if options.Anonymous {
 		loaded.Credentials = aws.AnonymousCredentials{}
 	} else if loaded.Credentials != nil {
-		keys.first = aws.NewCredentialsCache(&provider{loaded.Credentials, secrets})
+		keys.lease = wire.NewLease((&provider{loaded.Credentials, secrets}).fetch)
 		loaded.Credentials = keys
+		loaded.APIOptions = append(loaded.APIOptions, keys.watch)
 	}
 	s := &Store{bucket: &options.Bucket, partSize: options.PartSize, maxCopy: maxCopySize, anonymous: options.Anonymous, secrets: secrets}
 	if s.partSize == 0 {
@@ -190,40 +192,6 @@ func needsPathStyle(endpoint *string) bool {
 		return false
 	}
 	return u.Hostname() == "localhost" || net.ParseIP(u.Hostname()) != nil
-}
-
-// provider says clearly when there are no credentials, and notes those that there are as secrets.
-type provider struct {
-	aws.CredentialsProvider
-	secrets *redact.Secrets
-}
-
-// quotesOutput reports whether an error may quote what a credential_process printed. The SDK does
-// that when it cannot decode it. Its other errors have no cause, or that of running the process.
-func quotesOutput(err error) bool {
-	failure, ok := errors.AsType[*processcreds.ProviderError](err)
-	if !ok || errors.Unwrap(failure.Err) == nil {
-		return false
-	}
-	_, exited := errors.AsType[*exec.ExitError](err)
-	_, notStarted := errors.AsType[*exec.Error](err)
-	return !exited && !notStarted
-}
-
-func (p *provider) Retrieve(ctx context.Context) (aws.Credentials, error) {
-	value, err := p.CredentialsProvider.Retrieve(ctx)
-	p.secrets.Add(value.SecretAccessKey, value.SessionToken)
-	if wire.HasControl(value.AccessKeyID + value.SessionToken) {
-		return aws.Credentials{}, fmt.Errorf("%w: the access key or session token has a line break or another control character; "+
-			"if it comes from a file, save that with Unix line ends", objectstore.ErrInvalidOption)
-	}
-	if quotesOutput(err) {
-		err = errors.New("the output of the profile's credential_process is not the JSON of credentials")
-	}
-	if err != nil && ctx.Err() == nil && !objectstore.IsTransient(err) {
-		err = fmt.Errorf("%w: %w", objectstore.ErrUnauthenticated, err)
-	}
-	return value, err
 }
 
 // String returns the bucket's URL, with the endpoint when it is not Amazon's.

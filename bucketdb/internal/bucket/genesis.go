@@ -118,8 +118,8 @@ func (b *Bucket) CheckCreateOnly(ctx context.Context) error {
 	case errors.Is(err, objectstore.ErrPermissionDenied) && b.mayCreate(ctx):
 		return nil
 	case err == nil:
-		return fmt.Errorf("%w: %s overwrote %q on a create-only write; it cannot hold a database",
-			objectstore.ErrUnsupported, b.Store, GenesisPath)
+		return fmt.Errorf("%w: %s overwrote %q, and cannot hold a database; if the bucket's versioning is on, suspend it: some servers then ignore the condition",
+			objectstore.ErrNoCreateOnly, b.Store, GenesisPath)
 	}
 	return err
 }

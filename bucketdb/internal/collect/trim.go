@@ -89,7 +89,11 @@ func (c *collection) deleteTombstones(ctx context.Context) error {
 	if to != t.stored.Trim {
 		err := c.bucket.Log.GrowTrim(ctx, t.stored, to)
 		if errors.Is(err, objectstore.ErrPrecondition) {
-			return nil // another GC is at it
+			now, other := c.bucket.Log.ReadTrim(ctx)
+			if other != nil || now == nil || now.Trim != t.stored.Trim {
+				return other // another GC is at it
+			}
+			err = fmt.Errorf("%w: it refuses to update an object that has not changed", objectstore.ErrUnsupported)
 		}
 		if err != nil {
 			return fmt.Errorf("record which tombstones are deleted: %w", err)

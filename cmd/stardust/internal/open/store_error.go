@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
@@ -26,9 +27,9 @@ func (s *storeError) Error() string {
 	}
 	call, err := innermostCall(s.err)
 	if !strings.HasSuffix(s.subject, call.Path) && !strings.HasSuffix(WithoutQuery(s.subject), call.Path) {
-		return s.subject + ": " + call.Path + ": " + storeReason(call.Op, err)
+		return s.subject + ": " + call.Path + ": " + storeReason(call, err)
 	}
-	return s.subject + ": " + storeReason(call.Op, err)
+	return s.subject + ": " + storeReason(call, err)
 }
 
 func (s *storeError) Unwrap() error { return s.err }
@@ -67,17 +68,17 @@ func innermostCall(err error) (objectstore.Error, error) {
 }
 
 // storeReason returns why a call of a store failed, in words.
-func storeReason(op string, err error) string {
+func storeReason(call objectstore.Error, err error) string {
 	var local *mirror.Local
 	switch {
-	case op == "open" && errors.Is(err, objectstore.ErrNotFound):
+	case call.Op == "open" && errors.Is(err, objectstore.ErrNotFound):
 		return "there is no such directory"
 	case errors.As(err, &local) && local.Path != "":
 		return ui.Explain(local.Source)
 	case errors.As(err, &local):
 		return local.Op + ": " + ui.Explain(local.Source)
 	}
-	if reason := serverReason(err); reason != "" {
+	if reason := serverReason(call.Store, err); reason != "" {
 		return redact.Detail(err, reason)
 	}
 	text := ui.Explain(err)
@@ -89,11 +90,12 @@ func storeReason(op string, err error) string {
 
 // serverReason returns the reason that a server, or the network, gave,
 // without the SDK's description of the request; empty if there is none.
-func serverReason(err error) string {
+func serverReason(store string, err error) string {
 	kind := ""
 	for _, sentinel := range []error{
 		objectstore.ErrAlreadyExists, objectstore.ErrNotFound, objectstore.ErrPrecondition,
-		objectstore.ErrUnauthenticated, objectstore.ErrPermissionDenied,
+		objectstore.ErrClock, objectstore.ErrUnauthenticated, objectstore.ErrPermissionDenied,
+		objectstore.ErrNoCreateOnly, objectstore.ErrUnsupported,
 	} {
 		if errors.Is(err, sentinel) {
 			kind = sentinel.Error()
@@ -105,7 +107,7 @@ func serverReason(err error) string {
 	switch {
 	case errors.As(err, &answer):
 		code := answer.ErrorCode()
-		if message, ok := answer.(interface{ ErrorMessage() string }); ok && message.ErrorMessage() != "" {
+		if message, ok := answer.(interface{ ErrorMessage() string }); ok && !slices.Contains([]string{"", code, "UnknownError"}, message.ErrorMessage()) {
 			code += ": " + strings.TrimSuffix(message.ErrorMessage(), ".")
 		}
 		switch {
@@ -115,7 +117,7 @@ func serverReason(err error) string {
 			return kind + " (" + code + ")"
 		}
 		return code
-	case errors.Is(err, objectstore.ErrUnauthenticated):
+	case errors.Is(err, objectstore.ErrUnauthenticated) && strings.HasPrefix(store, "s3:"):
 		return kind + "; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or a profile"
 	case errors.As(err, &network):
 		return network.Error()
