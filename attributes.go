@@ -32,20 +32,12 @@ func (db *DB) Attributes(entity int64) (*Document, error) {
 	if err := checkEntity("entity", entity); err != nil {
 		return nil, withOp(op, err)
 	}
-	var value dust.Value
-	err := db.view(context.Background(), catalog.Live, true, func(v *catalog.View) error {
-		n, err := tree.Node(v, entity)
-		if err != nil {
-			return err
-		}
-		written, err := tree.Attributes(v, entity)
-		value = attributesValue(&n, written)
+	var document *Document
+	err := db.view(context.Background(), catalog.Live, true, func(v *catalog.View) (err error) {
+		document, err = attributesAt(v, commit.Target{Entity: entity})
 		return err
 	})
-	if err != nil {
-		return nil, withOp(op, err)
-	}
-	return newDocument(value), nil
+	return document, withOp(op, err)
 }
 
 // Attributes is [DB.Attributes] for a file or directory at the tree's revision: a
@@ -54,20 +46,37 @@ func (v Tree) Attributes(entity int64) (*Document, error) {
 	if err := checkEntity("entity", entity); err != nil {
 		return nil, withOp(opAttributes, err)
 	}
-	var value dust.Value
-	err := v.read(func(view *catalog.View) error {
-		n, err := tree.Node(view, entity)
-		if err != nil {
-			return err
-		}
-		written, err := tree.Attributes(view, entity)
-		value = attributesValue(&n, written)
-		return err
-	})
+	return v.attributesAt(commit.Target{Entity: entity})
+}
+
+// PathAttributes is [Tree.Attributes] of the node that has a path at that moment. It also returns the errors
+// of [Tree.Stat], and StatusInvalidArgument for the root.
+func (v Tree) PathAttributes(path string) (*Document, error) {
+	at, err := splitTarget(path, 0, "asked for attributes")
 	if err != nil {
 		return nil, withOp(opAttributes, err)
 	}
-	return newDocument(value), nil
+	return v.attributesAt(at)
+}
+
+func (v Tree) attributesAt(at commit.Target) (document *Document, err error) {
+	err = v.read(func(view *catalog.View) (err error) {
+		document, err = attributesAt(view, at)
+		return err
+	})
+	return document, withOp(opAttributes, err)
+}
+
+func attributesAt(view *catalog.View, at commit.Target) (*Document, error) {
+	n, err := at.Node(view)
+	if err != nil {
+		return nil, err
+	}
+	written, err := tree.Attributes(view, n.Entity)
+	if err != nil {
+		return nil, err
+	}
+	return newDocument(attributesValue(&n, written)), nil
 }
 
 // attributesValue returns a node's own attributes and those written to it, in
@@ -111,25 +120,35 @@ func (db *DB) Patch(entity int64, patch *Document, expectedRevision int64) (*Doc
 
 // PatchContext is Patch with a context: StatusCanceled when it ends first.
 func (db *DB) PatchContext(ctx context.Context, entity int64, patch *Document, expectedRevision int64) (*Document, error) {
-	const op = "patch"
+	return db.Tree().WithContext(ctx).patch(commit.Target{Entity: entity}, checkWrite(entity, expectedRevision), patch, expectedRevision)
+}
+
+// Patch is [DB.Patch] of the node that has a path at the commit. It also returns the errors of [Tree.Stat].
+func (v Tree) Patch(path string, patch *Document, expectedRevision int64) (*Document, error) {
+	if err := v.writable(); err != nil {
+		return nil, withOp(opPatch, err)
+	}
+	at, err := splitTarget(path, expectedRevision, "patched")
+	return v.patch(at, err, patch, expectedRevision)
+}
+
+// patch commits a patch. badTarget is the error of the target's arguments.
+func (v Tree) patch(at commit.Target, badTarget error, patch *Document, expectedRevision int64) (*Document, error) {
 	_, closed := patch.value()
-	changes, err := db.patchChanges(patch)
-	if err := cmp.Or(closed, checkWrite(entity, expectedRevision), err); err != nil {
-		return nil, withOp(op, err)
+	changes, err := v.db.patchChanges(patch)
+	if err := cmp.Or(closed, badTarget, err, v.db.writable()); err != nil {
+		return nil, withOp(opPatch, err)
 	}
-	if err := db.writable(); err != nil {
-		return nil, withOp(op, err)
-	}
-	change := changeOf(commit.Edit{Verb: commit.Patch, At: commit.Target{Entity: entity}, Expected: expectedRevision, Changes: changes})
+	change := changeOf(commit.Edit{Verb: commit.Patch, At: at, Expected: expectedRevision, Changes: changes})
 	change.Describe = true
-	r, err := db.Tree().WithContext(ctx).apply(change)
+	r, err := v.apply(change)
 	var written []dust.Member
 	for _, name := range slices.Sorted(maps.Keys(r.Attributes)) {
 		value, bad := dust.Parse(r.Attributes[name], dust.JSON)
 		written, err = append(written, dust.Member{Name: name, Value: value}), cmp.Or(err, bad)
 	}
 	if err != nil {
-		return nil, withOp(op, err)
+		return nil, goneError(opPatch, err)
 	}
 	return newDocument(attributesValue(&r.Nodes[0], written)), nil
 }

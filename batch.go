@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
@@ -24,12 +25,23 @@ type BatchOptions struct {
 	// Separable lets a replay on a replica that has diverged merge the edits one by one. Otherwise
 	// it repeats all of them or none.
 	Separable bool
+	// Exclusive makes NewBatch wait for its turn, as SQLite's BEGIN IMMEDIATE does. All other writers of this
+	// machine then wait until the batch ends, so it meets no conflict from them. Readers go on, and so
+	// does [Tree.Publish].
+	//
+	// A write that has waited for it for 30 seconds fails with CodeWritesHeld. So does one that the batch's
+	// owner makes outside of it. A guest that is stopped loses its turn after ten seconds. The commit checks
+	// the reads all the same.
+	Exclusive bool
+	// Timeout, unless it is zero, ends the wait of an exclusive batch with StatusCanceled. So does the tree's
+	// context. Without a deadline from either, it gives up as a write does.
+	Timeout time.Duration
 }
 
 // Batch is a transaction: edits by path that become one revision, or nothing.
 //
 // The edits take effect at Commit, in their order, and each sees those before it. Until then only the
-// batch's own reads see them, and other writers go on. Content is stored as it is added, so a batch may be
+// batch's own reads see them, and other writers go on unless it is exclusive. Content is stored as it is added, so a batch may be
 // larger than memory. An expected revision is always the one from before the batch.
 //
 // A batch reads the revision that was the latest at its first read, with its own edits. Commit refuses
@@ -49,9 +61,12 @@ type Batch struct {
 	tree      Tree
 	limit     int
 	separable bool
-	try       *try // nil outside Atomically
 
-	mu sync.Mutex
+	mu          sync.Mutex
+	try         *try      // nil outside a Retry
+	turn        *heldTurn // or nil
+	began       int64     // the latest revision at its beginning
+	staleBefore bool      // see wasStale
 	// These three have an element for each edit, and for each read that the commit checks.
 	edits  []commit.Edit
 	labels []editLabel
@@ -104,6 +119,7 @@ func (l editLabel) fail(cause error) error {
 func (b *Batch) explain(err error) error {
 	refused, ok := errors.AsType[*commit.EditError](err)
 	if ok && b.labels[refused.Index].verb != "" {
+		b.staleBefore = tree.ReasonOf(refused) == tree.Stale && b.wasStale(refused.Index)
 		return b.labels[refused.Index].fail(refused.Err)
 	}
 	return withOp(opBatch, err)
@@ -119,16 +135,34 @@ type BatchResult struct {
 }
 
 // NewBatch begins a batch. The tree's context bounds all its calls. The caller commits or closes it.
-// If the tree cannot be written, [Batch.Err] says so.
+// If the tree cannot be written, or an exclusive batch has not got its turn, [Batch.Err] says so.
 func (v Tree) NewBatch(options *BatchOptions) *Batch {
-	b := &Batch{tree: v, limit: cmp.Or(orZero(options).MaxEdits, MaxEdits), separable: orZero(options).Separable}
+	o := orZero(options)
+	b := &Batch{tree: v, limit: cmp.Or(o.MaxEdits, MaxEdits), separable: o.Separable}
 	b.content = make(map[Digest]*payload.Draft)
 	err := v.writable()
+	switch {
+	case err != nil:
+	case o.Exclusive:
+		err = b.takeExclusiveTurn(o.Timeout)
+	default:
+		err = b.begin()
+	}
 	if err == nil {
 		err = v.db.track(b)
 	}
-	b.err = withOp(opBatch, err)
+	if err != nil {
+		b.turn.end()
+		b.err = withOp(opBatch, err)
+	}
 	return b
+}
+
+// begin notes the latest revision.
+func (b *Batch) begin() error {
+	now, err := b.tree.pin()
+	b.began = now.at
+	return err
 }
 
 // Err returns what has ended the batch, or nil while it takes edits.
@@ -209,11 +243,14 @@ func (b *Batch) Commit() (BatchResult, error) {
 		return BatchResult{}, b.err
 	}
 	defer b.abandon(errBatchEnded())
+	if err := b.try.check(b.edits); err != nil {
+		return BatchResult{}, withOp(opBatch, err)
+	}
 	if b.view != nil && b.added == 0 {
 		return BatchResult{}, nil // its reads were true together
 	}
 	edits := commit.Edits{List: b.edits, Together: !b.separable, Carried: readset.Carried(b.tree.context())}
-	r, err := db.engine().Apply(b.tree.context(), &engine.Change{Edits: edits, Drafts: b.drafts})
+	r, err := db.engine().Apply(b.turn.within(b.tree.context()), &engine.Change{Edits: edits, Drafts: b.drafts})
 	if err != nil {
 		return BatchResult{}, b.explain(err)
 	}
@@ -246,12 +283,15 @@ func (b *Batch) shut() {
 // abandon frees the content that was not committed, and ends the batch with err unless it has ended.
 // b.mu is held.
 func (b *Batch) abandon(err error) {
+	b.turn.end()
 	for _, d := range b.drafts {
 		if d != nil {
 			d.Abandon()
 		}
 	}
-	if b.view != nil {
+	if b.try != nil && b.content != nil {
+		b.try.end(b.edits, b.view)
+	} else if b.view != nil {
 		b.view.unpin()
 	}
 	b.edits, b.labels, b.drafts, b.content, b.view = nil, nil, nil, nil, nil

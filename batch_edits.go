@@ -30,11 +30,7 @@ func (b *Batch) Put(path string, from io.Reader, options *PutOptions) error {
 			return nil, err
 		}
 		defer func() { _ = stream.Close() }() // always nil
-		size, err := stream.ReadFrom(from)
-		if err == nil && b.try != nil {
-			err = b.try.checkPut(path, from, size)
-		}
-		if err != nil {
+		if _, err := stream.ReadFrom(from); err != nil {
 			return nil, err
 		}
 		return stream.detach()

@@ -76,15 +76,26 @@ func (b *Batch) beginReading() error {
 	if b.view != nil {
 		return nil
 	}
-	snapshot, err := b.tree.pin()
+	snapshot, unpin, err := b.pinSnapshot()
 	if err != nil {
 		return err
 	}
 	b.view = &batchView{
-		snapshot: snapshot.Waiting(), unpin: b.tree.db.engine().Pin(snapshot.at),
+		snapshot: snapshot.Waiting(), unpin: unpin,
 		staging: commit.NewStaging(snapshot.at), recent: make(map[readKey]bool),
 	}
 	return nil
+}
+
+// pinSnapshot pins the latest revision, or for a rehearsal that of its model.
+func (b *Batch) pinSnapshot() (_ Tree, unpin func(), _ error) {
+	t := b.try
+	if t == nil || !t.rehearsal || t.model.unpin == nil {
+		return b.tree.Pin()
+	}
+	past := b.tree
+	past.at = t.model.revision
+	return past, func() {}, nil
 }
 
 // record answers a read, and adds it to the list that the commit checks. b.mu is held.

@@ -60,14 +60,15 @@ const (
 	CodeOtherKind = status.CodeOtherKind
 	// CodeStaleRevision: the node changed since the expected revision.
 	CodeStaleRevision = "stale_revision"
-	// CodeWritesHeld: the database holds writes (see DB.HoldWrites).
-	CodeWritesHeld = "writes_held"
+	// CodeWritesHeld: the database holds writes (see DB.HoldWrites), or an exclusive batch has kept
+	// the write waiting for 30 seconds.
+	CodeWritesHeld = status.CodeWritesHeld
 	// CodeReadOnly: the database was opened read-only, or the view is a
 	// snapshot of the past.
 	CodeReadOnly = "read_only"
 	// CodeInUse: another writer has the file open, or a writer and a reader would have
 	// it under different names, such as two hard links.
-	CodeInUse = "in_use"
+	CodeInUse = status.CodeInUse
 	// CodeNotDatabase: the file is not a Stardust database.
 	CodeNotDatabase = "not_a_database"
 	// CodeKeyRequired: the file is encrypted, and no key was given; see
@@ -100,6 +101,8 @@ const (
 	CodeIsDirectory = "is_a_directory"
 	// CodeTooLarge: a write does not fit in one commit, or a batch reads too much.
 	CodeTooLarge = "too_large"
+	// CodeUsedUp: [Tree.Atomically] has called a function again whose stream was used up.
+	CodeUsedUp = "used_up"
 	// CodeUnknownOutcome: the write was made once or not at all, and only a read can tell which.
 	CodeUnknownOutcome = status.CodeUnknownOutcome
 )
@@ -261,6 +264,7 @@ const (
 	opOpen         = "objects.open"
 	opOpenRead     = "objects.open.read"
 	opOpenSeek     = "objects.open.seek"
+	opPatch        = "patch"
 	opPath         = "objects.path"
 	opPut          = "objects.put"
 	opRemove       = "objects.remove"

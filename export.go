@@ -92,12 +92,12 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 		return new(TransferReport), withOp(opExport, err)
 	}
 	report := new(TransferReport)
-	pinned, err := v.WithContext(inner).pin()
+	pinned, unpin, err := v.WithContext(inner).Pin()
+	defer unpin()
 	if err == nil && entity != catalog.Root {
 		_, err = pinned.Get(entity) // before anything is made
 	}
 	if err == nil {
-		defer v.db.engine().Pin(pinned.at)()
 		report, err = pinned.export(entity, to, orZero(options))
 	}
 	return report, withOp(opExport, end(err))
@@ -141,9 +141,9 @@ func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserv
 	if err != nil {
 		return withOp(opExport, err)
 	}
-	pinned, err := v.WithContext(inner).pin()
+	pinned, unpin, err := v.WithContext(inner).Pin()
+	defer unpin()
 	if err == nil {
-		defer v.db.engine().Pin(pinned.at)()
 		source := newExportSource(pinned)
 		err = exporter.WriteTar(inner, source, entity, to, preserved(preserve), source.expect())
 		source.plan.Close()

@@ -84,11 +84,11 @@ func (t treeFS) ReadFile(name string) ([]byte, error) { return inFS(t, "open", n
 
 // ReadDir lists a directory in name order.
 func (t treeFS) ReadDir(name string) ([]fs.DirEntry, error) {
-	now, err := t.tree.pin()
+	now, unpin, err := t.tree.Pin()
 	if err != nil {
 		return nil, &fs.PathError{Op: "readdir", Path: name, Err: withOp(opLookup, err)}
 	}
-	defer now.db.engine().Pin(now.at)()
+	defer unpin()
 	r, err := inFS(t, "readdir", name, now.Resolve)
 	if err != nil {
 		return nil, err
@@ -108,11 +108,12 @@ func (t treeFS) ReadDir(name string) ([]fs.DirEntry, error) {
 
 // Glob is fs.Glob at one revision.
 func (t treeFS) Glob(pattern string) (names []string, err error) {
-	t.tree, err = t.tree.pin()
+	var unpin func()
+	t.tree, unpin, err = t.tree.Pin()
 	if err != nil {
 		return nil, &fs.PathError{Op: "glob", Path: pattern, Err: withOp(opChildren, err)}
 	}
-	defer t.tree.db.engine().Pin(t.tree.at)()
+	defer unpin()
 	return fs.Glob(struct{ fs.ReadDirFS }{t}, pattern)
 }
 

@@ -61,11 +61,11 @@ func (v Tree) Put(path string, from io.Reader, options *PutOptions) (Record, err
 		err = v.look(file.Check) // fail early, before reading anything
 	}
 	if err != nil {
-		return Record{}, putError(err)
+		return Record{}, goneError(opPut, err)
 	}
 	stream, err := v.Waiting().upload()
 	if err != nil {
-		return Record{}, putError(err)
+		return Record{}, goneError(opPut, err)
 	}
 	defer func() { _ = stream.Close() }() // always nil
 	if _, err := stream.ReadFrom(from); err != nil {
@@ -81,7 +81,7 @@ func (v Tree) WriteFile(path string, data []byte, options *PutOptions) (Record, 
 	}
 	file, err := v.newFile(path, options)
 	if err != nil {
-		return Record{}, putError(err)
+		return Record{}, goneError(opPut, err)
 	}
 	change := changeOf(file)
 	change.Bytes = data
@@ -93,21 +93,21 @@ func (v Tree) WriteFile(path string, data []byte, options *PutOptions) (Record, 
 
 func putResult(r commit.Result, err error) (Record, error) {
 	if err != nil {
-		return Record{}, putError(err)
+		return Record{}, goneError(opPut, err)
 	}
 	return newRecord(&r.Nodes[0]), nil
 }
 
-// putError is withOp for a put that is no part of a batch. If the file that it expects is gone, it has the
+// goneError is withOp for a put or a patch that is no part of a batch. If the node that it expects is gone, it has the
 // code of every stale revision, but the status that says why.
-func putError(err error) error {
+func goneError(op string, err error) error {
 	r, ok := errors.AsType[*tree.RefusedError](err)
 	if !ok || r.Gone == 0 {
-		return withOp(opPut, err)
+		return withOp(op, err)
 	}
 	e := refused(&tree.RefusedError{Reason: r.Gone, Message: r.Message})
 	e.Code = CodeStaleRevision
-	return withOp(opPut, e)
+	return withOp(op, e)
 }
 
 // CheckPut returns the error that [Tree.Put] would return before it reads anything: the
@@ -117,7 +117,7 @@ func (v Tree) CheckPut(path string, options *PutOptions) error {
 	if err == nil {
 		err = v.look(file.Check)
 	}
-	return putError(err)
+	return goneError(opPut, err)
 }
 
 // PutUpload finishes an upload as the file at a path, as [Tree.Put] does with what a
@@ -128,7 +128,7 @@ func (v Tree) CheckPut(path string, options *PutOptions) error {
 func (v Tree) PutUpload(path string, upload *Upload, options *PutOptions) (Record, error) {
 	file, err := v.newFile(path, options)
 	if err != nil {
-		return Record{}, putError(err)
+		return Record{}, goneError(opPut, err)
 	}
 	stream := upload.plugin()
 	if stream == nil || stream.db != v.db {
@@ -209,7 +209,7 @@ func entityWithoutRevision() error { return invalid("ExpectedEntity: give Expect
 func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Record, error) {
 	file, err := v.newFile(path, options)
 	if err != nil {
-		return Record{}, putError(err)
+		return Record{}, goneError(opPut, err)
 	}
 	file.Digest = digest
 	return putResult(v.apply(changeOf(file)))
@@ -232,11 +232,11 @@ func (v Tree) PutJoined(path string, parts []Digest, options *PutOptions) (Recor
 		payloads[i], err = v.payloadInfo(parts[i])
 	}
 	if err != nil {
-		return Record{}, putError(err)
+		return Record{}, goneError(opPut, err)
 	}
 	ctx, end, err := v.db.task(v.context())
 	if err != nil {
-		return Record{}, putError(err)
+		return Record{}, goneError(opPut, err)
 	}
 	var r commit.Result
 	d, err := v.db.engine().Payloads.Join(ctx, payloads)

@@ -40,11 +40,11 @@ func (v Tree) compare(other Tree, path string, yield func(tree.Pair) bool) error
 	var sides [2]tree.Side
 	var absent error
 	for i, t := range []Tree{other, v} {
-		pinned, err := t.pin()
+		pinned, unpin, err := t.Pin()
 		if err != nil {
 			return err
 		}
-		defer t.db.engine().Pin(pinned.at)()
+		defer unpin()
 		sides[i] = tree.Side{Read: pinned.read, At: pinned.at}
 		top, err := pinned.find(path)
 		e, _ := errors.AsType[*Error](err)

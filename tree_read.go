@@ -133,17 +133,18 @@ func (v Tree) DescribedChildren(parent int64) iter.Seq2[Described, error] {
 
 // pages yields the children of a directory at one revision; see [tree.Reader.Pages].
 func (v Tree) pages(parent int64, after string, describe func(*catalog.View, []catalog.Node) error) iter.Seq2[[]catalog.Node, error] {
-	pinned, err := v.pin()
-	if err = cmp.Or(err, checkParent("parent", parent)); err != nil {
-		return func(yield func([]catalog.Node, error) bool) { yield(nil, err) }
-	}
 	return func(yield func([]catalog.Node, error) bool) {
-		defer v.db.engine().Pin(pinned.at)()
+		pinned, unpin, err := v.Pin()
+		defer unpin()
+		if err = cmp.Or(err, checkParent("parent", parent)); err != nil {
+			yield(nil, err)
+			return
+		}
 		tree.Reader(pinned.read).Pages(parent, after, describe)(yield)
 	}
 }
 
-// pin returns the same operations at a fixed revision.
+// pin returns the same operations at a fixed revision. Unlike [Tree.Pin], it does not keep that from a forget.
 func (v Tree) pin() (Tree, error) {
 	if v.at != catalog.Live {
 		return v, v.enabled()
@@ -263,12 +264,12 @@ type Entry struct {
 // Any other error ends it.
 func (v Tree) Walk(entity int64) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		pinned, err := v.pin()
+		pinned, unpin, err := v.Pin()
 		if err != nil {
 			yield(Entry{}, withOp(opWalk, err))
 			return
 		}
-		defer v.db.engine().Pin(pinned.at)()
+		defer unpin()
 		for step, err := range pinned.walk(entity) {
 			entry := Entry{Path: step.Path}
 			if err == nil {

@@ -26,11 +26,11 @@ type Usage struct {
 //
 // Its errors are those of [Tree.Walk]. The first damage ends it.
 func (v Tree) Usage(entity int64) (total Usage, directories []Usage, err error) {
-	pinned, err := v.pin()
+	pinned, unpin, err := v.Pin()
 	if err != nil {
 		return Usage{}, nil, withOp(opWalk, err)
 	}
-	defer v.db.engine().Pin(pinned.at)()
+	defer unpin()
 	m := meter{tree: pinned, chunks: make(counted), payloads: make(counted)}
 	for step, err := range pinned.walk(entity) {
 		if err == nil {

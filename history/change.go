@@ -58,9 +58,12 @@ type ChangesOptions struct {
 // ChangesOf returns what a transaction did. For one that was forgotten it is what remains of
 // that, with the paths of the next kept revision.
 //
-// It returns the errors of reading a tree, such as CodeForgotten when a Forget overtakes it.
-// It is safe for concurrent use.
+// It returns the errors of reading a tree. It is safe for concurrent use.
 func ChangesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, options *ChangesOptions) (Changes, error) {
+	return atOnce(ctx, db, func() (Changes, error) { return changesOf(ctx, db, t, options) })
+}
+
+func changesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, options *ChangesOptions) (Changes, error) {
 	var o ChangesOptions
 	if options != nil {
 		o = *options

@@ -58,6 +58,11 @@ func Commits(ctx context.Context, db *stardust.DB, before int64, options *Change
 // revisionsBeneath returns the revisions that began or ended a version at or beneath a path, in
 // order, and whether those are all.
 func revisionsBeneath(tree stardust.Tree, path string) (revisions []int64, all bool, err error) {
+	tree, unpin, err := tree.Pin()
+	if err != nil {
+		return nil, false, err
+	}
+	defer unpin()
 	top, err := tree.PathHistory(0, path)
 	found, read := make(map[int64]bool), 0
 	for stack := []stardust.PathHistory{top}; err == nil && len(stack) > 0; {

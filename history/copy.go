@@ -69,7 +69,11 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 			return new(CopyReport), err
 		}
 	}
-	source = source.WithContext(ctx)
+	source, unpin, err := source.WithContext(ctx).Pin()
+	if err != nil {
+		return new(CopyReport), err
+	}
+	defer unpin()
 	jobs := make([]copyJob, len(pairs))
 	for i, pair := range pairs {
 		top, err := source.Resolve(pair.From)

@@ -19,6 +19,12 @@ type DeletedPath struct {
 // the errors of [stardust.Tree.PathHistory]; an error ends it. It is safe for concurrent use.
 func Deleted(tree stardust.Tree, top string) iter.Seq2[DeletedPath, error] {
 	return func(yield func(DeletedPath, error) bool) {
+		tree, unpin, err := tree.Pin()
+		if err != nil {
+			yield(DeletedPath{}, err)
+			return
+		}
+		defer unpin()
 		past, err := tree.PathHistory(0, top)
 		if err == nil && len(past.Versions()) == 0 {
 			_, err = tree.Resolve(top) // only the root passes

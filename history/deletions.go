@@ -33,7 +33,7 @@ type Deletion struct {
 // It ends at the first error, which is one of reading a tree. It is safe for concurrent use.
 func Deletions(ctx context.Context, db *stardust.DB, path string, scope Scope) iter.Seq2[Deletion, error] {
 	return func(yield func(Deletion, error) bool) {
-		nodes, err := lostBeneath(ctx, db, path)
+		nodes, err := atOnce(ctx, db, func() ([]*lost, error) { return lostBeneath(ctx, db, path) })
 		if err != nil {
 			yield(Deletion{}, err)
 			return
@@ -43,7 +43,7 @@ func Deletions(ctx context.Context, db *stardust.DB, path string, scope Scope) i
 			if omitted[node] {
 				continue
 			}
-			r, err := scope.removalOf(ctx, db, node)
+			r, err := atOnce(ctx, db, func() (*removal, error) { return scope.removalOf(ctx, db, node) })
 			if err != nil {
 				yield(Deletion{}, err)
 				return
@@ -97,16 +97,23 @@ func lostBeneath(ctx context.Context, db *stardust.DB, path string) ([]*lost, er
 // It returns StatusNotFound if the path exists, never did, or was moved away, and the errors of
 // reading a tree. It is safe for concurrent use.
 func DeletionOf(db *stardust.DB, tree stardust.Tree, path string) (Deletion, error) {
-	f := lostFinder{tree}
-	place, err := f.slotAt(path)
+	tree, unpin, err := tree.Pin()
 	if err != nil {
 		return Deletion{}, err
 	}
-	r, err := Scope{}.removalAt(context.Background(), db, f, place)
-	if err != nil {
-		return Deletion{}, err
-	}
-	return r.Deletion, nil
+	defer unpin()
+	return atOnce(context.Background(), db, func() (Deletion, error) {
+		f := lostFinder{tree}
+		place, err := f.slotAt(path)
+		if err != nil {
+			return Deletion{}, err
+		}
+		r, err := Scope{}.removalAt(context.Background(), db, f, place)
+		if err != nil {
+			return Deletion{}, err
+		}
+		return r.Deletion, nil
+	})
 }
 
 // RestoreDeleted brings deleted files and directories back, each to its [Deletion.Path] and with
@@ -120,6 +127,11 @@ func DeletionOf(db *stardust.DB, tree stardust.Tree, path string) (Deletion, err
 // It returns StatusNotFound, and restores nothing, if a path never existed or was moved away. Its
 // other errors are those of [Copy] with Merge. It is safe for concurrent use.
 func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope Scope) (*CopyReport, error) {
+	unpin, err := db.PinHistory(ctx)
+	if err != nil {
+		return new(CopyReport), err
+	}
+	defer unpin()
 	f, err := newLostFinder(ctx, db)
 	if err != nil {
 		return new(CopyReport), err

@@ -35,6 +35,13 @@ func (d *Difference) Path() string { return cmp.Or(d.After, d.Before).Path }
 // It returns StatusNotFound when neither tree has the path, and the errors of reading a tree.
 // It is safe for concurrent use.
 func Diff(before, after stardust.Tree, path string) ([]Difference, error) {
+	before, unpinBefore, errBefore := before.Pin()
+	defer unpinBefore()
+	after, unpinAfter, errAfter := after.Pin()
+	defer unpinAfter()
+	if err := cmp.Or(errBefore, errAfter); err != nil {
+		return nil, err
+	}
 	c := comparison{before: before, after: after}
 	for pair, err := range after.Compare(before, path) {
 		if err != nil {

@@ -20,6 +20,14 @@ import (
 // It returns StatusNotFound if the history has no such revision, and the errors of reading a tree.
 // It is safe for concurrent use.
 func Previous(ctx context.Context, db *stardust.DB, path string) (revision int64, then string, err error) {
+	err = db.ReadHistory(ctx, func() (err error) {
+		revision, then, err = previous(ctx, db, path)
+		return err
+	})
+	return revision, then, err
+}
+
+func previous(ctx context.Context, db *stardust.DB, path string) (revision int64, then string, err error) {
 	now, err := db.Tree().WithContext(ctx).Resolve(path)
 	then = path
 	switch {

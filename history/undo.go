@@ -41,6 +41,11 @@ func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOpt
 	if options != nil {
 		o = *options
 	}
+	unpin, err := db.PinHistory(ctx)
+	if err != nil {
+		return err
+	}
+	defer unpin()
 	after, err := db.AsOf(revision)
 	if err != nil {
 		return err

@@ -29,22 +29,35 @@ type Version struct {
 // A path that never existed has no versions. It returns StatusInvalidArgument for one that is
 // not made of names, and the errors of reading a tree. It is safe for concurrent use.
 func Versions(ctx context.Context, db *stardust.DB, path string, scope Scope) ([]Version, error) {
-	all, err := lineageOf(ctx, db, absolute(path))
-	if err != nil {
-		return nil, err
-	}
-	slices.SortStableFunc(all, func(a, b Version) int { return cmp.Compare(a.Since, b.Since) })
-	return scope.locate(ctx, db, all)
+	return atOnce(ctx, db, func() ([]Version, error) {
+		all, err := lineageOf(ctx, db, absolute(path))
+		if err != nil {
+			return nil, err
+		}
+		slices.SortStableFunc(all, func(a, b Version) int { return cmp.Compare(a.Since, b.Since) })
+		return scope.locate(ctx, db, all)
+	})
+}
+
+// atOnce returns what a search finds while no forget comes between its looks. It may search again.
+func atOnce[T any](ctx context.Context, db *stardust.DB, search func() (T, error)) (found T, err error) {
+	err = db.ReadHistory(ctx, func() (err error) {
+		found, err = search()
+		return err
+	})
+	return found, err
 }
 
 // EntityVersions returns the versions of one node under all of its names, the oldest first.
 // It returns the errors of [stardust.Tree.History], and is safe for concurrent use.
 func EntityVersions(ctx context.Context, db *stardust.DB, entity int64, scope Scope) ([]Version, error) {
-	own, err := db.Tree().WithContext(ctx).History(entity)
-	if err != nil {
-		return nil, err
-	}
-	return scope.locate(ctx, db, ownVersions(own))
+	return atOnce(ctx, db, func() ([]Version, error) {
+		own, err := db.Tree().WithContext(ctx).History(entity)
+		if err != nil {
+			return nil, err
+		}
+		return scope.locate(ctx, db, ownVersions(own))
+	})
 }
 
 func ownVersions(own []stardust.Version) []Version {

@@ -251,7 +251,7 @@ private:
 };
 
 // Batch is a transaction: edits that commit makes one revision. One that goes without
-// a commit changes nothing. Flags and expected revisions are those of stardust.h.
+// a commit changes nothing. Flags, expected revisions and entities are those of stardust.h.
 class Batch {
 public:
 	explicit Batch(stardust_batch handle) : handle_(handle) {}
@@ -267,21 +267,21 @@ public:
 		return Stream(stream);
 	}
 
-	void write_file(const std::string &path, std::string_view bytes, stardust_flags flags = 0, int64_t expected = 0) {
-		check(stardust_batch_write_file(get(), c_path(path), bytes.data(), bytes.size(), flags, expected));
+	void write_file(const std::string &path, std::string_view bytes, stardust_flags flags = 0, int64_t expected = 0, int64_t entity = 0) {
+		check(stardust_batch_write_file_if_entity(get(), c_path(path), bytes.data(), bytes.size(), flags, expected, entity));
 	}
 	// create_file returns a stream whose finish adds the file.
-	Stream create_file(const std::string &path, stardust_flags flags = 0, int64_t expected = 0) {
+	Stream create_file(const std::string &path, stardust_flags flags = 0, int64_t expected = 0, int64_t entity = 0) {
 		stardust_stream stream = 0;
-		check(stardust_batch_create_file(get(), c_path(path), flags, expected, &stream));
+		check(stardust_batch_create_file_if_entity(get(), c_path(path), flags, expected, entity, &stream));
 		return Stream(stream);
 	}
 	void make_directory(const std::string &path, stardust_flags flags = 0) { check(stardust_batch_make_directory(get(), c_path(path), flags)); }
 	void move(const std::string &from, const std::string &to, stardust_flags flags = 0, int64_t expected = 0) {
 		check(stardust_batch_move(get(), c_path(from), c_path(to), flags, expected));
 	}
-	void remove(const std::string &path, stardust_flags flags = 0, int64_t expected = 0) {
-		check(stardust_batch_remove(get(), c_path(path), flags, expected));
+	void remove(const std::string &path, stardust_flags flags = 0, int64_t expected = 0, int64_t entity = 0) {
+		check(stardust_batch_remove_if_entity(get(), c_path(path), flags, expected, entity));
 	}
 	void patch(const std::string &path, const Document &patch, int64_t expected = 0) {
 		check(stardust_batch_patch(get(), c_path(path), patch.get(), expected));
@@ -338,18 +338,25 @@ public:
 	Document list(const std::string &path, const std::string &after, size_t limit) const {
 		return Document(check(stardust_db_list(handle_, c_path(path), c_path(after), limit)));
 	}
-	Document write_file(const std::string &path, std::string_view bytes, stardust_flags flags = 0, int64_t expected = 0) const {
-		return Document(check(stardust_db_write_file_if(handle_, c_path(path), bytes.data(), bytes.size(), flags, expected)));
+	Document write_file(const std::string &path, std::string_view bytes, stardust_flags flags = 0, int64_t expected = 0, int64_t entity = 0) const {
+		return Document(check(stardust_db_write_file_if_entity(handle_, c_path(path), bytes.data(), bytes.size(), flags, expected, entity)));
 	}
 	Document move(const std::string &from, const std::string &to, stardust_flags flags = 0, int64_t expected = 0) const {
 		return Document(check(stardust_db_move_if(handle_, c_path(from), c_path(to), flags, expected)));
 	}
-	void remove(const std::string &path, stardust_flags flags = 0, int64_t expected = 0) const {
-		check(stardust_db_remove_if(handle_, c_path(path), flags, expected));
+	void remove(const std::string &path, stardust_flags flags = 0, int64_t expected = 0, int64_t entity = 0) const {
+		check(stardust_db_remove_if_entity(handle_, c_path(path), flags, expected, entity));
 	}
 	Batch batch(const Cancel *cancel = nullptr) const {
 		stardust_batch batch = 0;
 		check(stardust_db_batch(handle_, cancel != nullptr ? cancel->get() : 0, &batch));
+		return Batch(batch);
+	}
+	// exclusive_batch waits for its turn, and then keeps all other writers waiting: see
+	// stardust_db_batch_exclusive.
+	Batch exclusive_batch(std::chrono::milliseconds timeout = {}, const Cancel *cancel = nullptr) const {
+		stardust_batch batch = 0;
+		check(stardust_db_batch_exclusive(handle_, cancel != nullptr ? cancel->get() : 0, timeout.count(), &batch));
 		return Batch(batch);
 	}
 	// atomically calls build with a batch and commits that, and does both again after a

@@ -20,7 +20,8 @@ type batch struct {
 	edits *stardust.Batch
 	of    *database
 	ctx   context.Context //nolint:containedctx // of its cancel handle
-	began int64           // the latest revision at its beginning
+	// disown lets the thread that began it write again. It may be called again.
+	disown func()
 
 	mu sync.Mutex
 	// unfinished counts the files that were begun and not added, by their paths.
@@ -30,12 +31,15 @@ type batch struct {
 }
 
 func newBatch(ctx context.Context, of *database, edits *stardust.Batch) *batch {
-	return &batch{edits: edits, of: of, ctx: ctx, unfinished: make(map[string]int)}
+	return &batch{edits: edits, of: of, ctx: ctx, disown: func() {}, unfinished: make(map[string]int)}
 }
 
 func (*batch) kind() kind { return kindBatch }
 
-func (b *batch) discard() { _ = b.edits.Close() } // always nil
+func (b *batch) discard() {
+	b.disown()
+	_ = b.edits.Close() // always nil
+}
 
 func (b *batch) countFile(path string, change int) {
 	b.mu.Lock()
@@ -69,17 +73,11 @@ func stardust_db_batch(handle C.stardust_db, cancel C.stardust_cancel, into *C.s
 	if err != nil {
 		return fail(err)
 	}
-	now, err := d.db.Snapshot()
-	if err != nil {
-		return fail(err)
-	}
 	edits := d.db.Tree().WithContext(ctx).NewBatch(nil)
 	if err := edits.Err(); err != nil {
 		return fail(err)
 	}
-	b := newBatch(ctx, d, edits)
-	b.began = now.Revision()
-	return hand(into, b)
+	return hand(into, newBatch(ctx, d, edits))
 }
 
 // inBatch checks the arguments that edits share, and calls add.
@@ -118,7 +116,7 @@ func failEdit(err error) C.stardust_result {
 }
 
 //export libstardust_batch_write_file
-func libstardust_batch_write_file(handle C.stardust_batch, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
+func libstardust_batch_write_file(handle C.stardust_batch, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
 	b, err := get[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
@@ -133,12 +131,17 @@ func libstardust_batch_write_file(handle C.stardust_batch, path *C.stardust_cons
 		return b.outcome(err)
 	}
 	return runner.run(func() C.stardust_result {
-		return b.outcome(b.edits.WriteFile(p.path, source, putOptions(flags, expected)))
+		return b.outcome(b.edits.WriteFile(p.path, source, putOptions(flags, expected, entity)))
 	})
 }
 
 //export stardust_batch_create_file
 func stardust_batch_create_file(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t, into *C.stardust_stream) C.stardust_result {
+	return stardust_batch_create_file_if_entity(handle, path, flags, expected, 0, into)
+}
+
+//export stardust_batch_create_file_if_entity
+func stardust_batch_create_file_if_entity(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, into *C.stardust_stream) C.stardust_result {
 	var w *fileWriter
 	result := inBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p place) (err error) {
 		if into == nil {
@@ -151,7 +154,7 @@ func stardust_batch_create_file(handle C.stardust_batch, path *C.stardust_const_
 		p.objects = p.objects.WithContext(b.ctx)
 		w, err = p.newUpload(func(u *stardust.Upload) (*stardust.Document, error) {
 			defer b.countFile(p.path, -1)
-			return nil, b.edits.PutUpload(p.path, u, putOptions(flags, expected))
+			return nil, b.edits.PutUpload(p.path, u, putOptions(flags, expected, entity))
 		})
 		return err
 	})
@@ -179,8 +182,13 @@ func stardust_batch_move(handle C.stardust_batch, from, to *C.stardust_const_cha
 
 //export stardust_batch_remove
 func stardust_batch_remove(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
+	return stardust_batch_remove_if_entity(handle, path, flags, expected, 0)
+}
+
+//export stardust_batch_remove_if_entity
+func stardust_batch_remove_if_entity(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
 	return inBatch(handle, path, flags, deleteFlags, func(b *batch, p place) error {
-		return b.edits.Delete(p.path, deleteOptions(flags, expected))
+		return b.edits.Delete(p.path, deleteOptions(flags, expected, entity))
 	})
 }
 
@@ -230,6 +238,7 @@ func (b *batch) commitAsJob() C.stardust_result {
 }
 
 func (b *batch) commit() (revision int64, err error) {
+	b.disown()
 	defer b.discard()
 	if err := b.incomplete(); err != nil {
 		return 0, err

@@ -22,7 +22,9 @@ func stardust_db_bind(handle C.stardust_db, cancel C.stardust_cancel, flags C.st
 	if err := cmp.Or(badDatabase, badCancel, checkFlags(flags, C.STARDUST_BACKGROUND)); err != nil {
 		return fail(err)
 	}
-	return hand(into, &database{opened: d.opened, ctx: ctx, bound: true, background: flags != 0})
+	bound := &database{opened: d.opened, bound: true, background: flags != 0}
+	bound.ctx = bound.knowingOwner(ctx)
+	return hand(into, bound)
 }
 
 func checkFlags(flags, allowed C.stardust_flags) error {

@@ -34,7 +34,11 @@ func (d *database) contextOf(handle C.stardust_cancel) (context.Context, error) 
 	if handle == 0 {
 		return d.ctx, nil
 	}
-	return contextOf(handle)
+	ctx, err := contextOf(handle)
+	if err != nil {
+		return nil, err
+	}
+	return d.knowingOwner(ctx), nil
 }
 
 //export stardust_cancel_new

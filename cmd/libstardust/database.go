@@ -35,6 +35,7 @@ type opened struct {
 	appender *appends.Appender
 	log      *logqueue.Queue
 	closed   atomic.Bool
+	owner    atomic.Pointer[uintptr] // the thread that has begun the exclusive batch, or nil
 	// unbind keeps the cancel handle that it was opened with from closing it.
 	unbind func() bool
 	// unlist tells forks that it is closed. It may be called again.
@@ -123,7 +124,8 @@ func stardust_db_open_until(path *C.stardust_const_char, options C.stardust_docu
 		return fail(err)
 	}
 	absolute, _ := filepath.Abs(file) // Open has done the same
-	d := &database{ctx: context.Background()}
+	d := new(database)
+	d.ctx = d.knowingOwner(context.Background())
 	d.opened = &opened{db: db, dir: filepath.Dir(absolute), appender: appends.New(db.Tree()), log: log, unlist: sync.OnceFunc(unlist)}
 	d.unbind = context.AfterFunc(lifetime, d.discard)
 	return hand(into, d)

@@ -6,6 +6,7 @@ package main
 import "C"
 
 import (
+	"context"
 	"errors"
 	"io"
 
@@ -34,11 +35,11 @@ func (p place) open(into *C.stardust_stream) C.stardust_result {
 	if into == nil {
 		return fail(isNull("stream"))
 	}
-	at, unpin, err := pinned(p.snapshot)
+	at, unpin, err := p.tree().WithContext(context.Background()).Pin() // the stream outlasts a bound handle's cancel
 	if err != nil {
 		return fail(err)
 	}
-	file, err := at.Tree().OpenFile(p.path)
+	file, err := at.OpenFile(p.path)
 	if err != nil {
 		unpin()
 		return fail(err)

@@ -20,12 +20,12 @@ import (
 
 const writeFlags = C.STARDUST_EXCLUSIVE | C.STARDUST_APPEND | C.STARDUST_SHARED
 
-func putOptions(flags C.stardust_flags, expected C.int64_t) *stardust.PutOptions {
-	return &stardust.PutOptions{Parents: true, New: flags&C.STARDUST_EXCLUSIVE != 0, ExpectedRevision: int64(expected)}
+func putOptions(flags C.stardust_flags, expected, entity C.int64_t) *stardust.PutOptions {
+	return &stardust.PutOptions{Parents: true, New: flags&C.STARDUST_EXCLUSIVE != 0, ExpectedRevision: int64(expected), ExpectedEntity: int64(entity)}
 }
 
 //export libstardust_db_write_file
-func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
+func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
 	p, err := inDatabase(handle, path, flags, writeFlags)
 	if err != nil {
 		return fail(err)
@@ -34,13 +34,13 @@ func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char
 	if err != nil {
 		return fail(err)
 	}
-	return p.of.run(func() C.stardust_result { return p.write(source, flags, expected) })
+	return p.of.run(func() C.stardust_result { return p.write(source, flags, expected, entity) })
 }
 
-func (p place) write(source []byte, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
+func (p place) write(source []byte, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
 	var written stardust.Record
 	var err error
-	options := putOptions(flags, expected)
+	options := putOptions(flags, expected, entity)
 	if flags&C.STARDUST_APPEND != 0 {
 		written, err = p.of.appender.Append(p.of.ctx, p.path, io.NewSectionReader(bytes.NewReader(source), 0, int64(len(source))), *options)
 	} else {
@@ -74,6 +74,11 @@ func stardust_db_create_file(handle C.stardust_db, path *C.stardust_const_char, 
 
 //export stardust_db_create_file_if
 func stardust_db_create_file_if(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t, into *C.stardust_stream) C.stardust_result {
+	return stardust_db_create_file_if_entity(handle, path, flags, expected, 0, into)
+}
+
+//export stardust_db_create_file_if_entity
+func stardust_db_create_file_if_entity(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, into *C.stardust_stream) C.stardust_result {
 	if into == nil {
 		return fail(isNull("stream"))
 	}
@@ -81,7 +86,7 @@ func stardust_db_create_file_if(handle C.stardust_db, path *C.stardust_const_cha
 	if err != nil {
 		return fail(err)
 	}
-	options := putOptions(flags, expected)
+	options := putOptions(flags, expected, entity)
 	var w *fileWriter
 	err = p.tree().CheckPut(p.path, options)
 	switch {

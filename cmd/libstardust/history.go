@@ -29,7 +29,12 @@ func stardust_db_history(handle C.stardust_db, path *C.stardust_const_char) C.st
 	if err != nil {
 		return fail(err)
 	}
-	return giveValue(p.history())
+	var versions []version
+	err = p.db.ReadHistory(context.Background(), func() (err error) {
+		versions, err = p.history()
+		return err
+	})
+	return giveValue(versions, err)
 }
 
 func (p place) history() ([]version, error) {

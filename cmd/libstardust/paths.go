@@ -22,8 +22,6 @@ type place struct {
 	of      *database
 	objects stardust.Objects
 	path    string
-	// snapshot returns the state that objects shows now.
-	snapshot func() (*stardust.Snapshot, error)
 }
 
 // inDatabase checks the arguments that calls by path share.
@@ -39,7 +37,7 @@ func (d *database) at(path *C.stardust_const_char, flags, allowed C.stardust_fla
 	if path == nil {
 		return place{}, isNull("path")
 	}
-	return place{d.db, d, d.objects(), withoutDots(C.GoString(path)), d.db.Snapshot}, checkFlags(flags, allowed)
+	return place{d.db, d, d.objects(), withoutDots(C.GoString(path))}, checkFlags(flags, allowed)
 }
 
 func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (place, error) {
@@ -50,8 +48,7 @@ func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (place,
 	case path == nil:
 		return place{}, isNull("path")
 	}
-	itself := func() (*stardust.Snapshot, error) { return s.view, nil }
-	return place{s.of.db, s.of, s.view.Objects(), withoutDots(C.GoString(path)), itself}, nil
+	return place{s.of.db, s.of, s.view.Objects(), withoutDots(C.GoString(path))}, nil
 }
 
 // withoutDots drops each "." of a path, which programs write for the root or in front of a name.
@@ -215,24 +212,21 @@ func stardust_snapshot_list(handle C.stardust_snapshot, path, after *C.stardust_
 	return giveValue(p.list(C.GoString(after), uint64(limit)))
 }
 
-// list finds the directory and its nodes at one revision. It takes no pin that would wait for a
-// forget, and so begins again if one has come between.
-func (p place) list(after string, limit uint64) (page []node, err error) {
-	for forgotten := int64(-1); ; {
-		at, failed := p.snapshot()
-		if failed != nil || at.Revision() == forgotten {
-			return nil, cmp.Or(failed, err)
-		}
-		p.objects, forgotten = at.Objects(), at.Revision()
-		var directory stardust.Record
-		directory, err = p.resolveDirectory()
-		if err == nil {
-			page, err = firstNodes(p.tree().ChildrenAfter(directory.Entity, after), limit)
-		}
-		if err == nil || asError(err).Code != stardust.CodeForgotten {
-			return page, err
-		}
+// list finds the directory and its nodes at one revision.
+func (p place) list(after string, limit uint64) ([]node, error) {
+	at, unpin, err := p.tree().Pin()
+	defer unpin()
+	if err != nil {
+		return nil, err
 	}
+	info, err := at.Stat(p.path)
+	if err != nil {
+		return nil, err
+	}
+	if info.Record.Kind != stardust.KindDirectory {
+		return nil, p.notDirectory()
+	}
+	return firstNodes(at.ChildrenAfter(info.Record.Entity, after), limit)
 }
 
 // firstNodes returns those of a listing up to a limit, or all for 0.
@@ -263,8 +257,9 @@ func renameOptions(flags C.stardust_flags, expected C.int64_t) *stardust.RenameO
 	return &stardust.RenameOptions{New: flags&C.STARDUST_EXCLUSIVE != 0, ExpectedRevision: int64(expected)}
 }
 
-func deleteOptions(flags C.stardust_flags, expected C.int64_t) *stardust.DeleteOptions {
+func deleteOptions(flags C.stardust_flags, expected, entity C.int64_t) *stardust.DeleteOptions {
 	o := &stardust.DeleteOptions{Recursive: flags&C.STARDUST_RECURSIVE != 0, IfExists: flags&C.STARDUST_IF_EXISTS != 0, ExpectedRevision: int64(expected)}
+	o.ExpectedEntity = int64(entity)
 	switch {
 	case flags&C.STARDUST_DIRECTORY != 0:
 		o.Kind = stardust.KindDirectory
@@ -307,9 +302,14 @@ func stardust_db_remove(handle C.stardust_db, path *C.stardust_const_char, flags
 
 //export stardust_db_remove_if
 func stardust_db_remove_if(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
+	return stardust_db_remove_if_entity(handle, path, flags, expected, 0)
+}
+
+//export stardust_db_remove_if_entity
+func stardust_db_remove_if_entity(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
 	p, err := inDatabase(handle, path, flags, deleteFlags)
 	if err != nil {
 		return fail(err)
 	}
-	return p.of.run(func() C.stardust_result { return fail(p.tree().Delete(p.path, deleteOptions(flags, expected))) })
+	return p.of.run(func() C.stardust_result { return fail(p.tree().Delete(p.path, deleteOptions(flags, expected, entity))) })
 }

@@ -7,6 +7,7 @@ import "C"
 
 import (
 	"context"
+	"sync"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/clock"
@@ -21,14 +22,10 @@ func libstardust_db_atomically(handle C.stardust_db, build C.stardust_build_fn, 
 	case build == nil:
 		return fail(isNull("build"))
 	case milliseconds < 0:
-		return fail(refused(stardust.StatusInvalidArgument, "milliseconds: it cannot be negative"))
+		return fail(negativeMilliseconds())
 	}
-	ctx := d.ctx
-	if milliseconds > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, duration(milliseconds))
-		defer cancel()
-	}
+	ctx, cancel := limited(d.ctx, milliseconds)
+	defer cancel()
 	var returned C.stardust_result // by the last call of build
 	var itsError error
 	result, err := d.db.Tree().WithContext(ctx).Atomically(func(edits *stardust.Batch) error {
@@ -57,6 +54,18 @@ func libstardust_db_atomically(handle C.stardust_db, build C.stardust_build_fn, 
 	return failEdit(err)
 }
 
+func negativeMilliseconds() error {
+	return refused(stardust.StatusInvalidArgument, "milliseconds: it cannot be negative")
+}
+
+// limited is context.WithTimeout, for which 0 is none.
+func limited(ctx context.Context, milliseconds C.int64_t) (context.Context, context.CancelFunc) {
+	if milliseconds == 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, duration(milliseconds))
+}
+
 // errorOf returns the error of a result, which stays live.
 func errorOf(handle C.stardust_result) error {
 	status := stardust.Status(C.stardust_result_error(handle, nil))
@@ -79,13 +88,75 @@ func stardust_batch_backoff(handle C.stardust_batch, conflicts C.int32_t, micros
 	if err != nil {
 		return fail(err)
 	}
-	now, err := b.of.db.Snapshot()
-	if err != nil {
-		return fail(err)
-	}
 	*microseconds = -1
-	if now.Revision() != b.began {
+	if b.edits.Retryable() {
 		*microseconds = C.int64_t(clock.ConflictPause(int(conflicts)).Microseconds())
 	}
 	return 0
+}
+
+// retry is the tries of one transaction.
+type retry struct {
+	entry
+	of     *database
+	ctx    context.Context //nolint:containedctx // of all its batches
+	cancel context.CancelFunc
+
+	mu    sync.Mutex
+	tries *stardust.Retry
+}
+
+func (*retry) kind() kind { return kindRetry }
+
+func (r *retry) discard() {
+	r.cancel() // which ends the wait of a call that has the lock
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.tries.Close()
+}
+
+//export stardust_db_retry
+func stardust_db_retry(handle C.stardust_db, milliseconds C.int64_t, into *C.stardust_retry) C.stardust_result {
+	d, err := openDatabase(handle)
+	switch {
+	case err != nil:
+		return fail(err)
+	case into == nil:
+		return fail(isNull("retry"))
+	case milliseconds < 0:
+		return fail(negativeMilliseconds())
+	}
+	timed, stopTimer := limited(d.ctx, milliseconds)
+	ctx, cancel := context.WithCancel(timed)
+	r := &retry{of: d, ctx: ctx, tries: d.db.Tree().WithContext(ctx).NewRetry()}
+	r.cancel = func() {
+		cancel()
+		stopTimer()
+	}
+	return hand(into, r)
+}
+
+//export stardust_retry_next
+func stardust_retry_next(handle C.stardust_retry, into *C.stardust_batch) C.stardust_result {
+	r, err := get[*retry](table, uint64(handle))
+	if err != nil {
+		return fail(err)
+	}
+	return r.of.handBatch(into, func() (*batch, error) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		edits, err := r.tries.Next(&stardust.Error{
+			Status: stardust.StatusConflict, Code: stardust.CodeStaleRevision, Message: "the transaction has met a conflict, and is not run again",
+		})
+		return newBatch(r.ctx, r.of, edits), err
+	})
+}
+
+//export stardust_retry_release
+func stardust_retry_release(handle C.stardust_retry) C.stardust_status {
+	r, err := end[*retry](table, uint64(handle))
+	if err == nil {
+		r.discard()
+	}
+	return statusOf(err)
 }

@@ -63,7 +63,7 @@ extern "C" {
  * The version of this interface. It grows when functions are added; a library
  * with another major part (the version divided by 1000) is not compatible.
  */
-#define STARDUST_ABI_VERSION 1005
+#define STARDUST_ABI_VERSION 1006
 
 /* Why a call failed: the statuses of docs/objects.md. */
 typedef int32_t stardust_status;
@@ -113,6 +113,7 @@ typedef uint64_t stardust_document; /* an immutable value; stardust_document_rel
 typedef uint64_t stardust_stream;   /* an upload or a reader; stardust_stream_close */
 typedef uint64_t stardust_snapshot; /* the tree at a revision; stardust_snapshot_release */
 typedef uint64_t stardust_batch;    /* a transaction; stardust_batch_release */
+typedef uint64_t stardust_retry;    /* the tries of a transaction; stardust_retry_release */
 typedef uint64_t stardust_hold;     /* writes held; stardust_hold_release */
 typedef uint64_t stardust_cancel;   /* stops calls; stardust_cancel_release */
 typedef uint64_t stardust_result;   /* what a call came to; stardust_result_release */
@@ -512,18 +513,62 @@ typedef stardust_result (*stardust_build_fn)(void *context, stardust_batch batch
 
 /*
  * Calls build with a new batch, and commits that unless build returns a failure.
- * After stale_revision it pauses and begins again, so build must have no other effect
- * than its edits. It returns the last conflict when the milliseconds are over, and at
- * once one that no other writer can have caused. The milliseconds also end a wait
- * for a holder. With 0 it tries for 30 seconds, and waits without a limit. revision
- * is as for stardust_batch_commit.
+ * After stale_revision it begins again, so build must have no other effect than its
+ * edits. The first try locks nothing. A later one waits for its turn, and other writers
+ * then wait for it for at most two seconds. The last call of build is the committed one.
+ *
+ * It returns the last conflict when the milliseconds are over, and at once one that
+ * another try cannot get past. The milliseconds also end a wait for a holder. With 0 it
+ * tries for 30 seconds, and waits without a limit. revision is as for
+ * stardust_batch_commit. STARDUST_INVALID_ARGUMENT used_up: a file would be empty, since
+ * an earlier call of build has read its stream.
  */
 stardust_result stardust_db_atomically(stardust_db db, stardust_build_fn build, void *context, int64_t milliseconds, int64_t *revision);
 
-/* For a program that begins again by itself. Gives the pause that
- * stardust_db_atomically would make after this batch's conflict, which follows a
- * number of earlier ones. Gives -1 if no other writer can have caused it. */
+/* Deprecated: stardust_db_retry takes turns. Gives a pause to make after this batch's
+ * conflict, which follows a number of earlier ones. Gives -1 if another try cannot get
+ * past the conflict. */
 stardust_result stardust_batch_backoff(stardust_batch batch, int32_t conflicts, int64_t *microseconds);
+
+/* ---- Turns, and calls that look once: since version 1006 ------------------ */
+
+/*
+ * As stardust_db_batch, but waits for its turn, as SQLite's BEGIN IMMEDIATE does. All
+ * other writers of this machine then wait until the batch ends, so it meets no conflict
+ * from them. Readers go on. cancel may be 0.
+ *
+ * STARDUST_CANCELED: the milliseconds are over. With 0 it gives up as any write does,
+ * with STARDUST_CONFLICT writes_held, after 30 seconds behind one exclusive batch.
+ *
+ * Until the commit or the release, the calling thread's other writes to the database
+ * return STARDUST_INVALID_ARGUMENT. As a job it belongs to no thread.
+ */
+stardust_result stardust_db_batch_exclusive(stardust_db db, stardust_cancel cancel, int64_t milliseconds, stardust_batch *batch);
+
+/*
+ * stardust_db_atomically for a program that cannot be called back. stardust_retry_next
+ * gives the batch of the first try, and after each stale_revision that of the next. The
+ * program commits and releases each. When there is no next try, it returns
+ * STARDUST_CONFLICT stale_revision. stardust_retry_release also ends the last batch.
+ */
+stardust_result stardust_db_retry(stardust_db db, int64_t milliseconds, stardust_retry *retry);
+stardust_result stardust_retry_next(stardust_retry retry, stardust_batch *batch);
+stardust_status stardust_retry_release(stardust_retry retry);
+
+/* As the calls with an expected revision, but the node must also be an entity; 0 allows
+ * any. All files of one commit have the same revision, and the move of a directory can
+ * bring another of them to the path. */
+stardust_result stardust_db_write_file_if_entity(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision, int64_t expected_entity);
+stardust_result stardust_db_create_file_if_entity(stardust_db db, const char *path, stardust_flags flags, int64_t expected_revision, int64_t expected_entity, stardust_stream *stream);
+stardust_result stardust_db_remove_if_entity(stardust_db db, const char *path, stardust_flags flags, int64_t expected_revision, int64_t expected_entity);
+stardust_result stardust_batch_write_file_if_entity(stardust_batch batch, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision, int64_t expected_entity);
+stardust_result stardust_batch_create_file_if_entity(stardust_batch batch, const char *path, stardust_flags flags, int64_t expected_revision, int64_t expected_entity, stardust_stream *stream);
+stardust_result stardust_batch_remove_if_entity(stardust_batch batch, const char *path, stardust_flags flags, int64_t expected_revision, int64_t expected_entity);
+
+/* As stardust_db_attributes and stardust_db_patch, of the node that has a path at that moment. */
+stardust_result stardust_db_path_attributes(stardust_db db, const char *path);
+stardust_result stardust_snapshot_path_attributes(stardust_snapshot snapshot, const char *path);
+stardust_result stardust_db_patch_path(stardust_db db, const char *path, stardust_document patch, int64_t expected_revision);
 
 /* ---- Waiting: since version 1005 ------------------------------------------ */
 
@@ -539,11 +584,12 @@ stardust_result stardust_batch_backoff(stardust_batch batch, int32_t conflicts, 
  * With that flag, the calls that may wait for a commit or a holder return a job in
  * place of their result, and go on in the background. They copy the caller's bytes.
  * Documents must stay live until the job has ended. These calls are stardust_db_
- * plugin_call, write_file, make_directory, move, remove (also with _if), patch,
- * set_tag, remove_tag, set_retention, remove_retention, forget, erase, compact,
- * changes, and both imports without callbacks; stardust_stream_write and finish; a
- * guest's stardust_batch_write_file; and stardust_batch_commit, which then returns
- * its revision as a document.
+ * plugin_call, write_file, make_directory, move, remove (also with _if and _if_entity),
+ * patch, patch_path, set_tag, remove_tag, set_retention, remove_retention, forget, erase,
+ * compact, changes, and both imports without callbacks; stardust_stream_write and finish;
+ * and a guest's stardust_batch_write_file. So are stardust_batch_commit,
+ * stardust_db_batch_exclusive and stardust_retry_next, which then return their revision
+ * or batch as a document, and leave their last argument alone.
  */
 stardust_result stardust_db_bind(stardust_db db, stardust_cancel cancel, stardust_flags flags, stardust_db *bound);
 

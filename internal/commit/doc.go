@@ -5,7 +5,8 @@
 // Its nouns:
 //
 //   - A [Queue] runs writes. [Queue.Hold] keeps it from doing so.
-//   - A [Write] is a function that waits its turn.
+//   - A [Write] is a function that waits in the queue.
+//   - A [Turn] keeps all other writes out of the queue, until its own commit.
 //   - A [Plan] is what such a function works on: it sees the state after all
 //     earlier writes, collects facts or refuses, and changes nothing until it
 //     is done.

@@ -166,12 +166,17 @@ func (e *Edit) expect(n *catalog.Node, cause error) error {
 
 // require returns the node at an edit's target, which must be as the edit expects.
 func (e *Edit) require(v tree.Nodes) (catalog.Node, error) {
-	t := &e.At
+	n, err := e.At.Node(v)
+	return n, e.expect(&n, err)
+}
+
+// Node returns the node that a target names, or refuses.
+func (t *Target) Node(v tree.Nodes) (catalog.Node, error) {
 	at, there, err := t.find(v)
 	if err == nil && !there {
 		err = tree.Absent(t.Path, t.Names, at.Depth)
 	}
-	return at.Node, e.expect(&at.Node, err)
+	return at.Node, err
 }
 
 func (p *Plan) requireFree(t *Target) error {

@@ -12,10 +12,6 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// firstPatience is how long a holder's writes wait for a guest's plan. It doubles for a plan
-// that was late.
-const firstPatience = 2 * time.Second
-
 // ErrLate says that a holder went on without a guest's plan.
 var ErrLate = errors.New("the turn has ended")
 
@@ -54,9 +50,9 @@ func (p *Proposal) IsIn(v *catalog.View) (same bool, err error) {
 
 // Holder commits for a process that has the file open for reading only.
 type Holder interface {
-	// Turn calls plan while nothing else is written, for at most patience, and commits what
-	// it proposes. It returns the revision, plan's error, or ErrLate.
-	Turn(ctx context.Context, patience time.Duration, plan func() (*Proposal, error)) (int64, error)
+	// Turn calls plan in a [Turn] with a patience, and commits what it proposes. A local write
+	// needs no turn. It returns the revision, plan's error, or ErrLate.
+	Turn(ctx context.Context, patience time.Duration, local bool, plan func() (*Proposal, error)) (int64, error)
 }
 
 // StartGuest begins a queue whose plans read the tables here, and are committed by a holder.
@@ -80,8 +76,8 @@ func (q *Queue) proposeAll(group []*request) {
 		}
 		r.err = ErrLate
 		for late := 0; errors.Is(r.err, ErrLate); late++ {
-			patience := clock.Backoff{Init: firstPatience, Max: math.MaxInt64}.Wait(late)
-			r.revision, r.err = q.holder.Turn(r.ctx, patience, func() (*Proposal, error) { return q.propose(r) })
+			patience := clock.Backoff{Init: Patience, Max: math.MaxInt64}.Wait(late)
+			r.revision, r.err = q.holder.Turn(r.ctx, patience, r.Local, func() (*Proposal, error) { return q.propose(r) })
 		}
 		close(r.finished)
 	}
@@ -104,25 +100,16 @@ func (q *Queue) propose(r *request) (*Proposal, error) {
 	})
 }
 
-// Lend calls fn while all earlier writes are committed and no other runs, so that another
-// process can plan one. Only the function that fn is given can commit meanwhile.
-func (q *Queue) Lend(ctx context.Context, fn func(commit func(Write) (int64, error)) error) error {
-	_, err := q.commit(&request{ctx: ctx, alone: func() error {
-		return fn(func(w Write) (int64, error) {
-			r := &request{Write: w, ctx: ctx, finished: make(chan struct{})}
-			q.commitGroup([]*request{r})
-			return r.revision, r.err
-		})
-	}})
-	return err
-}
-
-// Adopt makes a proposal the plan, which plans nothing else. It refuses one that was made
-// for another state.
+// Adopt makes a proposal the plan, which plans nothing else. It returns ErrLate for one that was made
+// for another state, as when an upstream was ahead.
 func (p *Plan) Adopt(proposal *Proposal) error {
-	if proposal.First != p.next {
-		return tree.Refuse(tree.Stale, "the write was planned after revision %d, but the latest is %d", proposal.First-1, p.next-1)
+	p.adopted = true
+	if proposal.Local && len(proposal.Facts) == 0 {
+		return nil
 	}
-	p.next, p.facts, p.time, p.adopted = proposal.Next, proposal.Facts, proposal.Time, true
+	if proposal.First != p.next {
+		return ErrLate
+	}
+	p.next, p.facts, p.time = proposal.Next, proposal.Facts, proposal.Time
 	return nil
 }

@@ -2,6 +2,7 @@ package commit
 
 import (
 	"context"
+	"errors"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -30,6 +31,7 @@ type Queue struct {
 	// full. Set it before the first write.
 	WithRoom func(write func() error) error
 
+	line     line
 	requests chan *request
 	stop     chan struct{}
 	done     chan struct{}
@@ -62,8 +64,8 @@ type Write struct {
 	// Chunks says that Plan publishes chunks, which must be durable before it is committed.
 	Chunks bool
 	// Local says that no write of others can conflict with what Plan does, such as
-	// moving bytes within the file. An upstream is not asked about it when it adds
-	// no rows.
+	// moving bytes within the file. It waits for no turn, and an upstream is not asked
+	// about it when it adds no rows.
 	Local bool
 	// Frees says that the write is a step towards free space, such as a removal. On a full disk it
 	// gets the room that is kept for that; see [Queue.WithRoom].
@@ -104,7 +106,9 @@ func Start(c *catalog.Catalog, syncChunks func() error, now func() time.Time, la
 }
 
 func newQueue(c *catalog.Catalog) *Queue {
-	return &Queue{catalog: c, requests: make(chan *request, maxGroup), stop: make(chan struct{}), done: make(chan struct{})}
+	q := &Queue{catalog: c, requests: make(chan *request, maxGroup), stop: make(chan struct{}), done: make(chan struct{})}
+	q.line.stop, q.line.begun = q.stop, make(chan struct{})
+	return q
 }
 
 // Close stops the queue after finishing the queued writes; later ones get ErrClosed. It
@@ -117,8 +121,29 @@ func (q *Queue) Close() {
 // Commit queues a write and waits until it is durable or refused. It returns
 // the transaction's id, zero when there was nothing to write. When ctx ends
 // before the write's turn comes, it returns ctx's error and nothing is written;
-// after that it waits, so that the caller knows.
+// after that it waits, so that the caller knows. A write that is not local waits in the line first.
 func (q *Queue) Commit(ctx context.Context, w Write) (int64, error) {
+	if w.Local {
+		return q.commitAdmitted(ctx, w)
+	}
+	t, _ := ctx.Value(turnKey{}).(*Turn)
+	if t != nil && t.queue == q {
+		revision, err := t.Commit(ctx, w)
+		if !errors.Is(err, ErrLate) {
+			return revision, err
+		}
+	}
+	if err := CheckOwner(ctx); err != nil {
+		return 0, err
+	}
+	if err := q.line.enter(ctx); err != nil {
+		return 0, err
+	}
+	defer q.line.leave()
+	return q.commitAdmitted(ctx, w)
+}
+
+func (q *Queue) commitAdmitted(ctx context.Context, w Write) (int64, error) {
 	r := &request{Write: w, ctx: ctx, run: q.RunOf(ctx)}
 	if r.run != nil {
 		defer r.run.settle(r)

@@ -54,16 +54,25 @@ func NewStaging(revision int64) *Staging {
 // staging's revision, and the edits must begin with those of the last call. A List ends after most
 // children. The refusal of one of the edits is an [*EditError], which ends the staging.
 func (s *Staging) Read(v *catalog.View, edits []Edit, read *Edit, most int) (Found, error) {
-	s.overlay.tables = v
-	p := &Plan{tx: &catalog.Tx{View: *v}, next: s.next, overlay: s.overlay, staging: true}
-	err := p.stage(edits)
-	s.next = p.next
-	if err != nil {
+	if err := s.Stage(v, edits); err != nil {
 		return Found{}, err
 	}
-	var found Found
-	found, read.Seen, err = p.read(read, most)
+	found, seen, err := s.plan(v).read(read, most)
+	read.Seen = seen
 	return found, err
+}
+
+// Stage is the part of Read that lays the edits over the snapshot.
+func (s *Staging) Stage(v *catalog.View, edits []Edit) error {
+	p := s.plan(v)
+	err := p.stage(edits)
+	s.next = p.next
+	return err
+}
+
+func (s *Staging) plan(v *catalog.View) *Plan {
+	s.overlay.tables = v
+	return &Plan{tx: &catalog.Tx{View: *v}, next: s.next, overlay: s.overlay, staging: true}
 }
 
 // CheckPurges repeats a batch's reads after a purge, which takes its files from the snapshot too. If one

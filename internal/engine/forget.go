@@ -151,11 +151,13 @@ func (f *forgetting) runAtOnce(ctx context.Context) error {
 	if f.options.Policy.Empty() && !f.options.Stored && f.options.Revisions == nil {
 		keepsFrom = 1 // without rules every revision stays, so no reader of one has to wait
 	}
-	defer e.announceForget(keepsFrom)()
+	announce, end := e.forgetAnnouncer(keepsFrom)
+	defer end()
 	if e.guest != nil {
-		return f.runAsGuest(ctx)
+		return f.runAsGuest(ctx, announce)
 	}
 	_, err := e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) error {
+		announce()
 		if err := f.plan(p); err != nil {
 			return err
 		}

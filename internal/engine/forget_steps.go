@@ -277,11 +277,13 @@ func (s *stepper) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer e.announceForget(s.steps.KeepsFrom())()
+	announce, end := e.forgetAnnouncer(s.steps.KeepsFrom())
+	defer end()
 	f := forgetting{engine: e}
 	var mark catalog.ForgetMark
 	var refusal error // which costs the other writes of its group nothing
 	_, err = e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) (err error) {
+		announce()
 		refusal = nil
 		err = s.confirm(p.Tx(), &f)
 		if errors.Is(err, catalog.ErrOutdated) || errors.Is(err, errPinned) {

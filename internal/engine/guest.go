@@ -27,6 +27,7 @@ type guest struct {
 	receipts receipts      // only with copies
 	sending  chan struct{} // has a token for each chunk under way
 	forgets  atomic.Int32  // under way
+	turns    atomic.Uint64 // counts those that its batches have asked for
 
 	// Of the plan that is running; only the queue's goroutine uses them.
 	turn  *turn
@@ -144,10 +145,11 @@ func (g *guest) Release(draft uint64) { g.copies.release(draft) }
 var errUnsent = errors.New("the holder lacks content of the write")
 
 // Turn implements commit.Holder.
-func (g *guest) Turn(ctx context.Context, patience time.Duration, plan func() (*commit.Proposal, error)) (revision int64, err error) {
+func (g *guest) Turn(ctx context.Context, patience time.Duration, local bool, plan func() (*commit.Proposal, error)) (revision int64, err error) {
+	request := &message{Op: opTurn, Patience: patience, Local: local, InTurn: turnOf(ctx), Forgets: g.forgets.Load() > 0}
 	err = g.link.use(ctx, func(to *peer) (err error) {
 		for {
-			revision, err = g.takeTurn(ctx, to, patience, plan)
+			revision, err = g.takeTurn(ctx, to, request, plan)
 			if !errors.Is(err, errUnsent) {
 				return err
 			}
@@ -162,8 +164,8 @@ func (g *guest) Turn(ctx context.Context, patience time.Duration, plan func() (*
 }
 
 // takeTurn is Turn with one holder.
-func (g *guest) takeTurn(ctx context.Context, to *peer, patience time.Duration, plan func() (*commit.Proposal, error)) (int64, error) {
-	call, err := to.call(ctx, &message{Op: opTurn, Patience: patience, Forgets: g.forgets.Load() > 0})
+func (g *guest) takeTurn(ctx context.Context, to *peer, request *message, plan func() (*commit.Proposal, error)) (int64, error) {
+	call, err := to.call(ctx, request)
 	if err != nil {
 		return 0, err
 	}
@@ -263,11 +265,12 @@ func (f *forgetting) awaitGrace(ctx context.Context) error {
 }
 
 // runAsGuest chooses here, by this process's rules and time zone, and has the holder remove the rest.
-func (f *forgetting) runAsGuest(ctx context.Context) error {
+func (f *forgetting) runAsGuest(ctx context.Context, announce func()) error {
 	e, g := f.engine, f.engine.guest
 	g.forgets.Add(1)
 	defer g.forgets.Add(-1)
 	_, err := e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) error {
+		announce()
 		f.spared, f.options.pins = g.turn.Payloads, nil
 		for _, revision := range g.turn.Revisions {
 			f.options.pins = append(f.options.pins, readerPin(revision, revision))

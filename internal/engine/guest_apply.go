@@ -16,7 +16,11 @@ var errOldHolder = errors.New("the holder takes no edits")
 
 // apply sends a change, which the holder plans and commits together with other writes.
 func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err error) {
-	m := &message{Op: opApply, Change: &guestChange{Edits: c.Edits, Author: commit.AuthorOf(ctx), Inline: c.Bytes != nil}, Data: c.Bytes}
+	if err := commit.CheckOwner(ctx); err != nil {
+		return r, err
+	}
+	m := &message{Op: opApply, Data: c.Bytes, InTurn: turnOf(ctx)}
+	m.Change = &guestChange{Edits: c.Edits, Author: commit.AuthorOf(ctx), Inline: c.Bytes != nil}
 	m.Change.Deadline, _ = ctx.Deadline()
 	for i, d := range c.Drafts {
 		if d != nil {

@@ -61,7 +61,7 @@ func receive(ctx context.Context, call *holder.Call[message]) (*message, error) 
 	case m.Failure == nil:
 		return m, nil
 	case m.Failure.Status == status.Canceled && ctx.Err() != nil:
-		return nil, ctx.Err()
+		return nil, m.Failure.canceledBy(ctx.Err())
 	}
 	return nil, m.Failure.err()
 }
@@ -73,13 +73,21 @@ func (f *failure) err() error {
 	case f.Refusal != nil:
 		return f.Refusal
 	case f.Status == status.Canceled && f.Cause == context.DeadlineExceeded.Error(): // the holder has noticed it first
-		return context.DeadlineExceeded
+		return f.canceledBy(context.DeadlineExceeded)
 	}
 	failed := &status.Error{Status: f.Status, Code: f.Code, Message: f.Message}
 	if f.Cause != "" {
 		failed.Err = errors.New(f.Cause)
 	}
 	return failed
+}
+
+// canceledBy returns the error of a context, with what the holder has said of the wait that it ended.
+func (f *failure) canceledBy(cause error) error {
+	if f.Message == "" {
+		return cause
+	}
+	return &status.Error{Status: status.Canceled, Message: f.Message, Err: cause}
 }
 
 func errHolderEnded() error {

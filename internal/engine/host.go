@@ -34,6 +34,7 @@ type visit struct {
 	explain        func(error) error
 	excuse, served func()
 	receipted      atomic.Bool // the guest has asked for a receipt before
+	turns          sync.Map    // the *commit.Turn of each of its batches that has one, by number
 
 	mu     sync.Mutex
 	drafts map[uint64]*guestDraft
@@ -138,7 +139,7 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 			v.excuse()
 		}
 		e.inUse.await(m.Awaited, e.options.Now())
-		answer.Shared, answer.TakesEdits, answer.TakesDecisions = e.options.Shared, true, true
+		answer.Shared, answer.TakesEdits, answer.TakesDecisions, answer.LendsTurns = e.options.Shared, true, true, true
 	default:
 		err = fmt.Errorf("operation %d is unknown", m.Op)
 	}
@@ -184,47 +185,17 @@ func (v *visit) apply(ctx context.Context, m *message) (*commit.Result, error) {
 		c.end(new(commit.Result), err)
 		return nil, err
 	}
-	if !sent.Deadline.IsZero() { // a holder that was stopped must not make it long after
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, sent.Deadline)
-		defer cancel()
+	ctx, cancel := withDeadline(ctx, sent.Deadline) // a holder that was stopped must not make it long after
+	defer cancel()
+	t := v.lentTurn(m.InTurn)
+	if t != nil {
+		ctx = t.Within(ctx)
 	}
 	r, err := v.engine.Apply(commit.WithAuthor(ctx, sent.Author), c)
 	if err != nil {
 		return nil, err
 	}
 	return &r, nil
-}
-
-// lend gives the guest a turn in the queue, and commits what it plans.
-func (v *visit) lend(ctx context.Context, call *holder.Call[message], m *message) (revision int64, err error) {
-	e := v.engine
-	if m.Forgets {
-		if err := e.UpdateNeeds(ctx); err != nil {
-			return 0, err
-		}
-	}
-	err = e.Queue.Lend(ctx, func(write func(commit.Write) (int64, error)) error {
-		t := new(turn)
-		if m.Forgets {
-			if err := e.describeUse(ctx, t); err != nil {
-				return err
-			}
-		}
-		call.Send(&message{Op: opTurn, Turn: t})
-		patient, cancel := context.WithTimeout(ctx, m.Patience)
-		defer cancel()
-		switch planned, err := call.Receive(patient); {
-		case errors.Is(err, context.DeadlineExceeded):
-			return commit.ErrLate
-		case err != nil || planned.Write == nil:
-			return err
-		default:
-			revision, err = v.commit(planned.Write, write)
-			return err
-		}
-	})
-	return revision, err
 }
 
 func (e *Engine) describeUse(ctx context.Context, t *turn) error {
@@ -248,7 +219,7 @@ func (e *Engine) describeUse(ctx context.Context, t *turn) error {
 
 // commit makes a guest's write. After an error its drafts stay, for the guest to publish again
 // or abandon.
-func (v *visit) commit(w *guestWrite, write func(commit.Write) (int64, error)) (int64, error) {
+func (v *visit) commit(ctx context.Context, w *guestWrite, write func(context.Context, commit.Write) (int64, error)) (int64, error) {
 	drafts := make(map[uint64]*payload.Draft)
 	for _, number := range w.Drafts {
 		if drafts[number] == nil {
@@ -256,7 +227,7 @@ func (v *visit) commit(w *guestWrite, write func(commit.Write) (int64, error)) (
 		}
 	}
 	f := forgetting{engine: v.engine}
-	revision, err := write(commit.Write{Chunks: w.Proposal.Chunks, Local: w.Proposal.Local, Frees: w.Proposal.Frees, Plan: func(p *commit.Plan) error {
+	revision, err := write(ctx, commit.Write{Chunks: w.Proposal.Chunks, Local: w.Proposal.Local, Frees: w.Proposal.Frees, Plan: func(p *commit.Plan) error {
 		if err := p.Adopt(&w.Proposal); err != nil {
 			return err
 		}

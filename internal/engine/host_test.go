@@ -39,7 +39,7 @@ func TestAStalledGuestLosesItsTurn(t *testing.T) {
 	must(e.Join(t.Context(), container.RankAny, nil))
 	note := commit.Write{Plan: func(p *commit.Plan) error { p.Note("note", []byte("1")); return nil }}
 	var own int64
-	_, err = e.guest.Turn(t.Context(), time.Millisecond, func() (_ *commit.Proposal, err error) {
+	_, err = e.guest.Turn(t.Context(), time.Millisecond, false, func() (_ *commit.Proposal, err error) {
 		own, err = host.Queue.Commit(t.Context(), note) // waits for the turn's end
 		return new(commit.Proposal), err
 	})

@@ -25,18 +25,20 @@ const (
 	opPin                           // Number, a revision; lasts until it is canceled. Only guests of release 812e4774 send it
 	opCompact                       // Quick, Unattended; answered with Progress, and last with Compacted
 	// opTurn has Patience and Forgets. It is answered with Turn; the guest sends Write, which is nil if it
-	// has nothing; the last answer has Number, the revision.
+	// has nothing; the last answer has Number, the revision. A holder that says LendsTurns also knows Local,
+	// InTurn, NewTurn and Deadline.
 	opTurn
 	// opHello has Shared and Awaited. It is answered with Shared and TakesEdits; holders up to release a38e37b7
 	// answer with a Failure.
 	opHello
 	// Only a holder that takes edits knows the rest.
-	opApply   // Change, Data; answered with Result
+	opApply   // Change, Data, InTurn; answered with Result
 	opChunk   // Draft, Digest; answered with Data
 	opNeeds   // Reason, Needs
 	opReserve // not answered
 	// opForget has Decision, and is answered with Forgot. Only a holder that says TakesDecisions knows it.
 	opForget
+	opAlive // sent within an opTurn that has NewTurn
 )
 
 // message is what a guest and its holder send each other.
@@ -49,12 +51,17 @@ type message struct {
 	Number     int64
 	Quick      bool
 	Unattended bool
-	Patience   time.Duration
+	Patience   time.Duration // zero asks for an exclusive turn
 	Forgets    bool
+	Local      bool      // see commit.Write
+	Deadline   time.Time // of the wait for a turn, or zero
+	// NewTurn numbers a turn that a batch keeps until it cancels the call. Its commit has that number in InTurn.
+	NewTurn, InTurn uint64
 	// Shared says of a holder that it expects a guest to take over when it ends, and of a guest that it will.
 	Shared         bool
 	TakesEdits     bool
 	TakesDecisions bool
+	LendsTurns     bool
 	// Awaited has the payloads that the guest has published, and may yet name; see inUse.fresh.
 	Awaited map[digest.Digest]int64
 	Reason  string

@@ -3,12 +3,14 @@ package engine
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/retain"
+	"github.com/stardustdb/stardust/internal/status"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -39,6 +41,16 @@ func (e *Engine) PinSurely(ctx context.Context, revision int64) (unpin func(), e
 		err = e.Catalog.Read(ctx, revision, func(*catalog.View) error { return nil })
 	}
 	if err != nil {
+		unpin()
+		return nil, err
+	}
+	return unpin, nil
+}
+
+// PinHistory keeps all revisions, also later ones, until unpin is called. It waits for a forget that is under way.
+func (e *Engine) PinHistory(ctx context.Context) (unpin func(), err error) {
+	unpin = e.Container.Pin(container.PinHistory, container.LastPin)
+	if err := e.awaitForgets(ctx, 0); err != nil {
 		unpin()
 		return nil, err
 	}
@@ -97,17 +109,22 @@ func (e *Engine) awaitCopies(ctx context.Context, o *ForgetOptions) {
 // count that tells one commit from the next. If any revision may go, it is the count alone.
 const forgetTurns = 256
 
-// announceForget makes new readers of earlier revisions than keepsFrom wait until end is called. With
-// zero, all wait. Call it before a forget's commit looks at the pins.
-func (e *Engine) announceForget(keepsFrom int64) (end func()) {
+// forgetAnnouncer returns two functions, between whose calls new readers of earlier revisions than keepsFrom wait.
+// With zero, all wait. A forget's plan calls announce before it looks at the pins. So no reader waits for a
+// forget that is still in the line.
+func (e *Engine) forgetAnnouncer(keepsFrom int64) (announce, end func()) {
 	if keepsFrom >= container.LastPin/forgetTurns {
 		keepsFrom = 0
 	}
-	return e.Container.Pin(container.PinForget, keepsFrom*forgetTurns+e.forgets.Add(1)%forgetTurns)
+	unpin := func() {}
+	announce = sync.OnceFunc(func() {
+		unpin = e.Container.Pin(container.PinForget, keepsFrom*forgetTurns+e.forgets.Add(1)%forgetTurns)
+	})
+	return announce, func() { unpin() }
 }
 
 // awaitForgets waits for the commits of forgets that may have looked at the pins already, and may take a
-// revision or a later one. Later commits see the caller's pin.
+// revision or a later one. Later commits see the caller's pin. It fails if one of them takes too long.
 func (e *Engine) awaitForgets(ctx context.Context, revision int64) error {
 	awaited, _ := e.Container.Pins(container.PinForget) // it fails only on a medium without locks, where nobody writes
 	awaited = slices.DeleteFunc(awaited, func(pin container.PinRange) bool {
@@ -121,6 +138,12 @@ func (e *Engine) awaitForgets(ctx context.Context, revision int64) error {
 		awaited = slices.DeleteFunc(awaited, func(was container.PinRange) bool {
 			return !slices.ContainsFunc(now, func(is container.PinRange) bool { return is.First <= was.Last && was.First <= is.Last })
 		})
+	}
+	if len(awaited) > 0 {
+		return &status.Error{
+			Status: status.Unavailable, Code: status.CodeInUse,
+			Message: "a forget has been committing for 30 seconds, and may take this revision; its process may be stopped",
+		}
 	}
 	return nil
 }

@@ -60,6 +60,8 @@ const (
 	CodeKeyRequired = "key_required"
 	CodeForgotten   = "forgotten"
 	CodeNotLocal    = "not_local"
+	CodeWritesHeld  = "writes_held"
+	CodeInUse       = "in_use"
 
 	CodeEmptySource     = "empty_source"
 	CodeOtherHost       = "other_host"

@@ -1,0 +1,78 @@
+//go:build cgo
+
+package main
+
+// #include "cgo.h"
+import "C"
+
+import (
+	"context"
+
+	"github.com/stardustdb/stardust"
+	queue "github.com/stardustdb/stardust/internal/commit"
+)
+
+//export stardust_db_batch_exclusive
+func stardust_db_batch_exclusive(handle C.stardust_db, cancel C.stardust_cancel, milliseconds C.int64_t, into *C.stardust_batch) C.stardust_result {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	if milliseconds < 0 {
+		return fail(negativeMilliseconds())
+	}
+	ctx, err := d.contextOf(cancel)
+	if err != nil {
+		return fail(err)
+	}
+	return d.handBatch(into, func() (*batch, error) {
+		edits := d.db.Tree().WithContext(ctx).NewBatch(&stardust.BatchOptions{Exclusive: true, Timeout: duration(milliseconds)})
+		if err := edits.Err(); err != nil {
+			return nil, err
+		}
+		b := newBatch(ctx, d, edits)
+		if !d.background {
+			b.disown = d.own()
+		}
+		return b, nil
+	})
+}
+
+// handBatch gives the handle of a batch whose beginning may wait. A job returns it as a document.
+func (d *database) handBatch(into *C.stardust_batch, begin func() (*batch, error)) C.stardust_result {
+	if d.background {
+		into = new(C.stardust_batch)
+	}
+	if into == nil {
+		return fail(isNull("batch"))
+	}
+	return d.run(func() C.stardust_result {
+		b, err := begin()
+		if err != nil {
+			return fail(err)
+		}
+		failed := hand(into, b)
+		if failed != 0 || !d.background {
+			return failed
+		}
+		return giveValue(uint64(*into), nil)
+	})
+}
+
+// own has the calling thread's writes refused until disown is called, since they would wait for its batch.
+func (o *opened) own() (disown func()) {
+	thread := new(thisThread())
+	o.owner.Store(thread)
+	return func() { o.owner.CompareAndSwap(thread, nil) }
+}
+
+// knowingOwner returns the context for the calls of a handle. Those of a job belong to no thread.
+func (d *database) knowingOwner(ctx context.Context) context.Context {
+	if d.background {
+		return ctx
+	}
+	return queue.WithOwner(ctx, func() bool {
+		thread := d.owner.Load()
+		return thread != nil && *thread == thisThread()
+	})
+}
