@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"cmp"
 	"bytes"
 	"cmp"
 	"context"
@@ -149,6 +150,40 @@ func TestAPurgeFollowsAFileThroughASwap(t *testing.T) {
 		content, err := past.Tree().ReadFile("/b")
 		if err == nil {
 			t.Errorf("the history still has %q", content)
+		}
+	}
+}
+
+func swapNames(t *testing.T, tree stardust.Tree, a, b string) {
+	ok(t, errorOf(tree.Transact(func(batch *stardust.Batch) error {
+		return cmp.Or(batch.Rename(a, "/third", nil), batch.Rename(b, a, nil), batch.Rename("/third", b, nil))
+	})))
+}
+
+func TestAnEraseFollowsAFileThroughSwapsThatHaveExpired(t *testing.T) {
+	for _, swaps := range []int{1, 3, 5} {
+		for _, names := range [][2]string{{"/a", "/b"}, {"/b", "/a"}} {
+			db, tree := openAt(t, newPath(t), nil)
+			was, is := names[0], names[1]
+			write(t, tree, "/stays", "stays")
+			write(t, tree, is, "harmless")
+			tagged := write(t, tree, was, "first secret").Revision
+			ok(t, db.SetTag(t.Context(), "monday", tagged))
+			for i := range swaps {
+				write(t, tree, names[i%2], fmt.Sprint("secret ", i))
+				swapNames(t, tree, "/a", "/b")
+			}
+			write(t, tree, is, "last secret")
+			ok(t, tree.Delete(was, nil))
+			ok(t, errorOf(db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})))
+
+			wantCode(t, errorOf(db.Erase(t.Context(), was, nil)), "invalid_argument") // it lives on
+			ok(t, errorOf(db.Erase(t.Context(), is, nil)))
+			past, err := db.AsOf(tagged)
+			ok(t, err)
+			wantCode(t, errorOf(past.Tree().ReadFile(was)), "not_found")
+			wantContent(t, past.Tree(), "/stays", "stays")
+			wantSound(t, db)
 		}
 	}
 }

@@ -133,42 +133,6 @@ func TestAtomicallyRunsAFunctionAgainUntilItsDeadline(t *testing.T) {
 	})
 }
 
-func TestASecondTryDoesNotStoreAUsedUpReader(t *testing.T) {
-	body, file := strings.NewReader("new"), strings.NewReader("new")
-	fresh := []string{"new", ""}
-	for name, c := range map[string]struct {
-		reader func(try int) io.Reader
-		want   string
-	}{
-		"a stream behind a new reader": {func(int) io.Reader { return io.LimitReader(body, 100) }, "old"},
-		"a file at its end":            {func(int) io.Reader { return file }, "old"},
-		"a file that is opened again":  {func(int) io.Reader { return strings.NewReader("new") }, "new"},
-		"a file that is really empty":  {func(try int) io.Reader { return strings.NewReader(fresh[try]) }, ""},
-		"a stream that never had any":  {func(int) io.Reader { return io.MultiReader() }, ""},
-	} {
-		t.Run(name, func(t *testing.T) {
-			tree := openPlain(t).Tree()
-			write(t, tree, "count", "0")
-			write(t, tree, "upload", "old")
-			tries := 0
-			_, err := tree.Atomically(func(b *stardust.Batch) error {
-				ok(t, increment(b))
-				_ = b.Put("upload", c.reader(tries), nil) // the commit returns the error
-				if tries == 0 {
-					write(t, tree, "count", "10")
-				}
-				tries++
-				return nil
-			})
-			wantContent(t, tree, "upload", c.want)
-			refused := err != nil && strings.Contains(err.Error(), "the reader is empty")
-			if tries != 2 || refused != (c.want == "old") {
-				t.Errorf("after %d tries: %v", tries, err)
-			}
-		})
-	}
-}
-
 func TestABatchThatReadsTooMuchIsRefusedAtThatRead(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)

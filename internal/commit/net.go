@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"strconv"
 
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // A batch commits only the difference between the tree before its first edit and after its last.
@@ -26,6 +28,7 @@ import (
 //  2. Removals come first.
 //  3. Each node that stays comes after the one whose name it takes.
 //  4. New nodes come last. They leave no name.
+//  5. A note says of each file that was made anew which entity it had first, so that a purge finds all its versions.
 
 // net replaces the plan's facts by that difference.
 func (p *Plan) net() error {
@@ -54,7 +57,26 @@ func (p *Plan) net() error {
 			p.addDifference(e)
 		}
 	}
+	for _, e := range o.order {
+		if e.successor != nil && e.before.File {
+			if err := p.noteRemade(e.before.Entity, e.successor.now.Entity); err != nil {
+				return err
+			}
+		}
+	}
 	return nil
+}
+
+// noteRemade passes a file's first entity on from one of its entities to the next.
+func (p *Plan) noteRemade(old, anew int64) error {
+	note, err := p.tx.Note(tree.RemadeNote(old))
+	first := strconv.AppendInt(nil, old, 10)
+	if note.Value != nil {
+		first = note.Value
+		p.Note(tree.RemadeNote(old), nil) // it stays with the revisions that have the old entity
+	}
+	p.Note(tree.RemadeNote(anew), first)
+	return err
 }
 
 // stayingNodes returns the edited nodes that are neither new nor removed, each after the one whose

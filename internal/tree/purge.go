@@ -42,6 +42,9 @@ func FindPurge(v *catalog.View, match func(path string, directory bool) bool, sp
 	p := &Purge{Entities: make(map[int64]bool)}
 	children := make(map[int64][]int64)
 	sameFile := swaps.sameFiles()
+	if err := addRemade(v, sameFile); err != nil {
+		return nil, err
+	}
 	var waiting []int64
 	for entity, places := range all {
 		for _, o := range places {
@@ -58,8 +61,12 @@ func FindPurge(v *catalog.View, match func(path string, directory bool) bool, sp
 		if p.Entities[entity] || stays[entity] {
 			continue
 		}
-		p.Entities[entity], waiting = true, append(waiting, children[entity]...)
 		waiting = append(waiting, sameFile[entity]...)
+		delete(sameFile, entity)
+		if all[entity] == nil { // a file's first entity may be forgotten
+			continue
+		}
+		p.Entities[entity], waiting = true, append(waiting, children[entity]...)
 		for _, o := range all[entity] {
 			if o.live && !o.matches {
 				return nil, Refuse(Invalid, "%s had such a path, or was in a directory that had; purge its present path too, or remove it first", Quote("/"+o.path))

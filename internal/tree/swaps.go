@@ -1,8 +1,32 @@
 package tree
 
-import "github.com/stardustdb/stardust/internal/digest"
+import (
+	"strconv"
+	"strings"
 
-// swaps finds the files that a swap of names has made anew (docs/decisions/0097-batches.md). In one
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/digest"
+)
+
+const remadePrefix = "stardust/remade/"
+
+// RemadeNote names the note of a file that a swap of names has made anew (docs/decisions/0097-batches.md). Its
+// value is the entity that the file had first.
+func RemadeNote(entity int64) string { return remadePrefix + strconv.FormatInt(entity, 10) }
+
+// addRemade adds to the result of sameFiles what those notes say, in all kept revisions.
+func addRemade(v *catalog.View, same map[int64][]int64) error {
+	return v.AttributeRows(catalog.Root, remadePrefix, func(note *catalog.AttributeRow) bool {
+		made, errMade := strconv.ParseInt(strings.TrimPrefix(note.Name, remadePrefix), 10, 64)
+		first, errFirst := strconv.ParseInt(string(note.Value), 10, 64)
+		if errMade == nil && errFirst == nil {
+			same[made], same[first] = append(same[made], first), append(same[first], made)
+		}
+		return true
+	})
+}
+
+// swaps finds the files that releases up to c762c764 have made anew, without a note. In one
 // commit, a new file takes the name of a node, which takes that of another, and so on. The last of them is
 // removed, and has the content of the new file.
 type swaps struct {
