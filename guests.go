@@ -1,6 +1,7 @@
 package stardust
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -59,7 +60,8 @@ func (db *DB) listen(admits container.Rank) (stop func(context.Context), err err
 }
 
 // openAsGuest returns nil, and no error, if the file has no writer that accepts this guest. It begins
-// only before ctx ends. The holder then has some patience to answer, however long the key has taken.
+// only before ctx ends. The holder then has some patience to answer, however long the key has taken. If it
+// does not, the error wraps holder.ErrNoHolder.
 func openAsGuest(ctx context.Context, patience time.Duration, path string, o Options) (*DB, error) {
 	if !o.joins() || ctx.Err() != nil || !container.AcceptsGuests(path, o.rank()) {
 		return nil, nil
@@ -73,8 +75,7 @@ func openAsGuest(ctx context.Context, patience time.Duration, path string, o Opt
 	answer, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
 	defer cancel()
 	if err := db.opened.Join(answer, o.rank(), db.findHolder); err != nil {
-		o.Logger.Debug("cannot write through the holder", "path", path, "error", err)
-		return nil, db.Close()
+		return nil, cmp.Or(db.Close(), err)
 	}
 	if o.Compression != "" {
 		info, err := db.Info()

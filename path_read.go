@@ -131,19 +131,15 @@ func (v Tree) List(path string) iter.Seq2[Record, error] { return v.ListAfter(pa
 // name. Its cost is that of [Tree.ChildrenAfter].
 func (v Tree) ListAfter(path, after string) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
-		var directory Record
-		then := v
-		err := v.read(func(view *catalog.View) (err error) {
-			then.at, err = view.LastRevision()
-			if err != nil {
-				return err
-			}
-			directory, err = recordAt(view, path)
-			if err == nil && directory.Kind == KindFile {
-				err = tree.Refuse(tree.NotDirectory, "path %s: is not a directory", tree.Quote(path))
-			}
-			return err
-		})
+		then, unpin, err := v.Pin()
+		defer unpin()
+		var directory catalog.Node
+		if err == nil {
+			directory, err = then.find(path)
+		}
+		if err == nil && directory.File {
+			err = tree.Refuse(tree.NotDirectory, "path %s: is not a directory", tree.Quote(path))
+		}
 		if err != nil {
 			yield(Record{}, withOp(opChildren, err))
 			return

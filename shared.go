@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/holder"
 	"github.com/stardustdb/stardust/internal/system"
 )
 
@@ -49,10 +51,10 @@ func (o *Options) admits() container.Rank {
 
 // openOrJoin opens a file as a guest if its writer admits it, and else as that writer.
 func openOrJoin(path string, o Options) (db *DB, err error) {
-	timeout := o.LockTimeout
 	if o.Shared {
-		timeout = cmp.Or(timeout, sharedLockTimeout)
+		o.LockTimeout = cmp.Or(o.LockTimeout, sharedLockTimeout)
 	}
+	timeout := o.LockTimeout
 	// The wait begins after the first try. That may derive a key for seconds, and lose the file to another process.
 	if timeout > 0 {
 		db, err = hold(path, o, false)
@@ -64,13 +66,22 @@ func openOrJoin(path string, o Options) (db *DB, err error) {
 	patience := max(cmp.Or(timeout, sharedLockTimeout), time.Second)
 	answer, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
+	var unjoined error // why a holder that admits this process has not taken it
 	err = whileLocked(context.Background(), timeout, func(last bool) error {
 		db, err = openAsGuest(answer, patience, path, o)
+		if errors.Is(err, holder.ErrNoHolder) {
+			unjoined, err = err, nil
+		}
 		if db == nil && err == nil {
 			db, err = hold(path, o, last)
 		}
 		return err
 	})
+	locked, known := errors.AsType[*container.LockedError](err)
+	if known && unjoined != nil && container.AcceptsGuests(path, o.rank()) {
+		message := "its holder admits other processes, but has not answered this one; it may be stopped or overloaded"
+		return nil, &Error{Status: StatusConflict, Code: CodeInUse, Op: "open", Message: message, Err: fmt.Errorf("%w (%v)", locked, unjoined)}
+	}
 	return db, err
 }
 
@@ -89,13 +100,13 @@ func whileLocked(ctx context.Context, timeout time.Duration, try func(last bool)
 	return context.Cause(ctx)
 }
 
-// hold opens a file as its writer, without waiting. Only the last try says who else has the file, since
+// hold opens a file as its writer, and waits for one poll at most. Only the last try says who else has the file, since
 // that takes its key, which is slow to derive.
 func hold(path string, o Options, last bool) (*DB, error) {
 	if !last && container.HasWriter(path) {
 		return nil, container.ErrLocked
 	}
-	o.LockTimeout = 0
+	o.LockTimeout = min(o.LockTimeout, holderPoll)
 	db, err := openDatabase(path, o)
 	if err != nil || !o.Shared && (!o.SharedOnly || system.Windows) {
 		return db, err

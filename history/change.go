@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -60,7 +61,17 @@ type ChangesOptions struct {
 //
 // It returns the errors of reading a tree. It is safe for concurrent use.
 func ChangesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, options *ChangesOptions) (Changes, error) {
-	return atOnce(ctx, db, func() (Changes, error) { return changesOf(ctx, db, t, options) })
+	return atOnce(ctx, db, func() (Changes, error) {
+		changes, err := changesOf(ctx, db, t, options)
+		if !errors.Is(err, stardust.StatusNotFound) {
+			return changes, err
+		}
+		left, err := transaction(db, t.ID) // a forget or a purge has come since the caller read it
+		if err != nil || left.ID == 0 {
+			return Changes{Counts: make(map[Action]int)}, err
+		}
+		return changesOf(ctx, db, &left, options)
+	})
 }
 
 func changesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, options *ChangesOptions) (Changes, error) {

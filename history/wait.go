@@ -27,31 +27,21 @@ func CommitsAfter(ctx context.Context, db *stardust.DB, after int64, options *Ch
 	return func(yield func(Commit, error) bool) {
 		last := after
 		for again := true; again; {
-			again = false
-			purge, _ := db.LastPurge() // the transactions meet the same error
+			before, _ := db.LastPurge() // the transactions meet the same error
 			for t, err := range db.Transactions(last + 1) {
 				c := Commit{Transaction: t}
 				if err == nil {
 					c.Changes, err = ChangesOf(ctx, db, &t, options)
-				}
-				if err != nil && purgedSince(db, purge) {
-					again = true
-					break
 				}
 				if !yield(c, err) || err != nil {
 					return
 				}
 				last = t.ID
 			}
+			now, _ := db.LastPurge()
+			again = now > before
 		}
 	}
-}
-
-// purgedSince reports whether there has been a purge after a given one. A transaction that was read
-// in between may name nodes that are gone.
-func purgedSince(db *stardust.DB, purge int64) bool {
-	latest, err := db.LastPurge()
-	return err == nil && latest != purge
 }
 
 // News is what [Wait] has found.

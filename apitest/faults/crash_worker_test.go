@@ -110,6 +110,7 @@ type worker struct {
 	encrypted bool
 	db        *stardust.DB
 	batch     *stardust.Batch
+	form      string // of its transactions
 	pinned    *stardust.Snapshot
 	journal   *os.File
 
@@ -206,6 +207,8 @@ func (w *worker) obey(ctx context.Context, line string) (answer string, err erro
 		answer = fmt.Sprint(w.moments, w.operations)
 		w.moments, w.operations = 0, 0
 		_, err = fmt.Sscan(argument, &w.dieAt, &w.failAt)
+	case "form":
+		w.form = argument
 	case "write":
 		err = w.write(argument)
 	case "begin":
@@ -237,7 +240,24 @@ func (w *worker) write(name string) error {
 		_, err := tree.Put(changes[0].path, bytes.NewReader(changes[0].after.bytes()), onlyOnce(tree, changes[0]))
 		return err
 	}
-	_, err := tree.Transact(func(b *stardust.Batch) error { return addWrite(tree, b, name) })
+	transact := tree.Transact
+	switch w.form {
+	case "exclusive":
+		transact = tree.Exclusively
+	case "retrying":
+		transact = tree.Atomically
+	}
+	tries := 0
+	_, err := transact(func(b *stardust.Batch) error {
+		tries++
+		if w.form == "retrying" && tries == 1 { // so that the write is made in a turn
+			_, _ = b.Stat("/rival")
+			if _, err := tree.Mkdir("/rival", nil); err != nil {
+				return err
+			}
+		}
+		return addWrite(tree, b, name)
+	})
 	return err
 }
 

@@ -1,7 +1,6 @@
 package programs
 
 import (
-	"cmp"
 	"bytes"
 	"cmp"
 	"context"

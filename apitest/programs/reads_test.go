@@ -3,7 +3,6 @@ package programs
 import (
 	"context"
 	"fmt"
-	"io"
 	"io/fs"
 	"strconv"
 	"strings"

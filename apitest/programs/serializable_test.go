@@ -111,7 +111,8 @@ func TestChildTransacts(t *testing.T) {
 		ok(t, errorOf(fmt.Sscan(seeds.Text(), &seed)))
 		r := rand.New(rand.NewPCG(seed, 0))
 		steps := make([]access, 2+r.IntN(3))
-		_, err := tree.Transact(func(b *stardust.Batch) error {
+		transact := []func(func(*stardust.Batch) error) (stardust.BatchResult, error){tree.Transact, tree.Exclusively}[r.IntN(2)]
+		_, err := transact(func(b *stardust.Batch) error {
 			for i := range steps {
 				steps[i] = access{Verb: []string{"read", "list", "write", "delete"}[r.IntN(4)], Slot: r.IntN(len(slots{}))}
 				if steps[i].Verb == "write" {

@@ -11,11 +11,14 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/fstest"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -84,9 +87,30 @@ func TestOpenAndCloseEndBesideAStoppedHolder(t *testing.T) {
 	_, db := stopHolder(t, path)
 	waiting := make(chan error)
 	go func() { waiting <- errorOf(db.Tree().WriteFile("/f", []byte("second"), nil)) }()
-	wantCode(t, errorOf(stardust.Open(path, &stardust.Options{Shared: true, LockTimeout: time.Second})), stardust.CodeInUse)
+	_, err := stardust.Open(path, &stardust.Options{Shared: true, LockTimeout: time.Second})
+	if codeOf(err) != stardust.CodeInUse || !strings.Contains(err.Error(), "has not answered") || strings.Contains(err.Error(), "option shared") {
+		t.Errorf("an open: %v", err)
+	}
 	ok(t, db.Close())
 	wantCode(t, <-waiting, stardust.CodeUnknownOutcome)
+}
+
+func TestAnOpenEndsBesideAReaderThatHasStoppedWhileOpening(t *testing.T) {
+	path := newPath(t)
+	db, _ := openAt(t, path, nil)
+	ok(t, db.Close())
+	openAt(t, path, &stardust.Options{ReadOnly: true})
+	memory, err := os.OpenFile(path+"-shm", os.O_RDWR, 0)
+	ok(t, err)
+	defer memory.Close()
+	const writeLock = 120 // which SQLite holds while it fills that file
+	ok(t, unix.FcntlFlock(memory.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK, Start: writeLock, Len: 1}))
+	for _, shared := range []bool{false, true} {
+		_, err := stardust.Open(path, &stardust.Options{Shared: shared, LockTimeout: 20 * time.Millisecond})
+		if codeOf(err) != stardust.CodeInUse || !strings.Contains(err.Error(), "a reader has not finished opening") {
+			t.Errorf("shared %v: %v", shared, err)
+		}
+	}
 }
 
 // interruption cancels an import when that comes to read it.

@@ -25,7 +25,7 @@ func main() {
 	rounds := flag.Int("rounds", 3, "how often each is measured")
 	profile := flag.String("cpuprofile", "", "a file for a profile")
 	reads := flag.Bool("reader", false, "be the other process, which reads the store in -dir")
-	series := flag.Int("worker", 0, "be one of several processes, which puts this series into the store in -dir")
+	series := flag.Int("worker", 0, "be one of several processes, which writes this series into the store in -dir")
 	files := flag.Int("upkeep", 0, "measure upkeep among so many files, in Stardust and SQLite")
 	victim := flag.Bool("victim", false, "be the process that puts into the store in -dir until it is killed")
 	flag.Parse()

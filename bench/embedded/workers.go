@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"strconv"
 	"time"
+
+	"github.com/stardustdb/stardust"
 )
 
 // Several processes put into one store, each with several callers.
@@ -16,45 +18,101 @@ const (
 	workerPuts    = 800
 )
 
-// putInWorkers measures from when all have the store open until the last has made its puts.
-func putInWorkers(s *subject) time.Duration {
-	if s.kind.alone {
-		return 0
+// Or they count up one file, for so long.
+const (
+	counterPath = "/count"
+	countingFor = 2 * time.Second
+)
+
+// The jobs of a worker.
+const (
+	jobPut       = "put"
+	jobExclusive = "exclusive"
+	jobRetrying  = "retrying"
+)
+
+// inWorkers returns the case of a job in several processes. It measures from when all have the store
+// open until the last has finished.
+func inWorkers(count int, job string) func(*subject) time.Duration {
+	return func(s *subject) time.Duration {
+		_, counts := s.store.(counter)
+		if s.kind.alone || job != jobPut && !counts {
+			return 0
+		}
+		s.put(&object{path: counterPath, data: []byte("0")})
+		check(s.Close())
+		defer func() { s.store = s.kind.open(s.dir, soleWriter) }()
+		var orders []io.Writer
+		var answers []io.Reader
+		for range count {
+			s.series++
+			cmd := exec.Command(must(os.Executable()), "-worker", strconv.Itoa(s.series), "-stores", s.kind.name, "-dir", s.dir)
+			cmd.Stderr = os.Stderr
+			order, answer := must(cmd.StdinPipe()), must(cmd.StdoutPipe())
+			check(cmd.Start())
+			defer func() {
+				check(order.Close())
+				check(cmd.Wait())
+			}()
+			must(fmt.Fscanln(answer, new(string)))
+			orders, answers = append(orders, order), append(answers, answer)
+		}
+		began := time.Now()
+		for _, order := range orders {
+			must(fmt.Fprintln(order, job))
+		}
+		var writes time.Duration
+		for _, answer := range answers {
+			var made int64
+			must(fmt.Fscanln(answer, &made))
+			writes += time.Duration(made)
+		}
+		return time.Since(began) / writes
 	}
-	check(s.Close())
-	defer func() { s.store = s.kind.open(s.dir, soleWriter) }()
-	var orders []io.Writer
-	var answers []io.Reader
-	for range workers {
-		s.series++
-		cmd := exec.Command(must(os.Executable()), "-worker", strconv.Itoa(s.series), "-stores", s.kind.name, "-dir", s.dir)
-		cmd.Stderr = os.Stderr
-		order, answer := must(cmd.StdinPipe()), must(cmd.StdoutPipe())
-		check(cmd.Start())
-		defer func() {
-			check(order.Close())
-			check(cmd.Wait())
-		}()
-		must(fmt.Fscanln(answer, new(string)))
-		orders, answers = append(orders, order), append(answers, answer)
-	}
-	began := time.Now()
-	for _, order := range orders {
-		must(fmt.Fprintln(order, "begin"))
-	}
-	for _, answer := range answers {
-		must(fmt.Fscanln(answer, new(string)))
-	}
-	return time.Since(began) / (workers * workerPuts)
 }
 
 // work is one of those processes. It keeps the store open until its input ends.
 func work(k kind, dir string, series int) {
 	s := &subject{store: k.open(dir, oneOfSeveral), data: &datasets()[0], series: series - 1}
 	fmt.Println("open")
-	must(fmt.Scanln(new(string)))
-	put(workerPuts, workerCallers, 1)(s)
-	fmt.Println("done")
+	var job string
+	must(fmt.Scanln(&job))
+	writes := 0
+	if job == jobPut {
+		put(workerPuts, workerCallers, 1)(s)
+		writes = workerPuts
+	}
+	for began := time.Now(); job != jobPut && time.Since(began) < countingFor; writes++ {
+		s.store.(counter).countUp(job == jobExclusive)
+	}
+	fmt.Println(writes)
 	must(io.Copy(io.Discard, os.Stdin))
 	check(s.Close())
+}
+
+// counter is a store whose transactions can read.
+type counter interface {
+	// countUp adds one to the number in a file. A store that cannot try again is always exclusive.
+	countUp(exclusive bool)
+}
+
+func plusOne(number []byte) []byte {
+	return strconv.AppendInt(nil, must(strconv.ParseInt(string(number), 10, 64))+1, 10)
+}
+
+func (s ours) countUp(exclusive bool) {
+	transact := s.tree.Atomically
+	if exclusive {
+		transact = s.tree.Exclusively
+	}
+	must(transact(func(b *stardust.Batch) error {
+		return b.WriteFile(counterPath, plusOne(must(b.ReadFile(counterPath))), nil)
+	}))
+}
+
+func (s sqlite) countUp(bool) {
+	s.writer.exec(`BEGIN IMMEDIATE`)
+	old := s.writer.value(`SELECT content FROM file WHERE name = ?`, counterPath).([]byte)
+	s.writer.exec(`UPDATE file SET content = ? WHERE name = ?`, plusOne(old), counterPath)
+	s.writer.exec(`COMMIT`)
 }

@@ -99,6 +99,18 @@ static void batches(const std::string &dir) {
 	need(refusals == "stale_revision" && db.read_file("/a").content == "/b", "the second batch is refused");
 	need(db.read_file("/b").content == std::string(10000, 'a'), "the first batch is whole");
 
+	{
+		stardust::Batch batch = db.exclusive_batch();
+		batch.write_file("/a", batch.read_file("/a").content + "?");
+		try {
+			db.write_file("/a", "beside");
+			need(false, "the owner of an exclusive batch cannot write beside it");
+		} catch (const stardust::Error &) {
+			batch.commit();
+		}
+	}
+	need(db.read_file("/a").content == "/b?", "an exclusive batch commits");
+
 	int calls = 0;
 	db.atomically([&](stardust::Batch &batch) {
 		batch.write_file("/a", batch.read_file("/a").content + "!");

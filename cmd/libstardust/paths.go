@@ -212,21 +212,8 @@ func stardust_snapshot_list(handle C.stardust_snapshot, path, after *C.stardust_
 	return giveValue(p.list(C.GoString(after), uint64(limit)))
 }
 
-// list finds the directory and its nodes at one revision.
 func (p place) list(after string, limit uint64) ([]node, error) {
-	at, unpin, err := p.tree().Pin()
-	defer unpin()
-	if err != nil {
-		return nil, err
-	}
-	info, err := at.Stat(p.path)
-	if err != nil {
-		return nil, err
-	}
-	if info.Record.Kind != stardust.KindDirectory {
-		return nil, p.notDirectory()
-	}
-	return firstNodes(at.ChildrenAfter(info.Record.Entity, after), limit)
+	return firstNodes(p.tree().ListAfter(p.path, after), limit)
 }
 
 // firstNodes returns those of a listing up to a limit, or all for 0.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/status"
 )
 
 // ErrCorrupt is wrapped by every error that means stored metadata is damaged.
@@ -31,6 +33,8 @@ func translate(err error) error {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	case errors.Is(err, sqlite3.FULL), errors.Is(err, sqlite3.IOERR_SHMSIZE): // no room for its shared memory
 		return fmt.Errorf("%w: %w", ErrFull, err)
+	case errors.Is(err, sqlite3.PROTOCOL), errors.Is(err, sqlite3.BUSY_RECOVERY):
+		return &status.Error{Status: status.Conflict, Code: status.CodeInUse, Message: "another process has not finished opening the file, and may be stopped", Err: err}
 	}
 	return err
 }

@@ -52,7 +52,37 @@ func (c *Container) enterWriter(timeout time.Duration) error {
 	if err := c.claimName(timeout); err != nil {
 		return err
 	}
-	return c.lockError(c.locks.wait(presentByte, false, timeout, nil))
+	if err := c.locks.wait(presentByte, false, timeout, nil); err != nil {
+		return c.lockError(err)
+	}
+	return c.awaitOpeners(timeout)
+}
+
+// awaitOpeners waits for a reader that is making SQLite's shared memory, and may be stopped. SQLite would
+// wait for ten seconds or more, whatever the timeout. So without a timeout, that is left to SQLite.
+func (c *Container) awaitOpeners(timeout time.Duration) error {
+	const write, recovery, deadManSwitch = 120, 122, 128 // SQLite's locks in that file
+	if timeout <= 0 {
+		return nil
+	}
+	memory, err := openLocks(c.memoryPath())
+	if err != nil {
+		return nil // nobody is making it, or SQLite meets the same error
+	}
+	defer memory.Close()
+	err = retry(timeout, nil, func() error {
+		for _, at := range []int64{write, recovery, deadManSwitch} {
+			taken, _ := memory.taken(at) // as above
+			if taken {
+				return errLockTaken
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return &LockedError{Path: c.path, ByReader: true, opening: true}
+	}
+	return nil
 }
 
 // enterReader decides how to read: the same way as the writer if there is one,

@@ -67,6 +67,7 @@ type LockedError struct {
 	// ByReader says that nobody writes, but a reader needs the file to stay as it is.
 	ByReader bool
 
+	opening   bool // that reader has not finished opening the file
 	unclaimed bool // Claim is the shared memory of a writer that made no claim
 }
 
@@ -83,6 +84,9 @@ func (e *LockedError) Error() string {
 			return text
 		}
 		return text + "; so that a machine takes over from one that it replaces, as a new container does, give both the same name in " + system.MachineVariable
+	}
+	if e.opening {
+		return fmt.Sprintf("%s: %v: a reader has not finished opening it, and may be stopped; let it go on, or end it", e.Path, ErrLocked)
 	}
 	if e.ByReader {
 		return fmt.Sprintf("%s: %v: another process has it open and keeps writers out, as a repair does, or a reader that cannot write "+

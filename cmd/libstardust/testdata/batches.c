@@ -70,6 +70,74 @@ static void jobs(stardust_db db) {
 	EXPECT(byte == 'a');
 }
 
+static void exclusive(stardust_db db) {
+	stardust_batch batch = 0, second = 0;
+	stardust_db bound = 0;
+	stardust_version version;
+	stardust_result job;
+	char byte;
+	OK(stardust_db_bind(db, 0, STARDUST_BACKGROUND, &bound));
+	OK(stardust_db_batch_exclusive(db, 0, 0, &batch));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_write_file(db, "/turn", "t", 1, 0)); /* it would wait for itself */
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_batch_exclusive(db, 0, 0, &second));
+	FAILS(STARDUST_CANCELED, awaited(stardust_db_batch_exclusive(bound, 0, 1, NULL)));
+	job = stardust_db_write_file(bound, "/turn", "j", 1, 0);
+	FAILS(STARDUST_NOT_FOUND, stardust_batch_stat(batch, "/turn"));
+	OK(stardust_batch_write_file(batch, "/turn", "b", 1, STARDUST_EXCLUSIVE, 0));
+	OK(stardust_batch_commit(batch, NULL));
+	OK(awaited(job));
+	OK(stardust_db_read_file(db, "/turn", &byte, 1, &version));
+	EXPECT(byte == 'j');
+	OK(stardust_db_remove(db, "/turn", 0));
+	stardust_batch_release(batch);
+	OK(stardust_db_close(bound));
+}
+
+static void tries(stardust_db db) {
+	struct counting c = {db, 0, 1};
+	stardust_retry retry = 0;
+	stardust_batch batch = 0;
+	int again;
+	OK(stardust_db_retry(db, 0, &retry));
+	for (again = 1; again >= 0; again--) {
+		OK(stardust_retry_next(retry, &batch));
+		OK(count_up(&c, batch));
+		if (again) FAILS(STARDUST_CONFLICT, stardust_batch_commit(batch, NULL));
+		else OK(stardust_batch_commit(batch, NULL));
+		stardust_batch_release(batch);
+	}
+	stardust_retry_release(retry);
+
+	OK(stardust_db_retry(db, 0, &retry));
+	OK(stardust_retry_next(retry, &batch));
+	OK(stardust_batch_require(batch, "/count", 1));
+	OK(stardust_db_make_directory(db, "/elsewhere", 0));
+	FAILS(STARDUST_CONFLICT, stardust_batch_commit(batch, NULL));
+	stardust_batch_release(batch);
+	FAILS(STARDUST_CONFLICT, stardust_retry_next(retry, &batch)); /* the condition was stale before */
+	stardust_retry_release(retry);
+}
+
+static void entities(stardust_db db) {
+	stardust_batch batch = 0;
+	int64_t revision = 0, entity = 0;
+	OK(stardust_db_batch(db, 0, &batch));
+	OK(stardust_batch_write_file(batch, "/live/f", "1", 1, 0, 0));
+	OK(stardust_batch_write_file(batch, "/next/f", "2", 1, 0, 0));
+	OK(stardust_batch_commit(batch, &revision));
+	stardust_batch_release(batch);
+	OK(stardust_db_resolve(db, "/live/f", &entity));
+	OK(stardust_db_move(db, "/live", "/old", 0));
+	OK(stardust_db_move(db, "/next", "/live", 0));
+	FAILS(STARDUST_CONFLICT, stardust_db_write_file_if_entity(db, "/live/f", "3", 1, 0, revision, entity));
+	FAILS(STARDUST_CONFLICT, stardust_db_remove_if_entity(db, "/live/f", 0, revision, entity));
+	OK(stardust_db_batch(db, 0, &batch));
+	OK(stardust_batch_remove_if_entity(batch, "/live/f", 0, revision, entity));
+	FAILS(STARDUST_CONFLICT, stardust_batch_commit(batch, NULL));
+	stardust_batch_release(batch);
+	OK(stardust_db_remove_if_entity(db, "/old/f", 0, revision, entity));
+}
+
 void batches(const char *dir, const char *argument) {
 	char path[4096];
 	stardust_db db;
@@ -79,6 +147,9 @@ void batches(const char *dir, const char *argument) {
 	retries(db);
 	phantom(db);
 	jobs(db);
+	exclusive(db);
+	tries(db);
+	entities(db);
 	OK(stardust_db_close(db));
 	EXPECT(stardust_live_handles() == 0);
 }
