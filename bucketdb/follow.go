@@ -55,8 +55,7 @@ type Status struct {
 // With a StopTimeout it returns nil in place of ctx's error, once the bucket has all that the file
 // had when ctx ended. Otherwise the error wraps ErrNotPushed.
 func Follow(ctx context.Context, db *stardust.DB, store objectstore.Store, options *FollowOptions) error {
-	f := follower{db: db, options: options.normalize()}
-	f.push = func(ctx context.Context, options *PushOptions) (*Report, error) { return Push(ctx, db, store, options) }
+	f := follower{db: db, options: options.normalize(), push: (&route{db: db, store: store}).push}
 	return f.run(ctx)
 }
 
@@ -78,6 +77,8 @@ func (o *FollowOptions) normalize() FollowOptions {
 const (
 	// auditEvery is how often a Follow looks for lost objects, which takes listing them all.
 	auditEvery = 24 * time.Hour
+	// briefFor is how long its pushes go on from one that has compared the bucket's keys, and tested the store.
+	briefFor = time.Hour
 	// lastPushPause is the time between the attempts at the last push.
 	lastPushPause = 250 * time.Millisecond
 )
@@ -97,6 +98,7 @@ type follower struct {
 	began   bool             // there was one
 	since   time.Time        // when something to push was first seen; zero when there is nothing
 	audited time.Time        // when a push last looked for lost objects
+	tested  time.Time        // when the last push began that was not brief
 	failure error            // of the last push that came to its end
 	current Status
 }
@@ -211,6 +213,7 @@ func (f *follower) look(ctx context.Context) error {
 	f.tell()
 	options := f.options.PushOptions
 	options.unaudited = f.began && now.Sub(f.audited).Abs() < auditEvery
+	options.brief = options.unaudited && keys == f.keys && now.Sub(f.tested).Abs() < briefFor
 	report, err := f.push(ctx, &options)
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
@@ -223,6 +226,9 @@ func (f *follower) look(ctx context.Context) error {
 		f.began, f.pushed, f.keys, f.since = true, local, keys, time.Time{}
 		if !options.unaudited {
 			f.audited = now
+		}
+		if !options.brief {
+			f.tested = now
 		}
 		f.noteNewer(ctx, now)
 	} else {

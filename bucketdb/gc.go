@@ -44,6 +44,9 @@ type GCOptions struct {
 	// could take a lost commit for stored. A replica that has been away for that long may count as
 	// diverged. The store must support objectstore.Update.
 	KeepTombstones time.Duration
+	// Merge has GC merge tiny packs and shorten the log also if nothing was ever forgotten. Releases
+	// up to 0.2 cannot read the bucket afterwards, as after a forget.
+	Merge bool
 	// DryRun reports what would be deleted without writing or deleting anything. Ages
 	// are then measured with Now.
 	DryRun bool
@@ -75,7 +78,7 @@ func (o *GCOptions) normalize() *collect.Options {
 	push := (&PushOptions{Now: o.Now, random: o.random, packSize: o.packSize}).normalize()
 	n := &collect.Options{
 		Grace: cmp.Or(o.Grace, 24*time.Hour), DryRun: o.DryRun, Workers: cmp.Or(max(0, o.Workers), 8), Repack: collect.Repack(o.Repack),
-		KeepTombstones: o.KeepTombstones, Progress: o.Progress, Now: push.Now, Random: push.random, PackSize: int64(push.packSize),
+		KeepTombstones: o.KeepTombstones, Merge: o.Merge, Progress: o.Progress, Now: push.Now, Random: push.random, PackSize: int64(push.packSize),
 	}
 	if o.Planned != nil {
 		n.Planned = func(plan collect.Report) { o.Planned(GCReport(plan)) }
@@ -122,7 +125,7 @@ type GCReport struct {
 
 // GC frees the space of what the database in a store has forgotten, and of pushes that were
 // interrupted or came too late. It deletes the packs that nothing needs. Once something has been
-// forgotten, it also rewrites thin and tiny packs, has a snapshot stand for the old part of the
+// forgotten, or with Merge, it also rewrites thin and tiny packs, has a snapshot stand for the old part of the
 // log, and replaces those batches with tombstones. After a purge it leaves no byte of what is gone.
 //
 // It then writes a spare snapshot, so that [Salvage] loses no name whichever one object is lost.

@@ -70,6 +70,8 @@ type PushOptions struct {
 	differenceBytes int
 	// unaudited leaves out the search for lost objects.
 	unaudited bool
+	// brief lets a push trust what the one before it has learned of the bucket: its keys and settings.
+	brief bool
 	// together lets the bucket take all commits or none.
 	together bool
 	// sizes are those of bundles; nil means the log's own.

@@ -35,24 +35,53 @@ import (
 //
 // The report is never nil.
 func Push(ctx context.Context, db *stardust.DB, store objectstore.Store, options *PushOptions) (*Report, error) {
-	p := newPusher(rowsOfFile(db), options.normalize())
+	return (&route{db: db, store: store}).push(ctx, options)
+}
+
+// route is a file and the store that it is pushed to again and again, by one goroutine at a time.
+type route struct {
+	db    *stardust.DB
+	store objectstore.Store
+	log   *bucket.Writer // as the last push left it; nil unless that succeeded
+}
+
+// push is Push. With the option brief it goes on from the last one, if the bucket has not changed since.
+func (r *route) push(ctx context.Context, options *PushOptions) (*Report, error) {
+	p := newPusher(rowsOfFile(r.db), options.normalize())
 	p.audits = !p.options.unaudited
-	unpin, err := db.Replica().Pin(ctx)
+	last := r.log
+	r.log = nil
+	unpin, err := r.db.Replica().Pin(ctx)
 	if err != nil {
 		return p.report, err
 	}
 	defer unpin()
-	store, err = withKeysOf(ctx, store, db, p.options.Plain)
+	err = errChanged
+	if p.options.brief && last != nil && last.Last != nil {
+		err = p.resume(ctx, last)
+	}
+	if errors.Is(err, errChanged) {
+		err = r.pushAnew(ctx, p)
+	}
+	if err == nil {
+		r.log = p.log
+	}
+	return p.report, advise(err, pushRights)
+}
+
+// pushAnew assumes nothing of the store.
+func (r *route) pushAnew(ctx context.Context, p *pusher) error {
+	store, err := withKeysOf(ctx, r.store, r.db, p.options.Plain)
 	if err == nil {
 		err = p.run(ctx, store)
 	}
 	if err == nil {
-		err = syncKeys(ctx, db, store, p.options.Problem)
+		err = syncKeys(ctx, r.db, store, p.options.Problem)
 	}
 	if err == nil && p.damaged != nil {
 		err = fmt.Errorf("everything was pushed, but a clone would fail: %w", p.damaged)
 	}
-	return p.report, advise(err, pushRights)
+	return err
 }
 
 // pusher is one Push under way.
@@ -97,8 +126,40 @@ func (p *pusher) run(ctx context.Context, store objectstore.Store) error {
 	if err != nil {
 		return err
 	}
+	return p.finish(ctx)
+}
+
+// errChanged says that a push cannot go on from the last one.
+var errChanged = errors.New("the bucket has changed since the last push")
+
+// resume is run for a log whose last batch is known. One read shows that the bucket has not gone
+// back, and the write itself that it has not gone on.
+func (p *pusher) resume(ctx context.Context, log *bucket.Writer) error {
+	p.log, p.report.Identity = log, log.Identity.String()
+	r := &relation{log: log.View(log.Last)}
+	err := log.Log.Confirm(ctx, log.Last.Number, log.Last.Sum)
+	if err == nil {
+		r.Relation, err = lineage.Relate(ctx, p.db, r.log, placeOf(log.Bucket))
+	}
+	if err == nil && r.Order != lineage.Ahead {
+		err = errChanged
+	}
+	if err == nil {
+		err = p.sendAfter(ctx, r)
+	}
+	switch {
+	case err == nil:
+		return p.finish(ctx)
+	case errors.Is(err, ErrDamaged), errors.Is(err, bucket.ErrTaken), errors.Is(err, errOvertaken), batchlog.IsExpired(err):
+		return errChanged
+	}
+	return err
+}
+
+// finish follows the last batch of a push.
+func (p *pusher) finish(ctx context.Context) error {
 	if p.goal.Reaches(p.log.End()) {
-		setBookmark(p.db, b, p.log.Last, p.seen, p.options.Place)
+		setBookmark(p.db, p.log.Bucket, p.log.Last, p.seen, p.options.Place)
 	}
 	return p.bundles(ctx)
 }
@@ -142,6 +203,11 @@ func (p *pusher) attempt(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return p.sendAfter(ctx, r)
+}
+
+// sendAfter writes the batches that follow the head with which the file was compared.
+func (p *pusher) sendAfter(ctx context.Context, r *relation) error {
 	p.log.Last = r.log.Head()
 	switch {
 	case r.Order == lineage.Behind && (r.Reload || r.Local.WithoutChunks() != r.End.WithoutChunks()):

@@ -36,7 +36,7 @@ type ReplicateOptions struct {
 	// GCEvery is the pause between two runs of [GC]; zero means that none runs. The first follows the
 	// first push, so that a service which restarts often has them too.
 	GCEvery time.Duration
-	// GC has the options of those runs.
+	// GC has the options of those runs, which always Merge.
 	GC *GCOptions
 	// Collected is called with the result of each.
 	Collected func(*GCReport, error)
@@ -96,9 +96,9 @@ type replication struct {
 	connecting sync.Mutex
 	connector  ConnectFunc
 
-	// pushing is held during a push. store is the one that pushes use, or nil. disconnect ends it.
+	// pushing is held during a push. route is the one that pushes use, or nil. disconnect ends its store.
 	pushing    sync.Mutex
-	store      objectstore.Store
+	route      *route
 	disconnect func() error
 }
 
@@ -143,14 +143,14 @@ func (r *replication) push(ctx context.Context, db *stardust.DB, options *PushOp
 	if isLast {
 		r.dropStore()
 	}
-	if r.store == nil {
+	if r.route == nil {
 		store, end, err := r.connect(ctx, db, false)
 		if err != nil {
 			return new(Report), err
 		}
-		r.store, r.disconnect = store, end
+		r.route, r.disconnect = &route{db: db, store: store}, end
 	}
-	report, err := Push(ctx, db, r.store, options)
+	report, err := r.route.push(ctx, options)
 	if err != nil {
 		r.dropStore()
 	}
@@ -158,19 +158,21 @@ func (r *replication) push(ctx context.Context, db *stardust.DB, options *PushOp
 }
 
 func (r *replication) dropStore() {
-	if r.store != nil {
+	if r.route != nil {
 		_ = r.disconnect() // every write has had its answer
-		r.store = nil
+		r.route = nil
 	}
 }
 
 // collect runs GC now and then, until ctx ends.
 func (r *replication) collect(ctx context.Context, db *stardust.DB) {
+	options := *cmp.Or(r.options.GC, new(GCOptions))
+	options.Merge = true
 	for pause := time.Duration(0); clock.Sleep(ctx, pause) == nil; pause = r.options.GCEvery {
 		r.awaitPush()
 		report := new(GCReport)
 		err := r.inStore(ctx, db, false, func(store objectstore.Store) (err error) {
-			report, err = GC(ctx, store, r.options.GC)
+			report, err = GC(ctx, store, &options)
 			return err
 		})
 		if ctx.Err() == nil && r.options.Collected != nil {

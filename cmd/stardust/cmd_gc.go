@@ -42,6 +42,7 @@ type collected struct {
 // collecting holds the flags of gc, which compact has too.
 type collecting struct {
 	dryRun, json bool
+	merge        bool
 	keep         time.Duration
 	repack       string
 	tombstones   time.Duration // as bucketdb.GCOptions.KeepTombstones has it
@@ -90,7 +91,7 @@ func newGCCommand(e *env) *cobra.Command {
 		Use:   "gc URL",
 		Short: "Free the space of forgotten revisions and interrupted pushes in a bucket",
 		Long: `Free space in a bucket. gc deletes the packs of content that no kept revision needs.
-Once something has been forgotten, it also rewrites the packs that have much forgotten
+After a forget, or with --merge, it also rewrites the packs that have much forgotten
 content, merges tiny ones, and replaces the old part of the log with a snapshot.
 
 It first prints the forgets that can no longer be undone afterwards, and what it will
@@ -137,6 +138,7 @@ the bucket has locked against deletion stay until a later gc.`,
 		ValidArgsFunction: complete(e, completeLocal),
 	}
 	g.addFlags(cmd, "")
+	cmd.Flags().BoolVar(&g.merge, "merge", false, "merge tiny packs and shorten the log also if nothing was forgotten; releases up to 0.2 cannot read the bucket then")
 	cmd.Flags().DurationVar(&g.tombstones, "keep-tombstones", 0, "delete the tombstones of batches after this long; unsafe if release 0.5 or earlier uses the bucket (default: never)")
 	return cmd
 }
@@ -145,7 +147,7 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb
 	dryRun, asJSON := g.dryRun, g.json
 	b := e.NewBar("gc", 0)
 	options := &bucketdb.GCOptions{Grace: graceOf(g.keep), Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set, Cache: cache}
-	options.KeepTombstones = g.tombstones
+	options.KeepTombstones, options.Merge = g.tombstones, g.merge
 	var final []bucketdb.Forget
 	options.Final = func(f bucketdb.Forget) {
 		switch {

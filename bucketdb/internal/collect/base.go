@@ -18,8 +18,8 @@ type expiry struct {
 	trusted  bucketformat.Base // that the log was read from
 	base     bucketformat.Base // that the GC leaves
 	snapshot *bucket.Encoded   // of a new base, or nil
-	// expiring says that the log is of format 3. Only then may it have a base or moves: a log that
-	// never forgot stays readable for every release.
+	// expiring says that the log is of format 3, or may become so. Only then may it have a base or
+	// moves: otherwise it stays readable for every release.
 	expiring bool
 
 	// held has the packs that recent batches have emptied, which stay as they are.
@@ -44,7 +44,7 @@ type expiry struct {
 // base counts only if the replay makes the same snapshot.
 func (c *collection) replay(ctx context.Context, head *batchlog.Batch) (err error) {
 	c.expiry = expiry{
-		expiring: head.Expiring, held: make(map[bucketformat.Name]bool), ever: make(map[bucketformat.Name]bool),
+		expiring: head.Expiring || c.Merge, held: make(map[bucketformat.Name]bool), ever: make(map[bucketformat.Name]bool),
 		replaced: make(map[objectstore.Path]bool), tombstones: make(map[int64]*bucketformat.Tombstone),
 	}
 	if c.trusted, err = c.bucket.TrustedBase(ctx, head); err != nil {
@@ -60,7 +60,7 @@ func (c *collection) replay(ctx context.Context, head *batchlog.Batch) (err erro
 	if err != nil {
 		return err
 	}
-	if c.state, err = c.bucket.StateAt(ctx, c.trusted); err != nil {
+	if c.state, err = c.firstState(ctx, head, cut); err != nil {
 		return err
 	}
 	for name := range c.state.Packs {
@@ -88,8 +88,7 @@ func (c *collection) replay(ctx context.Context, head *batchlog.Batch) (err erro
 		}
 		removes = removes || l.Removes()
 		purges = purges || hasSnapshot || l.Rows.Removal != nil && l.Rows.Removal.Purge
-		long := cut-c.base.Number >= c.bucket.Log.BundleSizes[0]/4+2
-		due := l.Number == cut && cut > head.Base.Number && (removes || long)
+		due := l.Number == cut && cut > head.Base.Number && (removes || c.isLong(cut))
 		if l.Number != head.Base.Number && !due {
 			return nil
 		}
@@ -110,12 +109,14 @@ func (c *collection) replay(ctx context.Context, head *batchlog.Batch) (err erro
 	return c.state.Verify(ctx)
 }
 
+// isLong reports whether the batches from the base up to one are worth a new base.
+func (c *collection) isLong(cut int64) bool {
+	return cut-c.base.Number >= c.bucket.Log.BundleSizes[0]/4+2
+}
+
 // lastOld returns the last batch that may become the base: all up to it are older than the grace
 // period. It returns zero if the log may have no base.
 func (c *collection) lastOld(ctx context.Context, head *batchlog.Batch) (int64, error) {
-	if !c.expiring {
-		return 0, nil
-	}
 	c.listed = make(map[int64]objectstore.ObjectMeta)
 	for meta, err := range c.bucket.Store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix, Offset: string(batchlog.Path(c.sweptBefore))}) {
 		if err != nil {
@@ -124,6 +125,9 @@ func (c *collection) lastOld(ctx context.Context, head *batchlog.Batch) (int64, 
 		if n, ok := batchlog.Number(meta.Path); ok {
 			c.listed[n] = meta
 		}
+	}
+	if !c.expiring {
+		return 0, nil
 	}
 	if c.Grace < 0 {
 		return head.Number, nil

@@ -26,7 +26,11 @@
 //  7. Delete the snapshots and bundles that the base has made useless.
 //  8. If asked to, grow the trim over the old tombstones, and delete them.
 //
-// A log that never forgot has no base and no waste, so only steps 4 and 5 find work.
+// A log that never forgot gets no base and no new packs, unless Merge asks for them.
+//
+// The batches hold the small files, so step 1 downloads those. A GC therefore first plans from the
+// spare snapshot and the batches after it. Any writer could have forged that, so such a plan is
+// carried out only if it removes nothing.
 package collect
 
 import (
@@ -60,6 +64,7 @@ const (
 type Options struct {
 	Grace          time.Duration
 	KeepTombstones time.Duration
+	Merge          bool
 	DryRun         bool
 	Workers        int
 	Repack         Repack
@@ -91,13 +96,23 @@ type Report struct {
 // errOtherGC says that a plan is out of date.
 var errOtherGC = errors.New("another GC came in between")
 
+// errReplay says that a plan from the spare snapshot will not do.
+var errReplay = errors.New("the log must be replayed")
+
 // Run collects, and adds what it does to a report.
 func Run(ctx context.Context, b *bucket.Bucket, options *Options, report *Report) error {
+	attempt := func(maySkip bool) error {
+		c := &collection{Options: options, bucket: b, log: b.NewWriter(options.Now, options.Random), report: report, maySkip: maySkip}
+		return c.run(ctx)
+	}
 	var restarts batchlog.Restarts
 	for {
 		err := b.BesideGC(func() error {
-			c := &collection{Options: options, bucket: b, log: b.NewWriter(options.Now, options.Random), report: report}
-			return c.run(ctx)
+			err := attempt(true)
+			if errors.Is(err, errReplay) {
+				err = attempt(false)
+			}
+			return err
 		})
 		if !errors.Is(err, errOtherGC) {
 			return err
@@ -117,6 +132,8 @@ type collection struct {
 	report *Report
 	time   time.Time         // the store's; zero until it is needed
 	races  batchlog.Restarts // those that its next batch has lost
+	// maySkip lets it skip the batches up to the spare snapshot, and skipped says that it did.
+	maySkip, skipped bool
 
 	// state is that after the last batch read, with the chunks of every state from the base on.
 	state     *bucket.State
@@ -138,7 +155,11 @@ type collection struct {
 
 func (c *collection) run(ctx context.Context) error {
 	defer func() { c.snapshot.Close() }()
-	if err := c.makePlan(ctx); err != nil {
+	err := c.makePlan(ctx)
+	if c.skipped && (err != nil || c.plan != Report{Named: c.plan.Named, Young: c.plan.Young}) {
+		return errReplay
+	}
+	if err != nil {
 		return err
 	}
 	if c.Planned != nil {

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -43,4 +45,66 @@ func (c *collection) writeSpare(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// firstState returns the state from which the log is replayed: the spare's if that may do, or else the trusted base's.
+func (c *collection) firstState(ctx context.Context, head *batchlog.Batch, cut int64) (*bucket.State, error) {
+	if c.maySkip && head.Base == c.trusted && !c.isLong(cut) {
+		s, err := c.spareState(ctx, head)
+		c.skipped = s != nil || err != nil
+		if c.skipped {
+			return s, err
+		}
+	}
+	return c.bucket.StateAt(ctx, c.trusted)
+}
+
+// spareState returns the state in the newest spare, or nil if the batches up to it have more to tell:
+// one of them is missing, or has forgotten.
+func (c *collection) spareState(ctx context.Context, head *batchlog.Batch) (*bucket.State, error) {
+	var spare bucket.Snapshot
+	for _, s := range c.snapshots {
+		if s.Kind == bucket.Spare {
+			spare = s
+		}
+	}
+	if spare.Number <= c.trusted.Number || spare.Number > head.Number {
+		return nil, nil
+	}
+	for n := c.trusted.Number + 1; n <= spare.Number; n++ {
+		if c.listed[n].Size < bucketformat.MinSize {
+			return nil, nil
+		}
+	}
+	forgets, err := c.forgetsAtBase(ctx)
+	if err != nil || forgets != head.After.Forgets {
+		return nil, err
+	}
+	s, err := c.bucket.ReadSnapshot(ctx, spare)
+	if err != nil {
+		return nil, err
+	}
+	own := head
+	if spare.Number < head.Number {
+		if own, err = c.bucket.Log.MustGet(ctx, spare.Number); err != nil {
+			return nil, err
+		}
+	}
+	// If the bucket went back, the spare may be of other batches with the same numbers.
+	last, err := s.Records(ctx, own.After.Transaction-1, own.After.Transaction, 1)
+	if err != nil || s.Position != own.After || len(last) > 0 && bucketformat.RecordSum(last[0].Bytes) != own.Tip.Record {
+		return nil, err
+	}
+	s.Last = own
+	return s, nil
+}
+
+// forgetsAtBase returns how many forgets the trusted base has seen. Its snapshot must be whole, since a clone begins with it.
+func (c *collection) forgetsAtBase(ctx context.Context) (int64, error) {
+	s, err := c.bucket.StateAt(ctx, c.trusted)
+	if err != nil {
+		return 0, err
+	}
+	defer s.DropRows()
+	return s.Position.Forgets, nil
 }

@@ -141,8 +141,8 @@ func (c *comparison) firstBatch(ctx context.Context, holds func(end replica.Posi
 // isAtBatch finds out whether a batch before the head ended in the file's state.
 func (c *comparison) isAtBatch(ctx context.Context, r *Relation) (bool, error) {
 	if c.local == (replica.Position{}) {
-		// Taking the state spares a new file the chunks that were forgotten.
-		r.Order, r.Reload = Behind, c.head.After.Forgets > 0 || c.head.Base.Number > 0
+		// Taking the state spares a new file the chunks that were forgotten, and the packs that were merged.
+		r.Order, r.Reload = Behind, c.head.After.Forgets > 0 || c.head.Expiring
 		return true, nil
 	}
 	if !c.head.After.Reaches(c.local) || c.head.After == c.local {
