@@ -120,26 +120,38 @@ func (db *DB) Patch(entity int64, patch *Document, expectedRevision int64) (*Doc
 
 // PatchContext is Patch with a context: StatusCanceled when it ends first.
 func (db *DB) PatchContext(ctx context.Context, entity int64, patch *Document, expectedRevision int64) (*Document, error) {
-	return db.Tree().WithContext(ctx).patch(commit.Target{Entity: entity}, checkWrite(entity, expectedRevision), patch, expectedRevision)
+	edit := commit.Edit{At: commit.Target{Entity: entity}, Expected: expectedRevision}
+	return db.Tree().WithContext(ctx).patch(edit, checkWrite(entity, expectedRevision), patch)
+}
+
+// PatchOptions are the options of [Tree.Patch]. A nil pointer means the zero value.
+type PatchOptions struct {
+	// ExpectedRevision and ExpectedEntity are as in [PutOptions].
+	ExpectedRevision, ExpectedEntity int64
 }
 
 // Patch is [DB.Patch] of the node that has a path at the commit. It also returns the errors of [Tree.Stat].
-func (v Tree) Patch(path string, patch *Document, expectedRevision int64) (*Document, error) {
+func (v Tree) Patch(path string, patch *Document, options *PatchOptions) (*Document, error) {
 	if err := v.writable(); err != nil {
 		return nil, withOp(opPatch, err)
 	}
-	at, err := splitTarget(path, expectedRevision, "patched")
-	return v.patch(at, err, patch, expectedRevision)
+	o := orZero(options)
+	at, err := splitTarget(path, o.ExpectedRevision, "patched")
+	if o.ExpectedEntity != 0 && o.ExpectedRevision == 0 {
+		err = entityWithoutRevision()
+	}
+	return v.patch(commit.Edit{At: at, Expected: o.ExpectedRevision, ExpectedEntity: o.ExpectedEntity}, err, patch)
 }
 
-// patch commits a patch. badTarget is the error of the target's arguments.
-func (v Tree) patch(at commit.Target, badTarget error, patch *Document, expectedRevision int64) (*Document, error) {
+// patch commits a patch of what an edit names and expects. badEdit is the error of those arguments.
+func (v Tree) patch(edit commit.Edit, badEdit error, patch *Document) (*Document, error) {
 	_, closed := patch.value()
 	changes, err := v.db.patchChanges(patch)
-	if err := cmp.Or(closed, badTarget, err, v.db.writable()); err != nil {
+	if err := cmp.Or(closed, badEdit, err, v.db.writable()); err != nil {
 		return nil, withOp(opPatch, err)
 	}
-	change := changeOf(commit.Edit{Verb: commit.Patch, At: at, Expected: expectedRevision, Changes: changes})
+	edit.Verb, edit.Changes = commit.Patch, changes
+	change := changeOf(edit)
 	change.Describe = true
 	r, err := v.apply(change)
 	var written []dust.Member

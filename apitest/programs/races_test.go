@@ -58,7 +58,7 @@ func TestACallByPathNeverMissesAFileThatIsAlwaysThere(t *testing.T) {
 		"read dir":   func() error { return errorOf(fs.ReadDir(tree.FS(), "d")) },
 		"walk":       func() error { return drain(tree.Walk(0)) },
 		"attributes": func() error { return errorOf(tree.PathAttributes("/d/f")) },
-		"patch":      func() error { return errorOf(tree.Patch("/d/f", patch, 0)) },
+		"patch":      func() error { return errorOf(tree.Patch("/d/f", patch, nil)) },
 		"batch": func() error {
 			return errorOf(tree.Transact(func(b *stardust.Batch) error { return errorOf(b.ReadFile("/d/f")) }))
 		},

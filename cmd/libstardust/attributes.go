@@ -5,6 +5,8 @@ package main
 // #include "cgo.h"
 import "C"
 
+import "github.com/stardustdb/stardust"
+
 //export stardust_db_attributes
 func stardust_db_attributes(handle C.stardust_db, entity C.int64_t) C.stardust_result {
 	d, err := openDatabase(handle)
@@ -66,5 +68,6 @@ func stardust_db_patch_path(handle C.stardust_db, path *C.stardust_const_char, p
 	if err != nil {
 		return fail(err)
 	}
-	return p.of.run(func() C.stardust_result { return give(p.tree().Patch(p.path, given, int64(expectedRevision))) })
+	options := &stardust.PatchOptions{ExpectedRevision: int64(expectedRevision)}
+	return p.of.run(func() C.stardust_result { return give(p.tree().Patch(p.path, given, options)) })
 }

@@ -180,11 +180,18 @@ func (d *directory) remove(local string, isDirectory bool) syscall.Errno {
 		return syscall.ENOTEMPTY
 	}
 	undo := d.unlinking(&record)
-	remove := func(revision int64) error { return d.view.tree.Remove(record.Entity, revision) }
-	err = d.view.whileNamed(record, remove)
+	remove := func(path string, revision int64) error {
+		return d.view.tree.Delete(path, &stardust.DeleteOptions{ExpectedRevision: revision, ExpectedEntity: record.Entity})
+	}
+	whileNamed := func() error {
+		d.view.renaming.RLock()
+		defer d.view.renaming.RUnlock()
+		return d.view.whileNamed(record, remove)
+	}
+	err = whileNamed()
 	if errnoOf(err) == syscall.ENOSPC && d.view.discard(record.Entity) {
 		// The file's own draft may be what fills the disk.
-		err = d.view.whileNamed(record, remove)
+		err = whileNamed()
 	}
 	if err != nil {
 		undo()
@@ -195,21 +202,44 @@ func (d *directory) remove(local string, isDirectory bool) syscall.Errno {
 	return 0
 }
 
-// whileNamed changes a node unless it has lost its name, which another writer may have done since
-// the lookup. change must expect the revision that it gets.
-func (v *view) whileNamed(record stardust.Record, change func(revision int64) error) error {
+// whileNamed changes a node unless it has lost its path, which another writer may have done since
+// the lookup. change must go by the path, and expect the revision. v.renaming is held.
+func (v *view) whileNamed(record stardust.Record, change func(path string, revision int64) error) error {
+	directory, err := v.pathOf(record.Parent)
+	if err != nil {
+		return err
+	}
+	path := directory + "/" + record.Name
 	for {
-		err := change(record.Revision)
-		e, failed := errors.AsType[*stardust.Error](err)
-		if !failed || e.Code != stardust.CodeStaleRevision {
+		err := change(path, record.Revision)
+		if !isStale(err) {
 			return err
 		}
-		now, gone := v.tree.Lookup(record.Parent, record.Name)
+		now, gone := v.tree.Resolve(path)
 		if gone != nil || now.Entity != record.Entity {
 			return cmp.Or(gone, errConflict)
 		}
 		record = now
 	}
+}
+
+// move gives a node another slot, and has what the mount knows of places follow.
+func (v *view) move(record stardust.Record, to slot, replace bool) error {
+	v.renaming.Lock()
+	defer v.renaming.Unlock()
+	directory, err := v.pathOf(to.parent)
+	if err != nil {
+		return err
+	}
+	target := directory + "/" + to.name
+	return v.whileNamed(record, func(path string, revision int64) error {
+		_, err := v.tree.Rename(path, target, &stardust.RenameOptions{New: !replace, ExpectedRevision: revision})
+		if err == nil {
+			v.followRename(path, target)
+			v.listed.follow(&record, to)
+		}
+		return err
+	})
 }
 
 // gone notes that a node no longer has a name.
@@ -325,11 +355,7 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 	if err == nil && replaced.Entity != record.Entity {
 		undo = to.unlinking(&replaced)
 	}
-	move := func(revision int64) error {
-		_, err := d.view.tree.Move(record.Entity, to.entity, newName, revision, flags&unix.RENAME_NOREPLACE == 0)
-		return err
-	}
-	if err := d.view.whileNamed(record, move); err != nil {
+	if err := d.view.move(record, slot{to.entity, newName}, flags&unix.RENAME_NOREPLACE == 0); err != nil {
 		undo()
 		return errnoOf(err)
 	}

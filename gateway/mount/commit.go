@@ -70,6 +70,7 @@ func (f *file) save(request context.Context) error {
 	defer f.freeze()()
 	if f.who.entity.Load() == 0 {
 		err = f.bear(digest)
+		f.see()
 	} else {
 		err = f.update(digest)
 	}
@@ -221,7 +222,9 @@ func (f *file) release() {
 	unwanted := f.interrupted && f.onlyLengthened()
 	f.mu.RUnlock()
 	if unwanted {
-		f.giveUp()
+		if f.giveUp() {
+			f.view.log.Error("a file keeps its old length, since the commit of the new one was interrupted", "file", f.what())
+		}
 		return
 	}
 	if err == nil {

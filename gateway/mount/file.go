@@ -31,6 +31,8 @@ type file struct {
 	writers atomic.Int32
 	// aside says that its commits go to another name, after a conflict.
 	aside atomic.Bool
+	// path is where the mount saw it when a program last began to change it, or nil.
+	path atomic.Pointer[string]
 	// node is the kernel's, once a program has opened it for writing.
 	node atomic.Pointer[fs.Inode]
 

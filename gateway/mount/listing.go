@@ -117,6 +117,10 @@ func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (
 		return l.directory.Lookup(ctx, name, out)
 	}
 	m := l.view.metaWith(&l.last.Record, &l.last.File)
+	if l.view.live && m.kind() == syscall.S_IFREG {
+		l.view.listed.add(&l.last.Record)
+		out.SetEntryTimeout(listedFor)
+	}
 	return l.view.node(ctx, l.directory.EmbeddedInode(), l.view.identityOf(l.last.Entity), &m, out), 0
 }
 

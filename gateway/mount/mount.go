@@ -87,7 +87,7 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 			DisableSplice:     true,                    // reads are answered from memory
 			Logger:            slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		},
-		// No EntryTimeout: another writer may move a node, and a path must not follow it.
+		// No EntryTimeout: see places.go.
 		AttrTimeout: &second, NullPermissions: true,
 		UID: s.uid, GID: s.gid,
 		RootStableAttr: &fs.StableAttr{Ino: number(0, 0)},
@@ -163,6 +163,10 @@ type shared struct {
 	times   committed.Times
 	changes atomic.Int64 // commits of this mount
 	empty   atomic.Pointer[stardust.Digest]
+
+	// renaming is held by a rename, and shared by all that go by a node's path. It is taken after a file's mu.
+	renaming sync.RWMutex
+	listed   listedNames
 
 	mu       sync.Mutex
 	files    map[int64]*file // open or not committed, by entity and by number, of the latest state

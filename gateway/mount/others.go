@@ -3,9 +3,12 @@
 package mount
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"math"
+	"path"
 	"strings"
 	"syscall"
 
@@ -105,18 +108,24 @@ func (f *file) outcome(err error) syscall.Errno {
 // update commits the changes of a file that the database has; digest is nil if its content is
 // not among them. The caller holds f.mu.
 func (f *file) update(digest *stardust.Digest) error {
-	entity, next := f.who.entity.Load(), f.pending
-	next.digest = digest
+	f.view.renaming.RLock()
+	defer f.view.renaming.RUnlock()
+	entity := f.who.entity.Load()
 	for {
-		record, err := f.view.tree.Get(entity)
-		if err == nil {
-			if digest != nil && !f.emptied && record.Digest != f.meta.digest && record.Digest != *digest {
-				return f.keepAside(digest, record.Parent, record.Name)
-			}
-			next.expected = record.Revision
-			err = f.view.apply(entity, &next)
+		record, errRecord := f.view.tree.Get(entity)
+		now, errPath := f.view.pathOf(entity)
+		seen := f.path.Load()
+		err := cmp.Or(errRecord, errPath)
+		switch {
+		case err != nil:
+		case seen != nil && *seen != now:
+			return f.commitWhereSeen(digest, *seen)
+		case digest != nil && !f.emptied && record.Digest != f.meta.digest && record.Digest != *digest:
+			return f.keepAside(digest, record.Parent, record.Name)
+		default:
+			err = f.patchAt(now, &record, digest)
 		}
-		if refused, ok := errors.AsType[*stardust.Error](err); ok && refused.Code == stardust.CodeStaleRevision {
+		if isStale(err) {
 			continue
 		}
 		switch {
@@ -131,6 +140,51 @@ func (f *file) update(digest *stardust.Digest) error {
 		return f.keepAside(digest, last.Record.Parent, last.Record.Name)
 	}
 }
+
+func isStale(err error) bool {
+	refused, ok := errors.AsType[*stardust.Error](err)
+	return ok && refused.Code == stardust.CodeStaleRevision
+}
+
+// patchAt commits the file's changes if a path still has its record. The caller holds f.mu.
+func (f *file) patchAt(at string, record *stardust.Record, digest *stardust.Digest) error {
+	next := f.pending
+	next.digest = digest
+	patch, err := next.patch()
+	if err == nil {
+		_, err = f.view.tree.Patch(at, patch, &stardust.PatchOptions{ExpectedRevision: record.Revision, ExpectedEntity: record.Entity})
+	}
+	f.view.changes.Add(1)
+	return err
+}
+
+// commitWhereSeen is update for a file that another writer has moved away from a path. What was written
+// anew takes that path, as if it had been opened after the move. The caller holds f.mu.
+func (f *file) commitWhereSeen(digest *stardust.Digest, seen string) error {
+	if digest == nil {
+		return nil // as for a file that is gone
+	}
+	directory, _ := f.view.tree.Resolve(path.Dir(seen))
+	if directory.Kind != stardust.KindDirectory {
+		return f.keepAside(digest, goneDirectory, path.Base(seen))
+	}
+	if !f.emptied {
+		return f.keepAside(digest, directory.Entity, path.Base(seen))
+	}
+	made, err := f.view.tree.PutPublished(seen, *digest, &stardust.PutOptions{File: f.meta.kept()})
+	f.view.changes.Add(1)
+	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) {
+		return f.keepAside(digest, directory.Entity, path.Base(seen))
+	}
+	if err == nil {
+		f.detach()
+		f.who.entity.Store(made.Entity)
+	}
+	return err
+}
+
+// goneDirectory is an entity that no node has.
+const goneDirectory = math.MaxInt64
 
 // keepAside commits a file under a new name beside the one that it lost, or in the root if the
 // directory is gone, and returns errConflict. Its later writes go there. The caller holds f.mu.
@@ -156,5 +210,6 @@ func (f *file) keepAside(digest *stardust.Digest, parent int64, name string) err
 	f.detach()
 	f.aside.Store(true)
 	f.who.entity.Store(made[0].Entity)
+	f.path.Store(nil)
 	return errConflict
 }

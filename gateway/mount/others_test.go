@@ -105,6 +105,50 @@ func TestAWriteDoesNotReachWhatAnotherWriterMovedAway(t *testing.T) {
 	}
 }
 
+func TestAWriteDoesNotReachAListedFileThatAnotherWriterMovedAway(t *testing.T) {
+	for _, change := range []string{"printf mine >report", "printf mine >>report", "truncate -s 0 report", "chmod 600 report"} {
+		f := mounted(t, nil)
+		f.put("report", "precious")
+		finish := f.hold("sh", "ls -l >/dev/null; echo; read line; ls -l >/dev/null; "+change+" 2>/dev/null || true; stat -c %a old")
+		_, err := f.db.Tree().Rename("report", "old", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if mode, kept := finish(), f.content("old"); kept != "precious" || strings.TrimSpace(mode) != "644" {
+			t.Errorf("after %s, the moved file has %q and the mode %s", change, kept, mode)
+		}
+	}
+}
+
+func TestAnOpenFileIsCommittedWhereTheMountSawIt(t *testing.T) {
+	for moved, kept := range map[string]string{"d/report": "old", "d": "old/report"} {
+		for open, want := range map[string]string{">": "mine", ">>": "fresh"} {
+			f := mounted(t, nil)
+			f.put("d/report", "precious")
+			finish := f.hold("sh", "exec 3"+open+"d/report; echo; read line; printf mine >&3; exec 3>&-")
+			_, err := f.db.Tree().Rename(moved, "old", nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			f.put("d/report", "fresh")
+			finish()
+			aside := f.sh("cat d/report.conflict-* 2>/dev/null || true")
+			if f.content(kept) != "precious" || f.content("d/report") != want || (aside == "preciousmine") != (open == ">>") {
+				t.Errorf("%s, %s: kept %q, wrote %q, set aside %q", moved, open, f.content(kept), f.content("d/report"), aside)
+			}
+		}
+	}
+}
+
+func TestAnOpenFileFollowsTheMountsOwnRenames(t *testing.T) {
+	f := mounted(t, nil)
+	f.put("d/log", "one")
+	f.sh("exec 3>>d/log; mv d/log d/log.1; mv d e; printf two >&3; exec 3>&-")
+	if got := f.content("e/log.1"); got != "onetwo" {
+		t.Errorf("it has %q", got)
+	}
+}
+
 func TestAnOpenFileThatAnotherWriterRemovedDoesNotHideItsSuccessor(t *testing.T) {
 	f := mounted(t, nil)
 	f.put("log", "one")

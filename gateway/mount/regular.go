@@ -17,7 +17,7 @@ type regular struct {
 	fs.Inode
 	view *view
 	who  *identity
-	// refused has the threads whose open is being repeated.
+	// refused has the threads whose request is being repeated.
 	refused sync.Map
 }
 
@@ -59,15 +59,17 @@ func (r *regular) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32
 	if err != nil {
 		return nil, 0, errnoOf(err)
 	}
-	if _, again := r.refused.LoadAndDelete(threadOf(ctx)); f.isNew() && !empties {
-		// The kernel would cut the content at the old size. Reads heed a notice, but sendfile
-		// needs another lookup, which the kernel makes only once.
+	// The kernel would cut new content at the old size. Reads heed a notice, but sendfile needs another lookup.
+	isNew := f.isNew() && !empties
+	if isNew {
 		_ = r.NotifyContent(-1, 0)
-		if !again {
-			r.refused.Store(threadOf(ctx), true)
-			f.leave()
-			return nil, 0, syscall.ESTALE
-		}
+	}
+	if r.lookAgain(ctx, isNew) {
+		f.leave()
+		return nil, 0, syscall.ESTALE
+	}
+	if !reads || empties {
+		f.see()
 	}
 	if empties {
 		err := f.truncate(ctx, 0)
@@ -87,6 +89,17 @@ func (r *regular) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32
 		how |= fuse.FOPEN_NOFLUSH // there is nothing to commit
 	}
 	return newHandle(f, r.EmbeddedInode(), flags), how, 0
+}
+
+// lookAgain reports whether a request by path is to fail with ESTALE, because it must or because the path may
+// lead elsewhere by now. The kernel then looks the path up and repeats the request, but only once.
+func (r *regular) lookAgain(ctx context.Context, must bool) bool {
+	_, repeated := r.refused.LoadAndDelete(threadOf(ctx))
+	if repeated || !must && !r.view.misleads(r.who.entity.Load()) {
+		return false
+	}
+	r.refused.Store(threadOf(ctx), true)
+	return true
 }
 
 // Read implements fs.NodeReader.
@@ -167,11 +180,17 @@ func (r *regular) Setattr(ctx context.Context, h fs.FileHandle, in *fuse.SetAttr
 	if opened, ok := h.(*handle); ok {
 		f = opened.file
 	} else {
+		if r.lookAgain(ctx, false) {
+			return syscall.ESTALE
+		}
 		var err error
 		if f, err = r.view.open(r.who); err != nil {
 			return errnoOf(err)
 		}
 		defer f.leave()
+		if !f.awaitsClose() {
+			f.see()
+		}
 	}
 	if size, ok := in.GetSize(); ok {
 		if err := f.truncate(ctx, int64(size)); err != nil {

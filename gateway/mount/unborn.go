@@ -117,6 +117,7 @@ func (f *file) commitName(request context.Context) error {
 	}
 	defer f.freeze()()
 	if err = f.bear(empty); err == nil || errors.Is(err, errConflict) {
+		f.see()
 		f.meta.digest = *empty
 		f.who.content.Store(empty)
 	}

@@ -237,12 +237,19 @@ type change struct {
 	digest *stardust.Digest
 	mode   *uint32
 	mtime  *time.Time
-	// expected is the revision that the node must have; zero allows any.
-	expected int64
 }
 
-// apply commits a change.
+// apply commits a change of a directory.
 func (v *view) apply(entity int64, c *change) error {
+	patch, err := c.patch()
+	if err == nil {
+		_, err = v.db.Patch(entity, patch, 0)
+	}
+	v.changes.Add(1)
+	return err
+}
+
+func (c *change) patch() (*stardust.Document, error) {
 	members := map[string]any{}
 	if c.mode != nil {
 		members["mode"] = fmt.Sprintf("%04o", *c.mode)
@@ -256,13 +263,7 @@ func (v *view) apply(entity int64, c *change) error {
 	}
 	encoded, err := json.Marshal(patch)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	document, err := stardust.Parse(encoded, stardust.JSON)
-	if err != nil {
-		return err
-	}
-	_, err = v.db.Patch(entity, document, c.expected)
-	v.changes.Add(1)
-	return err
+	return stardust.Parse(encoded, stardust.JSON)
 }
