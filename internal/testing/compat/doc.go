@@ -1,12 +1,12 @@
 // Package compat holds this source to the promises of docs/compatibility.md. It has only
 // tests.
 //
-// Each directory of testdata is the record of one release, made by tools/record-release.sh
-// with that release's own source and program:
+// testdata/releases.txt names the releases in order. Each has a directory with its record, made by
+// tools/record-release.sh with that release's own source and program. A fact stands only under the first release that had it:
 //
 //	exports.txt    what its packages export, one fact a line
 //	program.txt    its commands, flags, JSON members, routes and metrics, likewise
-//	examples/      its runnable examples
+//	examples/      its runnable examples, unless another record has them all
 //	stored.tar.gz  databases, buckets and a mirror's directory that it wrote
 //
 // Every recorded fact must still be true, except those in testdata/collisions.txt.

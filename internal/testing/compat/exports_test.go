@@ -31,12 +31,17 @@ func TestExportsOfEveryReleaseRemain(t *testing.T) {
 func TestExamplesOfEveryReleasePass(t *testing.T) {
 	need.Ask(t, need.Go)
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, release string) {
-		out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-v", "./testdata/"+release+"/examples").CombinedOutput()
+	sets, err := filepath.Glob("testdata/*/examples")
+	must(t, err)
+	if len(sets) == 0 {
+		t.Fatal("no examples are recorded")
+	}
+	for _, set := range sets {
+		out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-v", "./"+set).CombinedOutput()
 		if err != nil || !bytes.Contains(out, []byte("--- PASS: Example ")) {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("%s: %v\n%s", set, err, out)
 		}
-	})
+	}
 }
 
 // exports are the facts about a module's public packages that programs can depend on, in

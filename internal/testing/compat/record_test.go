@@ -23,21 +23,46 @@ func TestRecord(t *testing.T) {
 		"exports.txt": loadExports(t, filepath.Join(*recordIn, "source")).facts,
 		"program.txt": programFacts(t, filepath.Join(*recordIn, "stardust")),
 	} {
+		known := recordedUpTo(t, "", name)
+		maps.DeleteFunc(facts, func(fact string, _ bool) bool { return known[fact] })
 		must(t, os.WriteFile(filepath.Join(*recordIn, "record", name), []byte(facts.String()), 0o666))
 	}
 }
 
-// eachRelease runs a subtest for every recorded release, with its name.
+// releases returns the commits of the releases, the oldest first.
+func releases(t *testing.T) (commits []string) {
+	t.Helper()
+	for _, line := range readLines(t, "testdata/releases.txt") {
+		_, commit, _ := strings.Cut(line, " ")
+		commits = append(commits, commit)
+	}
+	if records, _ := filepath.Glob("testdata/*/exports.txt"); len(records) != len(commits) {
+		t.Fatalf("testdata/releases.txt has %q, but the records are %q", commits, records)
+	}
+	return commits
+}
+
+// eachRelease runs a subtest for every release, with its commit.
 func eachRelease(t *testing.T, test func(t *testing.T, release string)) {
 	t.Helper()
-	records, err := filepath.Glob("testdata/*/exports.txt")
-	if err != nil || len(records) < 2 {
-		t.Fatalf("records: %q, %v", records, err)
-	}
-	for _, record := range records {
-		release := filepath.Base(filepath.Dir(record))
+	for _, release := range releases(t) {
 		t.Run(release, func(t *testing.T) { test(t, release) })
 	}
+}
+
+// recordedUpTo returns the facts in one file of a release's record and of all earlier ones. "" means the latest.
+func recordedUpTo(t *testing.T, last, name string) facts {
+	t.Helper()
+	all := facts{}
+	for _, release := range releases(t) {
+		for _, fact := range readLines(t, filepath.Join("testdata", release, name)) {
+			all.add(fact)
+		}
+		if release == last {
+			break
+		}
+	}
+	return all
 }
 
 // checkRecord reports the facts of a release's record that are not true and not listed as
@@ -45,11 +70,10 @@ func eachRelease(t *testing.T, test func(t *testing.T, release string)) {
 func checkRecord(t *testing.T, release, name string, isTrue func(fact string) bool) {
 	t.Helper()
 	collisions := readLines(t, "testdata/collisions.txt")
-	recorded := readLines(t, filepath.Join("testdata", release, name))
-	if len(recorded) < 100 {
-		t.Fatalf("%s has only %d facts", name, len(recorded))
+	if n := len(recordedUpTo(t, release, name)); n < 100 {
+		t.Fatalf("%s has only %d facts", name, n)
 	}
-	for _, fact := range recorded {
+	for _, fact := range readLines(t, filepath.Join("testdata", release, name)) {
 		switch holds, collides := isTrue(fact), slices.Contains(collisions, release+" "+fact); {
 		case !holds && !collides:
 			t.Errorf("gone or changed: %s", fact)
@@ -63,7 +87,7 @@ func readLines(t *testing.T, path string) []string {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	must(t, err)
-	return strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
+	return strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' })
 }
 
 var must = kit.Must

@@ -28,7 +28,8 @@ func TestWhatEveryReleaseStoredIsReadAndWritten(t *testing.T) {
 		run("file", func(p program) { p.checkDatabase("files.db") })
 		run("backup", func(p program) { p.checkDatabase("backup.db") })
 		run("mirror", program.checkMirror)
-		if !slices.Contains(readLines(t, filepath.Join("testdata", release, "program.txt")), "command push") {
+		offered := recordedUpTo(t, release, "program.txt")
+		if !offered["command push"] {
 			return // it had neither buckets nor encryption
 		}
 		const key = "--passphrase-file=passphrase"
@@ -36,7 +37,7 @@ func TestWhatEveryReleaseStoredIsReadAndWritten(t *testing.T) {
 		run("bucket", func(p program) { p.checkBucket("bucket") })
 		run("encrypted bucket", func(p program) { p.checkBucket("encrypted-bucket", key) })
 		run("lazy clone", program.checkLazyClone)
-		if !slices.Contains(readLines(t, filepath.Join("testdata", release, "program.txt")), "flag forget --save") {
+		if !offered["flag forget --save"] {
 			return // its buckets could not forget
 		}
 		run("file that has forgotten", func(p program) { p.checkForgotten("forgotten.db", "expired-bucket") })
