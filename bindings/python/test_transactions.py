@@ -74,9 +74,9 @@ class Transactions(Case):
             time.sleep(0.5)
             return result
 
-        write_file = c.batch_write_file
+        write_file = c.batch_write_file_if_entity
         for then in lambda _: None, lambda tx: tx.mkdir("/d"), lambda tx: tx.exists("/d"):
-            with mock.patch.object(c, "batch_write_file", write_and_return_late), self.assertRaises(TimeoutError):
+            with mock.patch.object(c, "batch_write_file_if_entity", write_and_return_late), self.assertRaises(TimeoutError):
                 self.db.atomically(lambda tx, then=then: (tx.write_text("/f", "late"), then(tx)), timeout=0.25)
         self.assertEqual(self.db.listdir(), [])
 
@@ -99,21 +99,14 @@ class Transactions(Case):
 
         body = io.BytesIO(b"new")
         self.db.write_text("/f", "old")
-        for edit in copy, lambda tx: tx.write_bytes("/f", body.read()):
+        for edit in copy, lambda tx: tx.write_bytes("/f", body.read()), lambda tx: tx.read_text("/f") and copy(tx):
             body.seek(0)
             self.assertRaisesRegex(ValueError, "'/f' would be empty", self.after_a_conflict, edit)
             self.assertEqual(self.db.read_text("/f"), "old")
 
-    def test_a_second_try_may_empty_a_file_that_it_has_read(self):
-        def read_by_open(tx):
-            with tx.open("/queue") as file:
-                return file.read()
-
-        for read in read_by_open, lambda tx: tx.read_text("/queue"), lambda tx: tx.read_text("queue"):
-            self.db.write_text("/queue", "ab")
-            taken = iter([1, 2])
-            self.after_a_conflict(lambda tx, read=read, taken=taken: tx.write_text("/queue", read(tx)[next(taken):]))
-            self.assertEqual(self.db.read_text("/queue"), "")
+    def test_a_second_try_may_store_a_file_that_is_rightly_empty(self):
+        self.after_a_conflict(lambda tx: tx.write_text("/index", "" if tx.read_text("/rival") else "pending"))
+        self.assertEqual(self.db.read_text("/index"), "")
 
     def test_a_conflict_that_no_writer_has_caused_is_raised_at_once(self):
         calls = []

@@ -164,6 +164,17 @@ func stardust_batch_create_file_if_entity(handle C.stardust_batch, path *C.stard
 	return hand(into, &stream{content: w, of: w.place.of})
 }
 
+//export stardust_batch_write_published
+func stardust_batch_write_published(handle C.stardust_batch, path, digest *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
+	return inBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p place) error {
+		content, err := stardust.ParseDigest(C.GoString(digest))
+		if err != nil {
+			return err
+		}
+		return b.edits.PutPublished(p.path, content, putOptions(flags, expected, entity))
+	})
+}
+
 //export stardust_batch_make_directory
 func stardust_batch_make_directory(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags) C.stardust_result {
 	return inBatch(handle, path, flags, mkdirFlags, func(b *batch, p place) error { return b.edits.Mkdir(p.path, mkdirOptions(flags)) })

@@ -15,9 +15,9 @@ import (
 // job is a call that goes on in the background. C has its handle in place of a result.
 type job struct {
 	entry
+	ended chan struct{}
 
 	mu      sync.Mutex
-	ended   bool
 	dropped bool // nobody will take the outcome
 	outcome C.stardust_result
 }
@@ -34,7 +34,8 @@ func (j *job) discard() {
 func (j *job) end(outcome C.stardust_result) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.ended, j.outcome = true, outcome
+	j.outcome = outcome
+	close(j.ended)
 	if j.dropped {
 		C.stardust_result_release(outcome)
 	}
@@ -46,7 +47,7 @@ func (d *database) run(call func() C.stardust_result) C.stardust_result {
 	if d == nil || !d.background {
 		return call()
 	}
-	j := new(job)
+	j := &job{ended: make(chan struct{})}
 	var handle C.stardust_result
 	if hand(&handle, j) != 0 {
 		return noRoom
@@ -67,16 +68,33 @@ func (d *database) keep(data C.uintptr_t, length C.size_t) ([]byte, error) {
 	return source, err
 }
 
+// await reports whether the job has ended within some time.
+func (j *job) await(limit time.Duration) bool {
+	if limit > 0 {
+		select {
+		case <-j.ended:
+		case <-time.After(limit):
+		}
+	}
+	select {
+	case <-j.ended:
+		return true
+	default:
+		return false
+	}
+}
+
 //export stardust_result_poll
-func stardust_result_poll(handle *C.stardust_result) C.int {
+func stardust_result_poll(handle *C.stardust_result) C.int { return stardust_result_wait(handle, 0) }
+
+//export stardust_result_wait
+func stardust_result_wait(handle *C.stardust_result, milliseconds C.int64_t) C.int {
 	if handle == nil || kindOf(uint64(*handle)) != kindJob {
 		return 1
 	}
 	j, err := get[*job](table, uint64(*handle))
 	if err == nil {
-		j.mu.Lock()
-		defer j.mu.Unlock()
-		if !j.ended {
+		if !j.await(duration(max(milliseconds, 0))) {
 			return 0
 		}
 		_, err = end[*job](table, uint64(*handle))

@@ -26,6 +26,7 @@ func TestLibrary(t *testing.T) {
 	beside("Clang", func(t *testing.T) { l.testSanitized(t, "clang", need.ClangSanitizers) })
 	beside("BindingsRunEveryExample", l.testBindings)
 	beside("EveryLanguageGivesTheSameAnswers", l.testCases)
+	beside("ACallByPathNeverMissesAFileThatIsAlwaysThere", l.testRaces)
 	beside("AProgramWritesBesideOthers", l.testBesideOthers)
 	beside("TheProgramOfTheGuideDoesWhatThePageSays", l.testGuide)
 	beside("HeaderAndExportsAgree", l.testExports)

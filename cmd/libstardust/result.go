@@ -6,6 +6,7 @@ package main
 import "C"
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"unsafe"
@@ -75,12 +76,22 @@ func asError(err error) *stardust.Error {
 		return nil
 	}
 	if e, ok := errors.AsType[*stardust.Error](err); ok {
-		return e
+		return withTimeout(e)
 	}
 	if system.IsFull(err) {
 		return &stardust.Error{Status: stardust.StatusIO, Code: stardust.CodeNoSpace, Err: err}
 	}
 	return &stardust.Error{Status: stardust.StatusIO, Err: err}
+}
+
+// withTimeout gives a code to the error of a call whose milliseconds are over.
+func withTimeout(e *stardust.Error) *stardust.Error {
+	if e.Status != stardust.StatusCanceled || e.Code != "" || !errors.Is(e, context.DeadlineExceeded) {
+		return e
+	}
+	named := *e
+	named.Code = "timed_out"
+	return &named
 }
 
 // errorTexts are the strings of a stardust_error, in C's memory.

@@ -8,8 +8,10 @@ import "C"
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
 )
 
 // snapshot is a view of a database at a revision, which is not forgotten while the handle lives.
@@ -42,6 +44,23 @@ func pinned(view func() (*stardust.Snapshot, error)) (s *stardust.Snapshot, unpi
 //export stardust_db_as_of
 func stardust_db_as_of(handle C.stardust_db, revision C.int64_t, into *C.stardust_snapshot) C.stardust_result {
 	return newSnapshot(handle, into, func(db *stardust.DB) (*stardust.Snapshot, error) { return db.AsOf(int64(revision)) })
+}
+
+//export stardust_db_as_of_name
+func stardust_db_as_of_name(handle C.stardust_db, name *C.stardust_const_char, into *C.stardust_snapshot) C.stardust_result {
+	if name == nil {
+		return fail(isNull("name"))
+	}
+	return newSnapshot(handle, into, func(db *stardust.DB) (s *stardust.Snapshot, err error) {
+		err = db.ReadHistory(context.Background(), func() error {
+			revision, err := history.Resolve(db, C.GoString(name), time.Now())
+			if err == nil {
+				s, err = db.AsOf(revision)
+			}
+			return err
+		})
+		return s, err
+	})
 }
 
 //export stardust_db_snapshot

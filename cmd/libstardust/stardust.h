@@ -537,8 +537,8 @@ stardust_result stardust_batch_backoff(stardust_batch batch, int32_t conflicts, 
  * other writers of this machine then wait until the batch ends, so it meets no conflict
  * from them. Readers go on. cancel may be 0.
  *
- * STARDUST_CANCELED: the milliseconds are over. With 0 it gives up as any write does,
- * with STARDUST_CONFLICT writes_held, after 30 seconds behind one exclusive batch.
+ * STARDUST_CANCELED timed_out: the milliseconds are over. With 0 it gives up as any write
+ * does, with STARDUST_CONFLICT writes_held, after 30 seconds behind one exclusive batch.
  *
  * Until the commit or the release, the calling thread's other writes to the database
  * return STARDUST_INVALID_ARGUMENT. As a job it belongs to no thread.
@@ -564,6 +564,14 @@ stardust_result stardust_db_remove_if_entity(stardust_db db, const char *path, s
 stardust_result stardust_batch_write_file_if_entity(stardust_batch batch, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision, int64_t expected_entity);
 stardust_result stardust_batch_create_file_if_entity(stardust_batch batch, const char *path, stardust_flags flags, int64_t expected_revision, int64_t expected_entity, stardust_stream *stream);
 stardust_result stardust_batch_remove_if_entity(stardust_batch batch, const char *path, stardust_flags flags, int64_t expected_revision, int64_t expected_entity);
+
+/* As stardust_batch_write_file_if_entity, with content that the database or the batch has:
+ * that of a finished upload, or of a file. digest is its 64 hexadecimal digits. The commit
+ * returns STARDUST_NOT_FOUND if there is no such content. */
+stardust_result stardust_batch_write_published(stardust_batch batch, const char *path, const char *digest, stardust_flags flags, int64_t expected_revision, int64_t expected_entity);
+
+/* stardust_db_find_revision and stardust_db_as_of in one call, so that no forget comes between. */
+stardust_result stardust_db_as_of_name(stardust_db db, const char *name, stardust_snapshot *snapshot);
 
 /* As stardust_db_attributes and stardust_db_patch, of the node that has a path at that moment. */
 stardust_result stardust_db_path_attributes(stardust_db db, const char *path);
@@ -597,6 +605,9 @@ stardust_result stardust_db_bind(stardust_db db, stardust_cancel cancel, stardus
  * replaced a job by its result. stardust_result_release ends a job's handle, and
  * lets its call go on. */
 int stardust_result_poll(stardust_result *result);
+
+/* As stardust_result_poll, but waits for the job for at most some milliseconds. Since version 1006. */
+int stardust_result_wait(stardust_result *result, int64_t milliseconds);
 
 /* Returns how many jobs of this process have ended. While that equals seen, it waits
  * for the next, at most for some milliseconds. */

@@ -189,7 +189,7 @@ func (l *line) await(ctx context.Context, w *waiter) error {
 			}
 			present.End()
 		case <-ctx.Done():
-			return l.quit(w, &status.Error{Status: status.Canceled, Message: "it was waiting for another transaction to end", Err: ctx.Err()})
+			return l.quit(w, errWaiting(ctx))
 		case <-l.stop:
 			return l.quit(w, ErrClosed)
 		}
@@ -207,6 +207,10 @@ func (l *line) quit(w *waiter, why error) error {
 	l.waiting = slices.Delete(l.waiting, i, i+1)
 	l.admit(false)
 	return why
+}
+
+func errWaiting(ctx context.Context) error {
+	return &status.Error{Status: status.Canceled, Message: "it was waiting for another transaction to end", Err: ctx.Err()}
 }
 
 func errKeptWaiting() error {

@@ -161,6 +161,10 @@ func (q *Queue) commit(r *request) (int64, error) {
 		return 0, ErrClosed
 	default:
 	}
+	if q.holder != nil && r.Local && r.run == nil { // the write before it may be waiting for its caller's turn
+		q.proposeAll([]*request{r})
+		return r.revision, r.err
+	}
 	select {
 	case q.requests <- r:
 	case <-q.stop:
@@ -173,7 +177,7 @@ func (q *Queue) commit(r *request) (int64, error) {
 	case <-q.done:
 	case <-r.ctx.Done():
 		if !r.decided.Swap(true) {
-			return 0, r.ctx.Err()
+			return 0, errWaiting(r.ctx)
 		}
 	}
 	// From here on the write happens or not, whether ctx ends or not, and the

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,9 +30,9 @@ type guest struct {
 	forgets  atomic.Int32  // under way
 	turns    atomic.Uint64 // counts those that its batches have asked for
 
-	// Of the plan that is running; only the queue's goroutine uses them.
-	turn  *turn
-	write guestWrite
+	planning sync.Mutex // held while a plan runs, which uses these two
+	turn     *turn
+	write    *guestWrite
 }
 
 // Join lets a read-only engine write through the process that holds its file, if that admits a rank. If either of
@@ -149,11 +150,12 @@ func (g *guest) Turn(ctx context.Context, patience time.Duration, local bool, pl
 	request := &message{Op: opTurn, Patience: patience, Local: local, InTurn: turnOf(ctx), Forgets: g.forgets.Load() > 0}
 	err = g.link.use(ctx, func(to *peer) (err error) {
 		for {
-			revision, err = g.takeTurn(ctx, to, request, plan)
+			write := new(guestWrite)
+			revision, err = g.takeTurn(ctx, to, request, write, plan)
 			if !errors.Is(err, errUnsent) {
 				return err
 			}
-			for _, draft := range g.write.Drafts { // between two turns, when nobody waits for it
+			for _, draft := range write.Drafts { // between two turns, when nobody waits for it
 				if err := g.copies.resend(ctx, to, draft); err != nil {
 					return err
 				}
@@ -163,8 +165,8 @@ func (g *guest) Turn(ctx context.Context, patience time.Duration, local bool, pl
 	return revision, err
 }
 
-// takeTurn is Turn with one holder.
-func (g *guest) takeTurn(ctx context.Context, to *peer, request *message, plan func() (*commit.Proposal, error)) (int64, error) {
+// takeTurn is Turn with one holder. The plan fills write.
+func (g *guest) takeTurn(ctx context.Context, to *peer, request *message, write *guestWrite, plan func() (*commit.Proposal, error)) (int64, error) {
 	call, err := to.call(ctx, request)
 	if err != nil {
 		return 0, err
@@ -174,9 +176,11 @@ func (g *guest) takeTurn(ctx context.Context, to *peer, request *message, plan f
 	if err != nil {
 		return 0, err
 	}
-	g.turn, g.write = m.Turn, guestWrite{}
+	g.planning.Lock()
+	g.turn, g.write = m.Turn, write
 	proposal, err := plan()
-	if err == nil && !g.copies.areAt(to, g.write.Drafts) {
+	g.planning.Unlock()
+	if err == nil && !g.copies.areAt(to, write.Drafts) {
 		err = errUnsent
 	}
 	if err != nil {
@@ -187,8 +191,8 @@ func (g *guest) takeTurn(ctx context.Context, to *peer, request *message, plan f
 	if stamped { // to know it again in the log
 		proposal.Time = g.engine.options.Now()
 	}
-	g.write.Proposal = *proposal
-	call.Send(&message{Op: opTurn, Write: &g.write})
+	write.Proposal = *proposal
+	call.Send(&message{Op: opTurn, Write: write})
 	m, err = receive(ctx, call)
 	switch {
 	case g.link.lost(err):

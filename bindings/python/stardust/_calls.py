@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import json
+import math
 import operator
 import os
 from contextlib import contextmanager, suppress
@@ -12,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, Mappi
 
 from ._errors import OK, Error, closed, error_of, invalid
 from ._library import DUST, JSON, CError, c
-from ._types import Bytes, Path, Request
+from ._types import Bytes, Conditions, Path, Request
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -116,6 +117,14 @@ def integer(value: int, name: str, bits: int = 64) -> int:
 
 def expected(revision: int) -> int:
     return integer(revision, "expected_revision")
+
+
+def conditions(revision: int, entity: int) -> Conditions:
+    return expected(revision), integer(entity, "expected_entity")
+
+
+def milliseconds(seconds: float) -> int:
+    return math.ceil(min(seconds * 1000, 1 << 62))
 
 
 def as_bytes(data: Bytes) -> bytes:

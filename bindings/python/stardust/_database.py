@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import math
 import os
+import sys
 import threading
 import warnings
 import weakref
-from ctypes import byref, c_uint64
 from datetime import date, datetime, timedelta, timezone
 from typing import Any, Callable, Mapping, Sequence, TypeVar, cast
 
@@ -15,11 +14,13 @@ from ._calls import (
     ELSEWHERE,
     Owner,
     as_bytes,
+    conditions,
     document,
     done,
     expected,
     integer,
     local_path,
+    milliseconds,
     new_handle,
     number,
     parse,
@@ -28,16 +29,16 @@ from ._calls import (
     tree_path,
     value_of,
 )
-from ._errors import invalid
+from ._errors import Error, invalid
 from ._file import Upload
 from ._library import DIRECTORY, EXCLUSIVE, RECURSIVE, c
 from ._opening import Handle, Opening, close_database, reopening, seconds
 from ._snapshot import Snapshot, is_path
-from ._stream import Stream
+from ._stream import PIECE, Stream
 from ._transaction import Transaction, Writable, atomically, entered
-from ._types import Attributes, Bytes, Erased, Key, News, Node, Path, Place, Report, Request, Revision, Tag, Version
+from ._types import Attributes, Bytes, Conditions, Erased, Key, News, Node, Path, Place, Report, Request, Revision, Tag, Version
 from ._waits import Waits
-from ._watch import Cancel, OnProblem, OnProgress, Watch
+from ._watch import Cancel, OnProblem, OnProgress
 
 _WRITES = "create", "update", "move", "remove"  # operations of the objects plugin
 _NO_PART = "this write would not be part of the open transaction; make it on tx of: with db.transaction() as tx"
@@ -71,7 +72,8 @@ class Database(Writable):
     In another process, after a fork or a pickle, it opens its file again. A pickle has the keys.
 
     A write with an expected_revision raises an Error with the code stale_revision unless its node
-    has that revision. One with exclusive raises FileExistsError unless the name is free.
+    has that revision, and with an expected_entity unless it is also that entity. One with exclusive raises
+    FileExistsError unless the name is free.
     """
 
     _prefix = "db_"
@@ -81,10 +83,10 @@ class Database(Writable):
         passphrase: str | None = None, identities: Sequence[str] | None = None, recipients: Sequence[str] | None = None,
         lock_timeout: float | None = None, shared: bool = False, write_timeout: float | None = None, maintain: bool = False,
     ) -> None:
-        milliseconds = None if lock_timeout is None else timedelta(seconds=lock_timeout) // timedelta(milliseconds=1)
+        patience = None if lock_timeout is None else timedelta(seconds=lock_timeout) // timedelta(milliseconds=1)
         keys = _given(passphrase=passphrase, identities=identities, recipients=recipients)
         more = _given(
-            readOnly=read_only or None, encryption=keys or None, lockTimeout=milliseconds, shared=shared or None,
+            readOnly=read_only or None, encryption=keys or None, lockTimeout=patience, shared=shared or None,
             maintain=maintain or None,
         )
         given = value_of(parse(options or {}))
@@ -135,6 +137,11 @@ class Database(Writable):
                     self._note_writer()
 
     def _writer(self) -> int:
+        self._refuse_own_turn()
+        return self._publisher()
+
+    def _publisher(self) -> int:
+        """Returns the handle for a write that needs no turn."""
         handle = self._live()
         if not self._reads_only or self._opening.options.get("readOnly"):
             return handle
@@ -165,17 +172,30 @@ class Database(Writable):
         with self._waits(handle) as waits:
             return waits.begin(function, *arguments)
 
+    def _long(self, handle: int, function: Callable[..., int], *arguments: object) -> Any:
+        """Makes a call that write_timeout does not end. Its last argument is a cancel handle."""
+        with Waits(handle, None) as waits:
+            return waits.begin(function, *arguments, 0)
+
+    def _after_turns(self, handle: int) -> int:
+        """Returns the handle for a long write, once the transactions before it have ended. write_timeout limits that wait."""
+        try:
+            if self._opening.write_timeout is not None or "gevent" in sys.modules:
+                Transaction(self)._begin_in_turn(None).close()
+        except Error as error:
+            if error.code in ("timed_out", "writes_held"):  # the write reports any other that applies to it
+                raise
+        return handle
+
     def call(self, operation: str, request: Request) -> Any:
         if operation not in _WRITES:
             return super().call(operation, request)
-        returned = c_uint64()
         with document(request) as given:
-            self._write(self._writable_beside(), c.db_call, b"objects", text(operation, "operation"), given, byref(returned))
-        return value_of(returned.value)
+            return self._write(self._writable_beside(), c.db_plugin_call, b"objects", text(operation, "operation"), given)
 
-    def _create_file(self, name: bytes, flags: int, revision: int) -> Upload:
+    def _create_file(self, name: bytes, flags: int, expects: Conditions) -> Upload:
         waits = self._waits(self._writable())
-        upload = Upload(waits.handle(c.db_create_file_if, name, flags, revision), True, self, waits)
+        upload = Upload(waits.handle(c.db_create_file_if_entity, name, flags, *expects), True, self, waits)
         self._uploads.add(upload)
         return upload
 
@@ -184,7 +204,7 @@ class Database(Writable):
             raise invalid(f"a callback can't {action} the database that its call works on")
 
     def close(self) -> None:
-        if self._handle:
+        if self._handle and not sys.is_finalizing():  # gevent's thread-locals are gone by then, and so are all callbacks
             self._outside_callbacks("close")
         super().close()
 
@@ -194,7 +214,7 @@ class Database(Writable):
 
     def upload(self) -> Stream:
         """Begins a payload without a name."""
-        waits = self._waits(self._writer())
+        waits = self._waits(self._publisher())
         return Stream(waits.handle(c.db_plugin_stream_open, b"objects", b"upload", 0), True, self, waits)
 
     def put(self, data: Bytes) -> Report:
@@ -207,19 +227,26 @@ class Database(Writable):
         with tree_path(path) as name:
             return self._write(self._writable(), function, name, *arguments)
 
-    def transaction(self) -> Transaction:
-        """Begins edits that become one revision. Make them on the result: with db.transaction() as tx."""
+    def transaction(self, *, exclusive: bool = False, timeout: float | None = None) -> Transaction:
+        """Begins edits that become one revision. Make them on the result: with db.transaction() as tx.
+
+        An exclusive one waits for its turn, as SQLite's BEGIN IMMEDIATE does. All other writers of this machine then
+        wait until it ends, so it meets no conflict from them. Its caller's own writes outside it raise ValueError,
+        except put and upload. It raises TimeoutError if it has waited for timeout seconds, or else for write_timeout.
+        """
+        if timeout is not None and not exclusive:
+            raise invalid("timeout: only an exclusive transaction waits for its turn")
         self._writable_beside()
-        return Transaction(self)
+        return Transaction(self)._begin_in_turn(seconds(timeout, "timeout")) if exclusive else Transaction(self)._begin()
 
     def atomically(self, function: Callable[[Transaction], _T], *, timeout: float | None = None) -> _T:
         """Calls a function with a transaction, commits that, and returns what the function did.
 
-        If another writer has changed what the transaction read, it pauses and calls the function again.
+        If another writer has changed what the transaction read, it waits for its turn and calls the function again.
         So that must have no other effect than its edits. After timeout seconds it raises the last
         conflict. The timeout also ends a wait, as write_timeout does. Without one, it tries for 30 seconds.
-        A stream that one try has read is empty in the next. So it raises ValueError if a try would store an
-        empty file where an earlier try had content. A try that has read the file may empty it.
+        A stream that one try has read is empty in the next. If a file would then be empty, it raises a
+        ValueError with the code used_up.
         Inside another transaction of this database it raises ValueError, since it would commit by itself.
         """
         self._writable()
@@ -230,30 +257,37 @@ class Database(Writable):
 
     def _writable(self) -> int:
         """Returns the handle for a write, which in the with statement of a transaction would pass for one of its edits."""
+        self._refuse_own_turn()
         if self._entered():
             raise invalid(_NO_PART)
-        return self._writer()
+        return self._publisher()
 
     def _writable_beside(self) -> int:
         """Is _writable for the writes that programs for release 0.5 may make in a with statement. atomically would repeat them."""
+        self._refuse_own_turn()
         inside = self._entered()
-        if any(one._conflicts is not None for one in inside):
+        if any(one._is_repeated for one in inside):
             raise invalid(_NO_PART)
         if inside:
             warnings.warn("this write is no part of the open transaction, and stays if that fails", stacklevel=3)
-        return self._writer()
+        return self._publisher()
 
-    def write_bytes(self, path: Path, data: Bytes, *, expected_revision: int = 0, exclusive: bool = False) -> Node:
+    def write_bytes(
+        self, path: Path, data: Bytes, *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+    ) -> Node:
         """Stores a file, with missing directories, in one commit."""
-        whole = as_bytes(data)
-        return cast(Node, self._at(c.db_write_file_if, path, whole, len(whole), EXCLUSIVE if exclusive else 0, expected(expected_revision)))
+        whole, flags, expects = as_bytes(data), EXCLUSIVE if exclusive else 0, conditions(expected_revision, expected_entity)
+        if len(whole) <= PIECE:
+            return cast(Node, self._at(c.db_write_file_if_entity, path, whole, len(whole), flags, *expects))
+        with tree_path(path) as name:
+            return cast(Node, self._write_in_pieces(name, whole, flags, expects))
 
     def write_text(
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
-        *, expected_revision: int = 0, exclusive: bool = False,
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
     ) -> Node:
         encoded = str.encode(data, encoding or "utf-8", errors or "strict")
-        return self.write_bytes(path, encoded, expected_revision=expected_revision, exclusive=exclusive)
+        return self.write_bytes(path, encoded, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive)
 
     def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> Node:
         return cast(Node, self._at(c.db_make_directory, path, (RECURSIVE if parents else 0) | (0 if exist_ok else EXCLUSIVE)))
@@ -266,16 +300,16 @@ class Database(Writable):
         with tree_path(target) as name:
             return cast(Node, self._at(c.db_move_if, source, name, EXCLUSIVE if exclusive else 0, expected(expected_revision)))
 
-    def remove(self, path: Path, *, expected_revision: int = 0) -> None:
+    def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
         """Removes a file. History keeps it."""
-        self._at(c.db_remove_if, path, 0, expected(expected_revision))
+        self._at(c.db_remove_if_entity, path, 0, *conditions(expected_revision, expected_entity))
 
-    def rmdir(self, path: Path, *, expected_revision: int = 0) -> None:
-        self._at(c.db_remove_if, path, DIRECTORY, expected(expected_revision))
+    def rmdir(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
+        self._at(c.db_remove_if_entity, path, DIRECTORY, *conditions(expected_revision, expected_entity))
 
-    def rmtree(self, path: Path, *, expected_revision: int = 0) -> None:
+    def rmtree(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
         """Removes a directory and all that is in it, in one commit."""
-        self._at(c.db_remove_if, path, DIRECTORY | RECURSIVE, expected(expected_revision))
+        self._at(c.db_remove_if_entity, path, DIRECTORY | RECURSIVE, *conditions(expected_revision, expected_entity))
 
     def patch(self, path: Place, patch: Mapping[str, Any] | str, expected_revision: int = 0) -> Attributes:
         """Changes a node's attributes by a merge patch (RFC 7396) in one commit, and returns them all.
@@ -284,6 +318,8 @@ class Database(Writable):
         With an expected_revision, the patch is refused unless the node still has that revision.
         """
         with patch_document(patch) as given:
+            if is_path(path):
+                return cast(Attributes, self._at(c.db_patch_path, cast(Path, path), given, expected(expected_revision)))
             return cast(Attributes, self._write(self._writable(), c.db_patch, self._entity(path), given, expected(expected_revision)))
 
     def history(self, path: Path) -> list[Version]:
@@ -298,9 +334,9 @@ class Database(Writable):
         An Error with the code forgotten says that changes were missed, since their revisions are gone.
         """
         limit = seconds(timeout, "timeout")
-        milliseconds = -1 if limit is None else math.ceil(min(limit * 1000, 1 << 62))
+        wait = -1 if limit is None else milliseconds(limit)
         with tree_path(path) as name:
-            return cast(News, Watch().run_cancelable(c.db_changes, self._live(), name, self._revision(after), milliseconds))
+            return cast(News, self._long(self._live(), c.db_changes, name, self._revision(after), wait))
 
     def forget(
         self, *, keep_last: int = 0, keep_hourly: int = 0, keep_daily: int = 0, keep_weekly: int = 0,
@@ -317,7 +353,8 @@ class Database(Writable):
             unnamed=unnamed, dryRun=dry_run, endSeries=[end_series] if isinstance(end_series, str) else end_series,
         )
         with document(options) as given:
-            return cast(Report, Watch().run_cancelable(c.db_forget, self._writer(), given))
+            handle = self._publisher() if dry_run else self._after_turns(self._writer())
+            return cast(Report, self._long(handle, c.db_forget, given))
 
     def set_retention(
         self, *, keep_last: int = 0, keep_hourly: int = 0, keep_daily: int = 0, keep_weekly: int = 0,
@@ -349,12 +386,12 @@ class Database(Writable):
         revision has raises nothing, and what an expiry or an earlier erase has left is still erased.
         """
         with tree_path(path) as name, document({"ifExists": missing_ok, "dryRun": dry_run}) as given:
-            handle = self._live() if dry_run else self._writable()
-            return cast(Erased, Watch().run_cancelable(c.db_erase, handle, name, given))
+            handle = self._live() if dry_run else self._after_turns(self._writable())
+            return cast(Erased, self._long(handle, c.db_erase, name, given))
 
     def compact(self) -> Report:
         """Gives free space back to the file system."""
-        return cast(Report, Watch().run_cancelable(c.db_compact, self._writer()))
+        return cast(Report, self._long(self._after_turns(self._writer()), c.db_compact))
 
     def keys(self) -> list[Key]:
         """Returns the keys that open the file; a plain one has none."""
@@ -384,21 +421,18 @@ class Database(Writable):
 
         A time is a datetime, a date or text such as "2 days ago". Without a zone it is local.
         """
-        return Snapshot(new_handle(c.db_as_of, self._live(), self._revision(revision)), self)
+        name = _name_of(revision)
+        return Snapshot(new_handle(c.db_as_of if isinstance(name, int) else c.db_as_of_name, self._live(), name), self)
 
     def _revision(self, revision: Revision) -> int:
-        if isinstance(revision, datetime):
-            exact = revision.astimezone(timezone.utc).replace(tzinfo=None).isoformat(timespec="microseconds")
-            revision = exact + "999Z"  # the end of that microsecond: commits have nanoseconds
-        elif isinstance(revision, date):
-            revision = revision.isoformat()
-        if isinstance(revision, str):
-            return number(c.db_find_revision, self._live(), text(revision, "revision"))
-        return integer(revision, "revision")
+        name = _name_of(revision)
+        return name if isinstance(name, int) else number(c.db_find_revision, self._live(), name)
 
     def set_tag(self, name: str, revision: Revision = "latest") -> None:
         """Names a revision, which forget then keeps. A tag that exists is moved."""
-        self._write(self._writable_beside(), c.db_set_tag, text(name, "name"), self._revision(revision))
+        handle = self._writable_beside()
+        with self.as_of(revision) as kept:  # until the tag keeps it
+            self._write(handle, c.db_set_tag, text(name, "name"), kept.revision())
 
     def remove_tag(self, name: str) -> None:
         self._write(self._writable_beside(), c.db_remove_tag, text(name, "name"))
@@ -429,14 +463,25 @@ class Database(Writable):
         source = local_path(path)
         watch = self._watch(progress, problem, cancel)
         with document(options) as given:
+            handle = self._after_turns(self._writable_beside())
             if is_path(into):
                 target = text(os.fspath(cast(Path, into)), "into")
-                return cast(Report, watch.run(c.db_import_path, self._writable_beside(), source, target, given))
-            return cast(Report, watch.run(c.db_import, self._writable_beside(), source, integer(cast(int, into), "into"), given))
+                return cast(Report, watch.run(c.db_import_path, handle, source, target, given))
+            return cast(Report, watch.run(c.db_import, handle, source, integer(cast(int, into), "into"), given))
 
 
 def _given(**members: object) -> dict[str, object]:
     return {name: value for name, value in members.items() if value is not None}
+
+
+def _name_of(revision: Revision) -> int | bytes:
+    """Returns a revision's number, or its name as a C string."""
+    if isinstance(revision, datetime):
+        exact = revision.astimezone(timezone.utc).replace(tzinfo=None).isoformat(timespec="microseconds")
+        revision = exact + "999Z"  # the end of that microsecond: commits have nanoseconds
+    elif isinstance(revision, date):
+        revision = revision.isoformat()
+    return text(revision, "revision") if isinstance(revision, str) else integer(revision, "revision")
 
 
 def _duration(length: timedelta | str | None) -> str | None:

@@ -122,8 +122,10 @@ def closed(message: str) -> Error:
     return _restore(CLOSED, "", "", "closed: " + message)
 
 
-def timed_out() -> Error:
-    return _restore(CANCELED, "timed_out", "", "canceled (timed_out): the write was not made in time, and has changed nothing")
+def timed_out(cause: Error | None = None) -> Error:
+    """Returns the error of a write whose time is over. cause is what the library has said when it was canceled."""
+    message = "canceled (timed_out): the write was not made in time, and has changed nothing"
+    return _restore(CANCELED, "timed_out", "", f"{message} ({cause})" if cause else message)
 
 
 def read_only(message: str) -> Error:

@@ -16,11 +16,11 @@ import warnings
 from collections import UserString
 from typing import IO, Any, Callable, cast
 
-from ._calls import expected, new_handle, tree_path
+from ._calls import new_handle, tree_path
 from ._errors import DataDroppedWarning, invalid, read_only
 from ._library import APPEND, EXCLUSIVE, SHARED
 from ._stream import Stream
-from ._types import Path
+from ._types import Conditions, Path
 from ._view import Reader
 
 _BUFFER = 128 << 10  # bytes; a call of the library costs as much as copying some thousands
@@ -50,6 +50,7 @@ class _File(Stream):
 class Upload(_File):
     """The raw file beneath one that is written."""
 
+    _source: Opener
     is_text = False
     worth_a_warning = True
     opened_at = ("", 0)  # the program's file and line
@@ -57,6 +58,7 @@ class Upload(_File):
     def close(self) -> None:
         try:
             if self._held[0]:  # one of the parent of a fork raises
+                self._source._refuse_own_turn()
                 self.finish()
         finally:
             self.discard()
@@ -210,13 +212,24 @@ class Text(io.TextIOWrapper):
 class Opener(Reader):
     """What open_file needs. One that can be written to overrides _create_file."""
 
-    def _create_file(self, name: bytes, flags: int, revision: int) -> Upload:
+    def _create_file(self, name: bytes, flags: int, expects: Conditions) -> Upload:
         raise read_only("a snapshot cannot be written to")
+
+    def _refuse_own_turn(self) -> None:
+        """Raises if the end of a file would wait for its caller's exclusive transaction."""
+
+    def _write_in_pieces(self, name: bytes, data: bytes, flags: int, expects: Conditions) -> Any:
+        upload = self._create_file(name, flags, expects)
+        try:
+            upload.write(data)
+            return upload.finish()
+        finally:
+            upload.discard()
 
 
 def open_file(
     view: Opener, path: Path, mode: str, buffering: int, encoding: str | None, errors: str | None, newline: str | None,
-    after_close: Callable[[], None] | None = None, expected_revision: int = 0,
+    after_close: Callable[[], None] | None = None, expects: Conditions = (0, 0),
 ) -> IO[Any]:
     """Opens a file as the built-in open does. after_close is called when the file has ended, in whatever way."""
     if not re.fullmatch(r"\+?[bt]?[rwxa]", "".join(sorted(mode, key="+btrwxa".find))):
@@ -233,15 +246,15 @@ def open_file(
     raw: _File
     if "+" in mode:
         content = _content(view, path, letter)
-        raw = _upload(view, path, letter, expected_revision)
+        raw = _upload(view, path, letter, expects)
         binary = _Draft(content, raw, letter)
     elif letter == "r":
-        if expected_revision:
+        if any(expects):
             raise invalid("expected_revision is for a file that is written")
         raw = _reader(view, path)
         binary = io.BufferedReader(raw, size)
     else:
-        raw = _upload(view, path, letter, expected_revision)
+        raw = _upload(view, path, letter, expects)
         raw.is_text = is_text
         binary = _Writer(raw, size)
     raw.after_close = after_close
@@ -253,10 +266,12 @@ def open_file(
 
 
 def _content(view: Reader, path: Path, letter: str) -> bytes:
-    if letter == "r" or letter == "a" and view.exists(path):
-        with _reader(view, path) as reader:
-            return reader.readall()
-    return b""
+    try:
+        return view.read_bytes(path) if letter in "ra" else b""
+    except FileNotFoundError:
+        if letter == "r":
+            raise
+        return b""
 
 
 def _reader(view: Reader, path: Path) -> _File:
@@ -266,9 +281,9 @@ def _reader(view: Reader, path: Path) -> _File:
     return reader
 
 
-def _upload(view: Opener, path: Path, letter: str, revision: int) -> Upload:
+def _upload(view: Opener, path: Path, letter: str, expects: Conditions) -> Upload:
     with tree_path(path) as name:
-        upload = view._create_file(name, _FLAGS[letter], expected(revision))
+        upload = view._create_file(name, _FLAGS[letter], expects)
     upload.name = _Name(os.fsdecode(path))
     upload.opened_at = _caller()
     return upload

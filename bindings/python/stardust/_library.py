@@ -12,7 +12,7 @@ from ctypes import POINTER, c_char_p, c_int, c_int32, c_int64, c_size_t, c_uint3
 from typing import Any, Callable
 
 DUST, JSON = 0, 1
-EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS = 1, 2, 4, 8, 16, 32
+EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS, BACKGROUND = 1, 2, 4, 8, 16, 32, 64
 _RTLD_DI_LINKMAP, _MFD_CLOEXEC = 2, 1
 _NAME = {"win32": "stardust.dll", "darwin": "libstardust.1.dylib"}.get(sys.platform, "libstardust.so.1")
 
@@ -50,6 +50,7 @@ def _prototypes() -> dict[str, list[Any]]:
         "result_error": [status, result, POINTER(CError)],
         "result_take_document": [handle, result],
         "result_release": [status, result],
+        "result_wait": [c_int, out, c_int64],
         "document_parse": [result, text, c_size_t, c_int32, out],
         "document_text": [result, handle, c_int32, POINTER(c_void_p), POINTER(c_size_t)],
         "document_release": [status, handle],
@@ -58,6 +59,7 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_is_guest": [c_int, handle],
         "db_close": [result, handle],
         "db_call": [result, handle, text, text, handle, out],
+        "db_plugin_call": [result, handle, text, text, handle],
         "db_plugin_stream_open": [result, handle, text, text, handle, out],
         "db_info": [result, handle],
         "db_hold_writes": [result, handle, handle, out],
@@ -66,23 +68,26 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_check": [result, handle, watch],
         "db_import": [result, handle, text, c_int64, handle, watch],
         "db_import_path": [result, handle, text, text, handle, watch],
-        "db_export": [result, handle, c_int64, text, handle, watch],
-        "db_resolve": [result, handle, text, POINTER(c_int64)],
         "db_stat": [result, handle, text],
         "db_list": [result, handle, text, text, c_size_t],
         "db_open_file": [result, handle, text, out],
         "db_read_file": [result, handle, text, c_void_p, c_size_t, c_void_p],
-        "db_create_file_if": [result, handle, text, flags, c_int64, out],
-        "db_write_file_if": [result, handle, text, c_void_p, c_size_t, flags, c_int64],
+        "db_create_file_if_entity": [result, handle, text, flags, c_int64, c_int64, out],
+        "db_write_file_if_entity": [result, handle, text, c_void_p, c_size_t, flags, c_int64, c_int64],
         "db_make_directory": [result, handle, text, flags],
         "db_move_if": [result, handle, text, text, flags, c_int64],
-        "db_remove_if": [result, handle, text, flags, c_int64],
+        "db_remove_if_entity": [result, handle, text, flags, c_int64, c_int64],
         "db_batch": [result, handle, handle, out],
-        "batch_write_file": [result, handle, text, c_void_p, c_size_t, flags, c_int64],
-        "batch_create_file": [result, handle, text, flags, c_int64, out],
+        "db_batch_exclusive": [result, handle, handle, c_int64, out],
+        "db_retry": [result, handle, c_int64, out],
+        "retry_next": [result, handle, out],
+        "retry_release": [status, handle],
+        "batch_write_file_if_entity": [result, handle, text, c_void_p, c_size_t, flags, c_int64, c_int64],
+        "batch_create_file_if_entity": [result, handle, text, flags, c_int64, c_int64, out],
+        "batch_write_published": [result, handle, text, text, flags, c_int64, c_int64],
         "batch_make_directory": [result, handle, text, flags],
         "batch_move": [result, handle, text, text, flags, c_int64],
-        "batch_remove": [result, handle, text, flags, c_int64],
+        "batch_remove_if_entity": [result, handle, text, flags, c_int64, c_int64],
         "batch_patch": [result, handle, text, handle, c_int64],
         "batch_require": [result, handle, text, c_int64],
         "batch_require_free": [result, handle, text],
@@ -91,11 +96,12 @@ def _prototypes() -> dict[str, list[Any]]:
         "batch_list": [result, handle, text],
         "batch_open_file": [result, handle, text, out],
         "batch_read_file": [result, handle, text, c_void_p, c_size_t, c_void_p],
-        "batch_backoff": [result, handle, c_int32, POINTER(c_int64)],
         "batch_commit": [result, handle, POINTER(c_int64)],
         "batch_release": [status, handle],
         "db_attributes": [result, handle, c_int64],
+        "db_path_attributes": [result, handle, text],
         "db_patch": [result, handle, c_int64, handle, c_int64],
+        "db_patch_path": [result, handle, text, handle, c_int64],
         "db_find_revision": [result, handle, text, POINTER(c_int64)],
         "db_set_tag": [result, handle, text, c_int64],
         "db_remove_tag": [result, handle, text],
@@ -114,12 +120,14 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_add_recipient": [result, handle, text],
         "db_remove_key": [result, handle, c_int32],
         "db_as_of": [result, handle, c_int64, out],
+        "db_as_of_name": [result, handle, text, out],
         "db_snapshot": [result, handle, out],
         "snapshot_revision": [result, handle, POINTER(c_int64)],
         "snapshot_call": [result, handle, text, text, handle, out],
         "snapshot_export": [result, handle, c_int64, text, handle, watch],
         "snapshot_resolve": [result, handle, text, POINTER(c_int64)],
         "snapshot_attributes": [result, handle, c_int64],
+        "snapshot_path_attributes": [result, handle, text],
         "snapshot_stat": [result, handle, text],
         "snapshot_list": [result, handle, text, text, c_size_t],
         "snapshot_open_file": [result, handle, text, out],
@@ -181,8 +189,8 @@ def _open_copy(file: str | None, forks: int) -> ctypes.CDLL:
 
 def _functions(library: ctypes.CDLL) -> dict[str, Any]:
     version = library.stardust_abi_version()
-    if not 1005 <= version < 2000:
-        raise ImportError(f"libstardust has the interface {version}; this package needs 1005 to 1999")
+    if not 1006 <= version < 2000:
+        raise ImportError(f"libstardust has the interface {version}; this package needs 1006 to 1999")
     functions = {}
     for name, (returns, *takes) in _prototypes().items():
         function = functions[name] = getattr(library, "stardust_" + name)

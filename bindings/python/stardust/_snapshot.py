@@ -7,7 +7,7 @@ import threading
 from contextlib import nullcontext
 from typing import IO, Any, BinaryIO, Callable, ContextManager, Iterator, Literal, Mapping, NoReturn, TextIO, cast, overload
 
-from ._calls import ELSEWHERE, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of
+from ._calls import ELSEWHERE, conditions, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of
 from ._errors import Error, invalid
 from ._file import Opener, open_file
 from ._library import c
@@ -50,10 +50,11 @@ class View(Opener):
         return Watch(counted(progress) if progress else None, counted(problem) if problem else None, cancel)
 
     def _entity(self, place: Place) -> int:
+        """Only a snapshot resolves a path: in a database, it could lead elsewhere by the next call."""
         if not is_path(place):
             return integer(cast(int, place), "entity")
         with tree_path(cast(Path, place)) as name:
-            return number(self._function("resolve"), self._live(), name)
+            return number(c.snapshot_resolve, self._live(), name)
 
     def call(self, operation: str, request: Request) -> Any:
         """Runs an operation of the objects plugin."""
@@ -65,9 +66,9 @@ class View(Opener):
         progress: OnProgress = None, problem: OnProblem = None, cancel: Cancel | None = None,
     ) -> Report:
         """Copies a file or directory, given by its path or entity, to a directory of the operating system."""
-        with document(options) as given:
-            arguments = self._live(), self._entity(entity), local_path(to), given
-            return cast(Report, self._watch(progress, problem, cancel).run(self._function("export"), *arguments))
+        with document(options) as given, self._at_one_revision() as view:
+            arguments = view._live(), view._entity(entity), local_path(to), given
+            return cast(Report, self._watch(progress, problem, cancel).run(c.snapshot_export, *arguments))
 
     @overload
     def open(self, request: Mapping[str, Any]) -> Stream: ...
@@ -75,21 +76,26 @@ class View(Opener):
     @overload
     def open(
         self, request: Path, mode: _TextMode = ..., buffering: int = ...,
-        encoding: str | None = ..., errors: str | None = ..., newline: str | None = ..., *, expected_revision: int = ...,
+        encoding: str | None = ..., errors: str | None = ..., newline: str | None = ...,
+        *, expected_revision: int = ..., expected_entity: int = ...,
     ) -> TextIO: ...
 
     @overload
-    def open(self, request: Path, mode: _BinaryMode, buffering: int = ..., *, expected_revision: int = ...) -> BinaryIO: ...
+    def open(
+        self, request: Path, mode: _BinaryMode, buffering: int = ..., *, expected_revision: int = ..., expected_entity: int = ...,
+    ) -> BinaryIO: ...
 
     @overload
     def open(
         self, request: Path, mode: str, buffering: int = ...,
-        encoding: str | None = ..., errors: str | None = ..., newline: str | None = ..., *, expected_revision: int = ...,
+        encoding: str | None = ..., errors: str | None = ..., newline: str | None = ...,
+        *, expected_revision: int = ..., expected_entity: int = ...,
     ) -> IO[Any]: ...
 
     def open(
         self, request: Any, mode: str | None = None, buffering: int = -1,
-        encoding: str | None = None, errors: str | None = None, newline: str | None = None, *, expected_revision: int = 0,
+        encoding: str | None = None, errors: str | None = None, newline: str | None = None,
+        *, expected_revision: int = 0, expected_entity: int = 0,
     ) -> Any:
         """Opens the file at a path as the built-in open does; text is UTF-8 by default.
 
@@ -102,11 +108,15 @@ class View(Opener):
         """
         if mode is None and _names_payload(request):
             return self._payload(request)
-        return open_file(self, request, "r" if mode is None else mode, buffering, encoding, errors, newline, None, expected_revision)
+        expects = conditions(expected_revision, expected_entity)
+        return open_file(self, request, "r" if mode is None else mode, buffering, encoding, errors, newline, None, expects)
 
     def attributes(self, path: Place) -> Attributes:
         """Returns all attributes of a file or directory, given by its path or entity."""
-        return cast(Attributes, done(self._function("attributes")(self._live(), self._entity(path))))
+        if not is_path(path):
+            return cast(Attributes, done(self._function("attributes")(self._live(), self._entity(path))))
+        with tree_path(cast(Path, path)) as name:
+            return cast(Attributes, done(self._function("path_attributes")(self._live(), name)))
 
     def _list(self, path: Path, after: str, limit: int) -> Iterator[Node]:
         page = self._page(path, after, limit)

@@ -14,6 +14,8 @@ from ._library import c
 from ._types import Report
 from ._waits import Waits
 
+PIECE = 4 << 20  # the most bytes for one job, which copies them
+
 
 class Stream(Owner, io.RawIOBase):
     """An upload, with write and finish, or a reader. An upload that is closed unfinished stores nothing."""
@@ -47,7 +49,9 @@ class Stream(Owner, io.RawIOBase):
 
     def write(self, data: Any) -> int:
         whole = as_bytes(data)
-        self._write(c.stream_write, self._live(), whole, len(whole))
+        for start in range(0, len(whole) or 1, PIECE):
+            piece = whole[start:start + PIECE]
+            self._write(c.stream_write, self._live(), piece, len(piece))
         return len(whole)
 
     def finish(self) -> Report:

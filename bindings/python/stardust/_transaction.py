@@ -4,32 +4,36 @@ from __future__ import annotations
 
 import inspect
 import os
-import time
+import re
 import weakref
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from contextvars import ContextVar
-from ctypes import byref, c_int64, c_uint64
-from functools import partial
+from ctypes import byref, c_uint64
 from typing import IO, TYPE_CHECKING, Any, Callable, Iterator, Mapping, TypeVar, cast
 
-from ._calls import as_bytes, done, expected, number, patch_document, text, tree_path
+from ._calls import Owner, as_bytes, conditions, done, expected, milliseconds, patch_document, text, tree_path
 from ._errors import Error, invalid
 from ._file import Opener, Upload, open_file
 from ._library import DIRECTORY, EXCLUSIVE, IF_EXISTS, RECURSIVE, c
 from ._opening import Opening
 from ._snapshot import Snapshot, View
-from ._types import Attributes, Bytes, Node, Path, Report
-from ._waits import Waits
+from ._stream import PIECE
+from ._types import Attributes, Bytes, Conditions, Node, Path
+from ._waits import Waits, this_thread
 
 if TYPE_CHECKING:
     from typing_extensions import Self
 
-_RETRY_TIMEOUT = 30  # seconds
+_SHORTEST_WAIT = 50  # milliseconds; a guest needs some to get a turn that is free
 
 _T = TypeVar("_T")
 
 # The transactions whose with statements this thread or task is in.
 entered: ContextVar[tuple[Transaction, ...]] = ContextVar("entered", default=())
+# The exclusive ones that it has begun, perhaps for another's with statement.
+_begun: ContextVar[tuple[weakref.ref[Transaction], ...]] = ContextVar("begun", default=())
+# The exclusive ones in a with statement, by their threads. A write of one task would block all others of its thread.
+_turns: dict[Transaction, object] = {}
 
 
 class Writable(View):
@@ -45,43 +49,17 @@ class Writable(View):
     def snapshot(self) -> Snapshot:
         raise NotImplementedError
 
-
-class _Try:
-    """What one call of atomically's function has read and stored. Paths are kept without their leading slash."""
-
-    def __init__(self, earlier: _Try | None) -> None:
-        self._sizes: dict[bytes, int] = {}
-        self._read: set[bytes] = set()
-        self._filled: set[bytes] = earlier.filled() if earlier else set()
-
-    def note_read(self, path: Path) -> None:
-        self._read.add(text(os.fspath(path), "path").lstrip(b"/"))
-
-    def note_size(self, name: bytes, size: int) -> None:
-        self._sizes[name.lstrip(b"/")] = size
-
-    def filled(self) -> set[bytes]:
-        """Returns the paths that this try or an earlier one has given content."""
-        return self._filled | {name for name, size in self._sizes.items() if size}
-
-    def refuse_used_up_streams(self) -> None:
-        """Raises if a file has become empty since an earlier try. One that this try has read may be emptied on purpose."""
-        for name in self._filled - self._read:
-            if self._sizes.get(name) == 0:
-                raise invalid(
-                    f"{os.fsdecode(b'/' + name)!r} would be empty, but had content before a conflict made the transaction run again; "
-                    "if it comes from a stream, read that before you call atomically"
-                )
+    def _refuse_own_turn(self) -> None:
+        if not _turns and not _begun.get():
+            return
+        own = [one for one, thread in _turns.copy().items() if thread is this_thread() or one in entered.get()]
+        own += [one for one in _open_ones(_begun.get()) if one not in _turns]
+        if any(one._handle and one._database._opening.real_path == self._opening.real_path for one in own):
+            raise invalid("this write would wait for its caller's exclusive transaction; make it on tx, or after the transaction")
 
 
-class _Part(Upload):
-    """An upload that tells its size to a transaction."""
-
-    note_size: Callable[[int], None]
-
-    def finish(self) -> Report:
-        self.note_size(self.size())
-        return super().finish()
+def _open_ones(references: tuple[weakref.ref[Transaction], ...]) -> list[Transaction]:
+    return [one for one in (reference() for reference in references) if one and one._handle]
 
 
 class Transaction(Opener):
@@ -97,53 +75,51 @@ class Transaction(Opener):
 
     _prefix = "batch_"
     revision = 0  # after the commit; 0 if nothing changed
+    _is_repeated = False  # after a conflict
+    _is_exclusive = False
 
-    def __init__(self, database: Writable, deadline: float | None = None) -> None:
+    def __init__(self, database: Writable, waits: Waits | None = None) -> None:
         self._database = database
-        self._deadline = deadline  # by time.monotonic
         self._failure: BaseException | None = None
-        self._conflicts: int | None = None  # those before it, if it is run again after one
-        self._pause = -1  # in microseconds before that; negative if it would be in vain
-        self._try = _Try(None)
-        self._begin()
+        self._waits = waits or Waits(database._writer(), database._opening.write_timeout)
 
-    def _begin(self) -> None:
-        self._waits = Waits(self._database._writer(), self._timeout())
+    def _begin(self) -> Self:
         self._handle = self._waits.handle(c.db_batch, 0)
+        return self
+
+    def _begin_in_turn(self, timeout: float | None) -> Self:
+        self._is_exclusive = True
+        each, self._waits.timeout = self._waits.timeout, None
+        wait = each if timeout is None else timeout
+        limit = 0 if wait is None else max(milliseconds(wait), _SHORTEST_WAIT)
+        self._handle = self._waits.begin(c.db_batch_exclusive, 0, limit, None, undo=c.batch_release)
+        self._waits.timeout = each
+        begun: list[Transaction] = [*_open_ones(_begun.get()), self]
+        _begun.set(tuple(weakref.ref(one) for one in begun))
+        return self
 
     def _live(self) -> int:
         handle = super()._live()
         self._waits.raise_if_timed_out()
         return handle
 
-    def _timeout(self) -> float | None:
-        """Returns for how many seconds the next call may wait."""
-        each = self._database._opening.write_timeout
-        if self._deadline is None:
-            return each
-        left = max(self._deadline - time.monotonic(), 0)
-        return left if each is None else min(left, each)
-
-    def _write(self, function: Callable[..., int], *arguments: object) -> None:
-        self._waits.timeout = self._timeout()
-        self._waits.call(function, self._live(), *arguments)
+    def _write(self, function: Callable[..., int], *arguments: object) -> Any:
+        return self._waits.call(function, self._live(), *arguments)
 
     def _end(self, handle: int) -> None:
-        try:
-            if self._conflicts is not None and not self.revision:
-                self._pause = number(c.batch_backoff, handle, self._conflicts)
-        except Error:
-            pass  # the database is closed
-        finally:
-            c.batch_release(handle)
+        c.batch_release(handle)
+        if not self._is_repeated:
             self._waits.close()
 
     def __enter__(self) -> Self:
         entered.set((*entered.get(), self))
+        if self._is_exclusive:
+            _turns[self] = this_thread()
         return self
 
     def __exit__(self, failure: object = None, *_: object) -> None:
         entered.set(tuple(one for one in entered.get() if one is not self))
+        _turns.pop(self, None)
         try:
             if failure is None and (self._held[0] or self._failure):
                 self.commit()
@@ -156,17 +132,15 @@ class Transaction(Opener):
         if failure:
             raise failure
         try:
-            self._try.refuse_used_up_streams()
-            revision = c_int64()
-            self._write(c.batch_commit, byref(revision))
-            self.revision = revision.value
+            if not self._is_exclusive:
+                self._database._refuse_own_turn()
+            self.revision = self._write(c.batch_commit, None)
         finally:
             self.close()
         return self.revision
 
     def _commit_and_go_on(self) -> None:
-        """Commits the edits so far. It cannot be run again afterwards."""
-        self._conflicts = None
+        """Commits the edits so far, of a try of atomically."""
         self.commit()
         self._begin()
 
@@ -186,43 +160,50 @@ class Transaction(Opener):
         self._failure = failure
         self.close()
 
-    def read_version(self, path: Path) -> tuple[bytes, int]:
-        self._try.note_read(path)
-        return super().read_version(path)
-
-    def write_bytes(self, path: Path, data: Bytes, *, expected_revision: int = 0, exclusive: bool = False) -> None:
+    def write_bytes(
+        self, path: Path, data: Bytes, *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+    ) -> None:
         """Stores a file, with missing directories. exclusive requires that the name is free."""
         with self._edit(path) as name:
-            whole = as_bytes(data)
-            self._write(c.batch_write_file, name, whole, len(whole), EXCLUSIVE if exclusive else 0, expected(expected_revision))
-            self._try.note_size(name, len(whole))
+            whole, flags, expects = as_bytes(data), EXCLUSIVE if exclusive else 0, conditions(expected_revision, expected_entity)
+            if len(whole) > PIECE:
+                self._write_in_pieces(name, whole, flags, expects)
+            else:
+                self._write(c.batch_write_file_if_entity, name, whole, len(whole), flags, *expects)
 
     def write_text(
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
-        *, expected_revision: int = 0, exclusive: bool = False,
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
     ) -> None:
         with self._edit(path):
             encoded = str.encode(data, encoding or "utf-8", errors or "strict")
-        self.write_bytes(path, encoded, expected_revision=expected_revision, exclusive=exclusive)
+        self.write_bytes(path, encoded, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive)
+
+    def write_published(
+        self, path: Path, digest: str | Mapping[str, str], *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+    ) -> None:
+        """Stores a file whose content the database has. digest is the "digest" of a put, an upload or a file, or its digits."""
+        with self._edit(path) as name:
+            digits = text(digest.get("#sha256", "") if isinstance(digest, Mapping) else digest, "digest")
+            expects = conditions(expected_revision, expected_entity)
+            done(c.batch_write_published(self._handle, name, digits, EXCLUSIVE if exclusive else 0, *expects))
 
     def open(
         self, path: Path, mode: str = "r", buffering: int = -1, encoding: str | None = None, errors: str | None = None,
-        newline: str | None = None, *, expected_revision: int = 0,
+        newline: str | None = None, *, expected_revision: int = 0, expected_entity: int = 0,
     ) -> IO[Any]:
         """Opens a file with the mode r, w or x. Closing one that is written adds it. Use either before the commit."""
         if "r" in mode and "+" not in mode:
-            self._try.note_read(path)
-            return open_file(self, path, mode, buffering, encoding, errors, newline, None, expected_revision)
+            return open_file(self, path, mode, buffering, encoding, errors, newline, None, (expected_revision, expected_entity))
         with self._edit(path):
             if "r" in mode or "a" in mode:
                 raise invalid(f"mode {mode!r}: a transaction writes whole files, with w or x")
-            return open_file(self, path, mode, buffering, encoding, errors, newline, None, expected_revision)
+            return open_file(self, path, mode, buffering, encoding, errors, newline, None, conditions(expected_revision, expected_entity))
 
-    def _create_file(self, name: bytes, flags: int, revision: int) -> Upload:
+    def _create_file(self, name: bytes, flags: int, expects: Conditions) -> Upload:
         stream = c_uint64()
-        self._write(c.batch_create_file, name, flags, revision, byref(stream))
-        upload = _Part(stream.value, True, self._database, self._waits)
-        upload.note_size = partial(self._try.note_size, name)
+        self._write(c.batch_create_file_if_entity, name, flags, *expects, byref(stream))
+        upload = Upload(stream.value, True, self, self._waits)
         self._database._uploads.add(upload)
         return upload
 
@@ -249,18 +230,18 @@ class Transaction(Opener):
             to = text(os.fspath(target), "target")
             done(c.batch_move(self._handle, name, to, EXCLUSIVE if exclusive else 0, expected(expected_revision)))
 
-    def _remove(self, path: Path, flags: int, revision: int, missing_ok: bool) -> None:
+    def _remove(self, path: Path, flags: int, revision: int, entity: int, missing_ok: bool) -> None:
         with self._edit(path) as name:
-            done(c.batch_remove(self._handle, name, flags | (IF_EXISTS if missing_ok else 0), expected(revision)))
+            done(c.batch_remove_if_entity(self._handle, name, flags | (IF_EXISTS if missing_ok else 0), *conditions(revision, entity)))
 
-    def remove(self, path: Path, *, expected_revision: int = 0, missing_ok: bool = False) -> None:
-        self._remove(path, 0, expected_revision, missing_ok)
+    def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
+        self._remove(path, 0, expected_revision, expected_entity, missing_ok)
 
-    def rmdir(self, path: Path, *, expected_revision: int = 0, missing_ok: bool = False) -> None:
-        self._remove(path, DIRECTORY, expected_revision, missing_ok)
+    def rmdir(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
+        self._remove(path, DIRECTORY, expected_revision, expected_entity, missing_ok)
 
-    def rmtree(self, path: Path, *, expected_revision: int = 0, missing_ok: bool = False) -> None:
-        self._remove(path, DIRECTORY | RECURSIVE, expected_revision, missing_ok)
+    def rmtree(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
+        self._remove(path, DIRECTORY | RECURSIVE, expected_revision, expected_entity, missing_ok)
 
     def patch(self, path: Path, patch: Mapping[str, Any] | str, expected_revision: int = 0) -> None:
         with self._edit(path) as name, patch_document(patch) as given:
@@ -277,27 +258,37 @@ class Transaction(Opener):
             done(c.batch_require_free(self._handle, name))
 
 
+class _Retry(Owner):
+    """The tries of one transaction."""
+
+    def _end(self, handle: int) -> None:
+        c.retry_release(handle)
+
+
 def atomically(database: Writable, function: Callable[[Transaction], _T], timeout: float | None) -> _T:
-    """Is Database.atomically. The library says how long to pause."""
+    """Is Database.atomically. The library decides whether there is another try, and when."""
     if inspect.iscoroutinefunction(function):
         raise TypeError("function: it must not be async, since the transaction would end before it runs")
-    deadline = time.monotonic() + (_RETRY_TIMEOUT if timeout is None else timeout)
-    last: Error | None = None
-    conflicts = 0
-    earlier = None
-    while True:
-        transaction = Transaction(database, None if timeout is None else deadline)
-        transaction._conflicts = conflicts
-        transaction._try = earlier = _Try(earlier)
-        try:
-            with transaction:
-                return function(transaction)
-        except Error as error:
-            if last and error.code == "timed_out" and time.monotonic() >= deadline:
-                raise last from None
-            pause = transaction._pause / 1e6
-            if error.code != "stale_revision" or pause < 0 or time.monotonic() + pause >= deadline:
+    with Waits(database._writer(), database._opening.write_timeout) as waits, closing(_Retry()) as retry:
+        retry._handle = waits.handle(c.db_retry, 0 if timeout is None else max(milliseconds(timeout), 1))
+        conflict: Error | None = None
+        while True:
+            transaction = Transaction(database, waits)
+            transaction._is_repeated = True
+            try:
+                transaction._handle = waits.call(c.retry_next, retry._handle, None, undo=c.batch_release)
+            except Error as error:
+                if conflict and error.code == "stale_revision":
+                    raise conflict from None
                 raise
-            last = error
-        time.sleep(pause)
-        conflicts += 1
+            try:
+                with transaction:
+                    return function(transaction)
+            except Error as error:
+                if conflict and error.code == "timed_out" and not waits.timed_out:  # not by write_timeout
+                    raise conflict from error
+                if error.code == "used_up":  # quoted as in Python's own errors
+                    error.strerror = re.sub('"(.*)" would be empty', r"'\1' would be empty", str(error))
+                if error.code != "stale_revision" or transaction.revision:  # the function may have committed it
+                    raise
+                conflict = error

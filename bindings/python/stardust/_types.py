@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from datetime import date
-from typing import Any, Dict, Literal, Mapping, Optional, Sequence, TypedDict, Union
+from typing import Any, Dict, Literal, Mapping, Optional, Sequence, Tuple, TypedDict, Union
 
 Path = Union[str, bytes, "os.PathLike[str]", "os.PathLike[bytes]"]
 Request = Optional[Union[str, Mapping[str, Any], Sequence[Any]]]  # a str is DUST
@@ -13,6 +13,7 @@ Place = Union[Path, int]  # a path in the database, or an entity
 Revision = Union[int, str, date]  # a number, "latest", a tag or a time
 Attributes = Dict[str, Any]
 Bytes = Union[bytes, bytearray, memoryview]
+Conditions = Tuple[int, int]  # the revision and the entity that a write expects; 0 allows any
 
 
 class _Node(TypedDict):

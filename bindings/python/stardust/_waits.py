@@ -1,36 +1,60 @@
-"""Writes that wait for another process, and what ends that wait."""
+"""Writes that wait, for another transaction or for a holder, and what ends that wait.
+
+A write is a job of the library, for which its caller waits in short steps. Between two steps
+Python runs signal handlers, and gevent runs other greenlets.
+"""
 
 from __future__ import annotations
 
+import sys
+import threading
+import time
 from ctypes import byref, c_uint64
 from typing import Any, Callable
 
 from ._calls import done, new_handle
-from ._errors import timed_out
-from ._library import c
-from ._watch import Cancel, Watch
+from ._errors import CANCELED, Error, timed_out
+from ._library import BACKGROUND, c
+from ._watch import Cancel
+
+_FIRST_STEP, _STEP = 2, 50  # milliseconds; most writes end within the first
+_GREEN_STEP = 0.002  # seconds
+
+Undo = Callable[[Any], object]
+
+
+def this_thread() -> object:
+    """Returns what stands still while a write waits: the calling thread, or under gevent its greenlet."""
+    gevent = sys.modules.get("gevent")
+    return gevent.getcurrent() if gevent else threading.current_thread()
+
+
+def _step(job: c_uint64) -> bool:
+    """Waits a little for a job, and reports whether its result has taken its place."""
+    gevent = sys.modules.get("gevent")
+    if not gevent or gevent.getcurrent() is gevent.get_hub():  # the hub cannot sleep
+        return bool(c.result_wait(byref(job), _STEP))
+    gevent.sleep(_GREEN_STEP)
+    return bool(c.result_wait(byref(job), 0))
 
 
 class Waits:
     """The calls of one write, file or transaction. A timeout or Ctrl-C ends them all.
 
-    timeout is in seconds, for each call. Without one, only a guest can wait for good, so the
-    calls of any other database are made directly.
+    timeout is in seconds, for each call.
     """
 
     def __init__(self, database: int, timeout: float | None) -> None:
         self.timeout = timeout
-        self._timed_out = False
+        self.timed_out = False
         self._database = database
-        self._cancel = Cancel() if timeout is not None or c.db_is_guest(database) else None
+        self._cancel = Cancel()
 
-    def begin(self, function: Callable[..., int], *arguments: object) -> Any:
+    def begin(self, function: Callable[..., int], *arguments: object, undo: Undo | None = None) -> Any:
         """Makes a call whose first argument is the database."""
-        if self._cancel is None:
-            return done(function(self._database, *arguments))
-        bound = new_handle(c.db_bind, self._database, self._cancel._live(), 0)
+        bound = new_handle(c.db_bind, self._database, self._cancel._live(), BACKGROUND)
         try:
-            return self.call(function, bound, *arguments)
+            return self.call(function, bound, *arguments, undo=undo)
         finally:
             done(c.db_close(bound))
 
@@ -40,25 +64,52 @@ class Waits:
         self.begin(function, *arguments, byref(handle))
         return handle.value
 
-    def call(self, function: Callable[..., int], *arguments: object) -> Any:
-        """Makes a call on what begin has opened."""
-        if self._cancel is None:
-            return done(function(*arguments))
+    def call(self, function: Callable[..., int], *arguments: object, undo: Undo | None = None) -> Any:
+        """Makes a call on what begin has opened. undo gets its value, if an interrupt keeps the caller from getting that."""
         self.raise_if_timed_out()
-        watch = Watch(stop=self._cancel, timeout=self.timeout)
+        job = c_uint64()
         try:
-            return watch.run_plain(function, *arguments)
-        finally:
-            self._timed_out |= watch.timed_out
+            job.value = function(*arguments)
+            if job.value and not c.result_wait(byref(job), _FIRST_STEP):
+                self._wait(job)
+        except BaseException as interrupt:
+            self._give_up(job, interrupt, undo)
+            raise
+        try:
+            return done(job.value)
+        except Error as error:
+            if self.timed_out and error.status == CANCELED:
+                raise timed_out(error) from None
+            raise
+
+    def _wait(self, job: c_uint64) -> None:
+        began = time.monotonic()
+        while not _step(job):
+            if self.timeout is not None and time.monotonic() - began >= self.timeout:
+                self.timed_out = True
+                self._cancel.now()
+
+    def _give_up(self, job: c_uint64, interrupt: BaseException, undo: Undo | None) -> None:
+        """Ends a job. The interrupt, too, must say if the write may have been made."""
+        self._cancel.now()
+        while not c.result_wait(byref(job), _STEP):
+            pass
+        try:
+            value = done(job.value)
+        except Error as error:
+            if error.code == "unknown_outcome":
+                interrupt.__cause__ = error
+            return
+        if undo and value:
+            undo(value)
 
     def raise_if_timed_out(self) -> None:
         """A call may succeed just as its timeout passes. That still ends all later calls, which must say why."""
-        if self._timed_out:
+        if self.timed_out:
             raise timed_out()
 
     def close(self) -> None:
-        if self._cancel:
-            self._cancel.close()
+        self._cancel.close()
 
     def __enter__(self) -> Waits:  # noqa: PYI034 (Self needs Python 3.11)
         return self

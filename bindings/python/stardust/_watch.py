@@ -12,7 +12,7 @@ from sys import is_finalizing
 from typing import Any, Callable, Optional
 
 from ._calls import Owner, done
-from ._errors import CANCELED, Error, error_of, timed_out
+from ._errors import Error, error_of
 from ._library import CWatch, ProblemFunction, Progress, ProgressFunction, c
 
 OnProgress = Optional[Callable[[Progress], object]]
@@ -38,19 +38,13 @@ class Watch:
     Python runs signal handlers on the main thread, between two steps of its own. During a
     call of C there are none, and ctypes drops what a handler raises on entering a callback.
     So the main thread lets another one make the call, and itself waits and runs the callbacks.
-    So does any thread for a call with a timeout, in seconds. stop is the cancel of a call that is bound to one.
     """
 
-    def __init__(
-        self, progress: OnProgress = None, problem: OnProblem = None, cancel: Cancel | None = None,
-        *, stop: Cancel | None = None, timeout: float | None = None,
-    ) -> None:
-        self._timeout = timeout
-        self.timed_out = False
+    def __init__(self, progress: OnProgress = None, problem: OnProblem = None, cancel: Cancel | None = None) -> None:
         self._progress, self._problem = progress, problem
         self._raised: BaseException | None = None
         self._run_callback: Callable[[Callable[[], object]], bool] = self._guarded
-        self._own_cancel = stop or Cancel()
+        self._own_cancel = Cancel()
         self._c = CWatch(cancel=(cancel or self._own_cancel)._handle)
         if progress or cancel:  # others may share the caller's cancel, so only a callback can stop this call
             self._c.progress = ProgressFunction(self._on_progress)
@@ -59,26 +53,14 @@ class Watch:
 
     def run(self, function: Callable[..., int], *arguments: object) -> Any:
         """Calls a function whose last argument is a watch."""
+        call = partial(function, *arguments, byref(self._c))
         with self._own_cancel:
-            return self.run_plain(function, *arguments, byref(self._c))
-
-    def run_cancelable(self, function: Callable[..., int], *arguments: object) -> Any:
-        """Calls a function whose last argument is a cancel handle."""
-        with self._own_cancel:
-            return self.run_plain(function, *arguments, self._c.cancel)
-
-    def run_plain(self, function: Callable[..., int], *arguments: object) -> Any:
-        """Calls a function whose arguments are complete."""
-        call = partial(function, *arguments)
-        is_direct = self._timeout is None and threading.current_thread() is not threading.main_thread()
-        result = call() if is_direct else self._beside(call)
+            result = self._beside(call) if threading.current_thread() is threading.main_thread() else call()
         try:
             value = done(result)
         except Error as error:
             if self._raised is not None:  # Ctrl-C, too, must say if the write may have been made
                 raise self._raised from (error if error.code == "unknown_outcome" else self._raised.__cause__)
-            if self.timed_out and error.status == CANCELED:
-                raise timed_out() from error
             raise
         if self._raised is not None:
             raise self._raised
@@ -98,7 +80,7 @@ class Watch:
         """Runs a callback, and returns whether the call is to stop."""
         try:
             return callback() is False
-        except BaseException as raised:  # noqa: BLE001 - C must not see it, and run_plain raises it
+        except BaseException as raised:  # noqa: BLE001 - C must not see it, and run raises it
             self._raised = raised
             return True
 
@@ -124,22 +106,13 @@ class Watch:
             if not _start(work):
                 self._run_callback = self._guarded
                 work()
-            for callback in iter(partial(self._next, callbacks), None):
+            for callback in iter(callbacks.get, None):
                 answers.put(callback() is False)
-        except BaseException as raised:  # noqa: BLE001 - run_plain raises it, once the call has ended
+        except BaseException as raised:  # noqa: BLE001 - run raises it, once the call has ended
             self._raised = raised
             self._own_cancel.now()
             answers.put(True)
         return 0 if result.cancel() else result.result()
-
-    def _next(self, callbacks: queue.SimpleQueue[Callable[[], object] | None]) -> Callable[[], object] | None:
-        """Returns the next callback to run, or None at the call's end."""
-        try:
-            return callbacks.get(timeout=None if self._timeout is None else min(self._timeout, threading.TIMEOUT_MAX))
-        except queue.Empty:
-            self.timed_out = True
-            self._own_cancel.now()
-            return callbacks.get()
 
 
 def _start(work: Callable[[], None]) -> bool:

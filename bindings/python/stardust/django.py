@@ -145,12 +145,11 @@ class StardustStorage(Storage):  # type: ignore[misc]
     def delete(self, name: Path) -> None:
         """Removes a file or an empty directory, if it is there. History keeps it; see erase."""
         path = self._place_below(name)
-        database = self.database
         with suppress(FileNotFoundError):
-            if database.isdir(path):
-                database.rmdir(path)
-            else:
-                database.remove(path)
+            try:
+                self.database.remove(path)
+            except IsADirectoryError:
+                self.database.rmdir(path)
 
     def erase(self, name: Path, *, missing_ok: bool = False) -> Erased:
         """Removes a file or directory for good, with all its versions; see Database.erase."""
@@ -164,9 +163,12 @@ class StardustStorage(Storage):  # type: ignore[misc]
         place = self._place(path)
         directories: list[str] = []
         files: list[str] = []
-        if place != self.location or self.database.exists(place):  # the first file makes the location
+        try:
             for node in self.database.scandir(place):
                 (files if node["kind"] == "file" else directories).append(node["name"])
+        except FileNotFoundError:
+            if place != self.location:  # which the first file makes
+                raise
         return directories, files
 
     def size(self, name: Path) -> int:

@@ -289,6 +289,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
     du = partialmethod(_read_many, "du")
     expand_path = partialmethod(_read_many, "expand_path")
     get = partialmethod(_read_many, "get")
+    get_file = partialmethod(_read_many, "get_file")
 
     def pipe(self, path: Any, value: Any = None, **options: Any) -> None:
         with self._kept_open():
@@ -456,11 +457,12 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
             with self._in_transaction() as edits:
                 if edits.has_replaced(self._strip_protocol(path1)):
                     warnings.warn(f"{path1} is copied as it was before the transaction", stacklevel=2)
-        if self.info(path1)["type"] == "directory":
-            self.makedirs(path2, exist_ok=True)
-            return
-        with self.open(path2, "wb") as target, self.open(path1, "rb") as source:
-            copyfileobj(source, target, _COPIED)
+        with self._at_one_revision() as fixed:
+            if fixed.info(path1)["type"] == "directory":
+                self.makedirs(path2, exist_ok=True)
+                return
+            with self.open(path2, "wb") as target, fixed.open(path1, "rb") as source:
+                copyfileobj(source, target, _COPIED)
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **_: object) -> None:
         """Renames files, and with recursive also directories, in one commit. They keep their attributes and history."""

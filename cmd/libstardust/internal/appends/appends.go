@@ -12,6 +12,7 @@ import (
 	"path"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/commit"
 )
 
 // Appender appends to the files of one database. It may be used concurrently.
@@ -35,6 +36,9 @@ func New(tree stardust.Tree) *Appender {
 // If the options have a condition, it tries once. It returns the errors of [stardust.Tree.OpenFile]
 // and [stardust.Tree.Put].
 func (a *Appender) Append(ctx context.Context, name string, more *io.SectionReader, options stardust.PutOptions) (stardust.Record, error) {
+	if err := commit.CheckOwner(ctx); err != nil { // the append before this one may wait for the same batch
+		return stardust.Record{}, err
+	}
 	turn := a.turns[maphash.String(a.seed, path.Clean("/"+name))%uint64(len(a.turns))]
 	select {
 	case turn <- struct{}{}:

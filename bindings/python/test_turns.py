@@ -1,0 +1,187 @@
+"""Exclusive transactions, and the writes that wait for them. Run by the tests of cmd/libstardust."""
+
+import asyncio
+import importlib.util
+import os
+import signal
+import subprocess
+import sys
+import threading
+import unittest
+from concurrent.futures import ThreadPoolExecutor, wait
+from unittest import mock
+
+import stardust
+from test_workers import Case
+
+GREENLETS = """
+from gevent import monkey
+monkey.patch_all()
+import gevent, sys, stardust
+
+def count():
+    with db.transaction(exclusive=True) as tx:
+        number = int(tx.read_text("/n"))
+        gevent.sleep(0.02)
+        tx.write_text("/n", str(number + 1))
+
+def beside(number):
+    gevent.sleep(0.01)
+    db.write_text(f"/{number}", "")
+    db.forget(keep_last=1)
+
+db = stardust.Database(sys.argv[1], shared=True)
+db.write_text("/n", "0")
+gevent.joinall([job for number in range(5) for job in (gevent.spawn(count), gevent.spawn(beside, number))], raise_error=True)
+print(db.read_text("/n"))
+"""
+
+
+def count(db):
+    with db.transaction(exclusive=True) as tx:
+        tx.write_text("/n", str(int(tx.read_text("/n")) + 1))
+
+
+def write_in_pieces(db):
+    with db.open("/new", "wb") as file:
+        file.write(b"text")
+
+
+def commit(db):
+    with db.transaction() as tx:
+        tx.mkdir("/new")
+
+
+class Turns(Case):
+    def setUp(self):
+        super().setUp()
+        self.db = self.open(shared=True)
+        self.db.write_text("/n", "0")
+        self.source = os.path.join(os.path.dirname(self.path), "in")
+        os.makedirs(os.path.join(self.source, "new"))
+        self.writes = [
+            lambda db: db.write_text("/new", "text"), lambda db: db.write_bytes("/new", bytes(5 << 20)), write_in_pieces, commit, count,
+            lambda db: db.mkdir("/new"), lambda db: db.rename("/n", "/new"), lambda db: db.remove("/n"),
+            lambda db: db.patch("/n", {"a": 1}), lambda db: db.call("create", [{"name": "new"}]), lambda db: db.set_tag("tag"),
+            lambda db: db.set_retention(keep_last=1), lambda db: db.forget(keep_last=1), lambda db: db.erase("/n"),
+            lambda db: db.compact(), lambda db: db.import_(self.source, "/new"), lambda db: db.atomically(lambda tx: tx.mkdir("/new")),
+        ]
+
+    def test_threads_of_a_holder_and_a_guest_count_without_a_conflict(self):
+        with ThreadPoolExecutor(8) as threads:
+            list(threads.map(count, [self.db, self.open(shared=True)] * 20))
+        self.assertEqual(self.db.read_text("/n"), "40")
+
+    def test_the_writes_of_its_own_thread_raise_at_once(self):
+        other = self.open(shared=True)
+        early = other.open("/new", "w")
+        with self.db.transaction(exclusive=True):
+            self.assertRaisesRegex(ValueError, "exclusive", early.close)
+            for write in self.writes:
+                for db in self.db, other:
+                    self.assertRaisesRegex(ValueError, "exclusive", write, db)
+        begun = other.transaction(exclusive=True)
+        self.assertRaisesRegex(ValueError, "exclusive", count, self.db)
+        del begun
+        count(self.db)
+        self.assertEqual(self.db.listdir(), ["n"])
+
+    def test_it_belongs_to_the_thread_of_its_with_statement_and_to_all_its_tasks(self):
+        async def own():
+            with await asyncio.get_running_loop().run_in_executor(pool, lambda: self.db.transaction(exclusive=True)):
+                begun.set()
+                self.assertIsInstance(pool.submit(count, hasty).exception(), TimeoutError)
+                await asyncio.sleep(0)
+
+        async def write():
+            while not begun.is_set():
+                await asyncio.sleep(0)
+            self.assertRaisesRegex(ValueError, "exclusive", count, self.db)
+
+        async def both():
+            await asyncio.gather(own(), write())
+
+        begun, hasty = threading.Event(), self.open(shared=True, write_timeout=0.1)
+        with ThreadPoolExecutor(1) as pool:
+            asyncio.run(both())
+
+    def test_a_wait_ends_at_its_timeout_and_names_its_cause(self):
+        self.db.close()
+        holder, guest = self.open(shared=True, write_timeout=0.3), self.open(shared=True, write_timeout=0.3)
+        with holder.transaction(exclusive=True), ThreadPoolExecutor(len(self.writes)) as threads:
+            for db in holder, guest:
+                for ended in [threads.submit(write, db) for write in self.writes]:
+                    self.assertIsInstance(ended.exception(), TimeoutError)
+                    self.assertRegex(str(ended.exception()), "another transaction")
+            self.assertIsInstance(threads.submit(holder.transaction, exclusive=True, timeout=0).exception(), TimeoutError)
+        self.assertEqual(guest.listdir(), ["n"])
+
+    def test_ctrl_c_ends_a_wait_and_leaves_no_turn(self):
+        self.addCleanup(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, signal.default_int_handler))
+        with ThreadPoolExecutor(1) as pool:
+            other = pool.submit(self.db.transaction, exclusive=True).result()
+        for write in count, write_in_pieces:
+            with self.assertRaises(KeyboardInterrupt):
+                signal.setitimer(signal.ITIMER_REAL, 0.2)
+                write(self.db)
+        other.close()
+        count(self.db)
+        self.assertEqual(self.db.listdir(), ["n"])
+
+    def test_an_upload_is_stored_before_the_turn_and_named_in_it(self):
+        before = self.db.put(b"before")
+        with self.db.transaction(exclusive=True) as tx:
+            tx.write_published("/a", before["digest"])
+            tx.write_published("/b", self.db.put(b"within")["digest"]["#sha256"])
+        self.assertEqual((self.db.read_text("/a"), self.db.read_text("/b")), ("before", "within"))
+        for error, digest in (FileNotFoundError, "0" * 64), (ValueError, before):
+            with self.assertRaises(error), self.db.transaction() as tx:
+                tx.write_published("/c", digest)
+
+    def test_an_upload_of_a_guest_passes_a_write_that_waits(self):
+        guest = self.open(shared=True, write_timeout=20)
+        with ThreadPoolExecutor(1) as pool, guest.transaction(exclusive=True):
+            waiting = pool.submit(guest.set_tag, "tag")
+            self.assertFalse(wait([waiting], 0.2).done)
+            guest.put(b"text")
+            self.assertFalse(waiting.done())
+
+    def test_no_write_starts_a_thread(self):
+        guest = self.open(shared=True, write_timeout=60)
+        with mock.patch.object(threading.Thread, "start", side_effect=AssertionError):
+            for write in count, write_in_pieces, lambda db: db.put(b"text"), lambda db: db.atomically(lambda tx: tx.remove("/new")):
+                write(guest)
+
+    def test_a_function_that_has_committed_is_not_run_again(self):
+        def function(tx):
+            tx.write_text("/n", str(int(tx.read_text("/n")) + 1))
+            tx.commit()
+            self.db.write_text("/n", "", expected_revision=1)
+
+        self.assertRaisesRegex(stardust.Error, "stale_revision", self.db.atomically, function, timeout=5)
+        self.assertEqual(self.db.read_text("/n"), "1")
+
+    def test_an_expected_entity_tells_the_files_of_one_commit_apart(self):
+        with self.db.transaction() as tx:
+            tx.write_text("/a/f", "a")
+            tx.write_text("/b/f", "b")
+        seen = self.db.stat("/a/f")
+        self.db.rename("/a", "/c")
+        self.db.rename("/b", "/a")
+        expects = {"expected_revision": seen["revision"], "expected_entity": seen["entity"]}
+
+        def by_open(view):
+            with view.open("/a/f", "wb", **expects) as file:
+                file.write(b"mine")
+
+        for write in by_open, lambda view: view.write_text("/a/f", "mine", **expects), lambda view: view.remove("/a/f", **expects):
+            self.assertRaisesRegex(stardust.Error, "stale_revision", write, self.db)
+            self.assertRaisesRegex(stardust.Error, "stale_revision", self.db.atomically, write)
+        self.db.write_text("/c/f", "mine", **expects)
+
+    @unittest.skipUnless(importlib.util.find_spec("gevent"), "it needs gevent")
+    def test_greenlets_wait_for_each_other_and_exit_cleanly(self):
+        env = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+        for path in self.path, self.path + "-held":
+            ended = subprocess.run([sys.executable, "-c", GREENLETS, path], env=env, capture_output=True, text=True, timeout=300, check=False)
+            self.assertEqual((ended.stdout, ended.stderr), ("5\n", ""))
