@@ -18,6 +18,7 @@
 #   - conda-forge's Python with pandas, pyarrow, fsspec, DuckDB, zarr, xarray, gunicorn and pytest, into bin/_python-data/
 #   - SlateDB for Python, by pip, into bin/_slatedb/
 #   - Django and Pillow for conda-forge's Python, by pip, into bin/_django/
+#   - Polars and deltalake for the same Python, by pip, into bin/_tables/
 #   - Wine, qemu-user, MinGW and sshfs, by install-platform-deps.sh
 #
 # It does nothing that is done already, and what it cannot install it names and
@@ -172,16 +173,18 @@ python_data() { # packages and versions of conda-forge
 	fi
 }
 
-django() { # packages and versions on PyPI
-	if [ "$(cat bin/_django/.stamp 2>/dev/null)" = "$*" ]; then
+wheels() { # a folder of bin/, and packages with versions on PyPI, for conda-forge's Python
+	target=bin/$1
+	shift
+	if [ "$(cat "$target/.stamp" 2>/dev/null)" = "$*" ]; then
 		return
 	fi
 	echo "installing $*"
-	rm -rf bin/_django
-	if bin/_python-data/bin/python -m pip install --quiet --only-binary :all: --target bin/_django "$@"; then
-		echo "$*" >bin/_django/.stamp
+	rm -rf "$target"
+	if bin/_python-data/bin/python -m pip install --quiet --only-binary :all: --target "$target" "$@"; then
+		echo "$*" >"$target/.stamp"
 	else
-		rm -rf bin/_django
+		rm -rf "$target"
 		absent "$*: pip failed"
 	fi
 }
@@ -213,7 +216,8 @@ linter=$(awk '$1 == "github.com/golangci/golangci-lint/v2" { print substr($2, 2)
 servers &
 (conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda minio minio-server=2025.01.20.14.49.07; conda rclone rclone=1.73.3; conda ruff ruff=0.16.9; conda golangci-lint "golangci-lint=$linter"
 	python_data python=3.13 pip pandas=3.0.6 pyarrow=25.0.0 fsspec=2026.9.0 python-duckdb=1.5.1 pytest=9.1.1 zarr=3.4.1 xarray=2026.9.0 gunicorn=25.3.0
-	django django==6.1.4 asgiref==3.14.0 sqlparse==0.6.1 pillow==13.0.0) &
+	wheels _tables polars==2.2.0 deltalake==1.7.0
+	wheels _django django==6.1.4 asgiref==3.14.0 sqlparse==0.6.1 pillow==13.0.0) &
 for folder in e2e/slatedb e2e/page client/typescript tools/s3conformance/js tools/azurite tools/lint tools/jest bindings/node; do
 	modules "$folder"
 done
