@@ -126,6 +126,19 @@ func TestAServerShortOfDescriptorsSaysSo(t *testing.T) {
 	program := peertest.Program(t)
 	content := noise.Bytes(1, uploadSize)
 
+	t.Run("a few uploads too many wait for their turn", func(t *testing.T) {
+		s := serveWithFewFiles(t, program)
+		var uploads []upload
+		for i := range 60 {
+			uploads = append(uploads, s.begin(s.dial(), protocols()[i%3], fmt.Sprint(i), content))
+		}
+		for _, u := range uploads {
+			if !u.finish(t, content) {
+				t.Errorf("upload %s was refused", u.name)
+			}
+		}
+	})
+
 	t.Run("more uploads than it has descriptors for", func(t *testing.T) {
 		s := serveWithFewFiles(t, program)
 		var uploads []upload

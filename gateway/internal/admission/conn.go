@@ -97,7 +97,7 @@ func (g *Gate) move(c *conn, to *list.List) {
 	if c.list != nil {
 		c.list.Remove(c.element)
 	}
-	if c.list == &g.waiting || c.list == &g.answered {
+	if c.list == &g.waiting || c.list == &g.queued || c.list == &g.answered {
 		select {
 		case g.moved <- struct{}{}:
 		default:
@@ -199,7 +199,7 @@ func (g *Gate) enterLobby(c *conn) {
 func (g *Gate) tryEnterLobby(c *conn) (leaving *conn, wait time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.waiting.Len()+g.answered.Len() < g.lobbySize {
+	if g.waiting.Len()+g.queued.Len()+g.answered.Len() < g.lobbySize {
 		g.move(c, &g.waiting)
 		return nil, 0
 	}

@@ -18,6 +18,9 @@
 //  2. Otherwise it goes to the lobby. If that is full, a connection that has its answer leaves, or
 //     else one that has not sent a request in time.
 //  3. When its request has arrived, step 1 is tried again. If that fails, the request is refused.
+//
+// An upload that lacks only descriptors is not refused at once. It queues, and waits as long as the
+// queue moves.
 package admission
 
 import (
@@ -53,11 +56,15 @@ type Gate struct {
 	maxConnections int // of those, for connections
 	lobbySize      int
 
+	// Uploads that have their connection do not queue behind those that wait for one.
+	forConnection, forFiles queue
+
 	mu          sync.Mutex
 	connections int       // admitted ones
 	files       int       // that admitted requests may open
 	idle        list.List // of the admitted *conn between two requests, longest first
 	waiting     list.List // of the *conn in the lobby that have no answer yet, oldest first
+	queued      list.List // of the *conn in the lobby whose upload is in a queue
 	answered    list.List // of the other *conn in the lobby
 	lastSilent  time.Time // when a connection last had to leave the lobby without an answer
 	moved       chan struct{}
@@ -73,6 +80,7 @@ func New(stores int, log *slog.Logger) *Gate {
 
 func newGate(descriptors int, log *slog.Logger) *Gate {
 	g := &Gate{log: log, moved: make(chan struct{}, 1), reports: make(map[Limit]*report)}
+	g.forConnection.head, g.forFiles.head = make(chan struct{}, 1), make(chan struct{}, 1)
 	g.lobbySize = min(max(descriptors/12, 2), largestLobby)
 	g.pool = max(descriptors-g.lobbySize, 1+mostFiles)
 	g.maxConnections = g.pool - max(g.pool/8, mostFiles)
@@ -101,31 +109,44 @@ func ours(c net.Conn) *conn {
 	return own
 }
 
-// Admit returns a function to call when a request ends. If there is no room for the request, it
-// returns nil and the limit that is reached. The caller then answers through [Gate.Refuse].
+// Admit returns a function to call when a request ends. An upload may wait for room. If there is none
+// for the request, it returns nil and the limit that is reached. The caller then answers through
+// [Gate.Refuse].
 func (g *Gate) Admit(r *http.Request) (leave func(), reached Limit) {
+	files := filesOf(r)
 	c, _ := r.Context().Value(connKey{}).(*conn)
 	if c != nil {
 		reached = g.admit(c)
 	}
+	if reached == Descriptors && files > 0 {
+		reached = g.queueInLobby(r.Context(), c)
+	}
 	if reached != None {
 		return nil, reached
 	}
-	files := filesOf(r)
 	if files == 0 || r.Method == http.MethodPut && 0 < r.ContentLength && r.ContentLength < g.SmallBody {
 		return func() {}, None
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.connections+g.files+files > g.pool {
-		return nil, Descriptors
+	reached = g.forFiles.wait(r.Context(), func() Limit { return g.takeFiles(files) })
+	if reached != None {
+		return nil, reached
 	}
-	g.files += files
 	return func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.files -= files
 	}, None
+}
+
+// takeFiles takes descriptors for the files of a request, or returns the limit that is reached.
+func (g *Gate) takeFiles(files int) Limit {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.connections+g.files+files > g.pool {
+		return Descriptors
+	}
+	g.files += files
+	return None
 }
 
 // mostFiles is the largest result of filesOf.

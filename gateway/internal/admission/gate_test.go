@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,7 +59,7 @@ func inWorld(t *testing.T, test func(*world)) {
 		g := w.gate
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if g.connections+g.files+g.idle.Len()+g.waiting.Len()+g.answered.Len() != 0 {
+		if g.connections+g.files+g.idle.Len()+g.waiting.Len()+g.queued.Len()+g.answered.Len() != 0 {
 			t.Errorf("%d connections and %d files are still counted, or some list is not empty", g.connections, g.files)
 		}
 	})
@@ -120,6 +121,41 @@ func TestSmallUploadsTakeNoDescriptor(t *testing.T) {
 				t.Errorf("%d uploads of %d bytes were admitted, want %d", admitted, size, want)
 			}
 		})
+	}
+}
+
+func TestUploadsQueueForDescriptorsWhileOthersGetAnswers(t *testing.T) {
+	for _, connectFirst := range []bool{false, true} {
+		inWorld(t, func(w *world) {
+			count := w.gate.pool/2 + 3 // the last ones wait in the lobby
+			var conns []net.Conn
+			if connectFirst { // they wait for files
+				count = w.gate.maxConnections
+				conns = w.dial(count)
+			}
+			var uploads sync.WaitGroup
+			for i := range count {
+				if !connectFirst {
+					conns = append(conns, w.dial(1)...)
+				}
+				conn := conns[i]
+				uploads.Go(func() { w.uploadSlowly(conn) })
+				synctest.Wait()
+			}
+			w.want(503, w.dial(1)[0], "GET", "a request that does not queue")
+			uploads.Wait()
+		})
+	}
+}
+
+// uploadSlowly makes an upload, which must succeed.
+func (w *world) uploadSlowly(conn net.Conn) {
+	defer conn.Close()
+	_, _ = io.WriteString(conn, "PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n")
+	time.AfterFunc(queuePatience/2, func() { _, _ = io.WriteString(conn, "x") })
+	status, _ := bufio.NewReader(conn).ReadString('\n')
+	if !strings.Contains(status, "200") {
+		w.t.Errorf("an upload got %q", status)
 	}
 }
 
