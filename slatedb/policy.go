@@ -32,6 +32,8 @@ type Policy struct {
 	passed  passed
 	// followErr is why the last look for a newer manifest failed; nil if it did not.
 	followErr atomic.Pointer[error]
+	lastRead  atomic.Pointer[Stored] // the manifest that observeLatest has read last, as it was listed
+	doubting  atomic.Bool            // see doubtDatabase
 }
 
 var _ mirror.Policy = (*Policy)(nil)

@@ -55,9 +55,9 @@ func (p *Policy) outputs(root objectstore.Path, ssts iter.Seq2[[]byte, ulid.ULID
 func (p *Policy) pollCompactions(ctx context.Context, handle mirror.Handle) error {
 	poll := compactionsPoll{policy: p}
 	for {
-		root := p.state.view().root
-		if root != poll.root { // it has been settled
-			poll = compactionsPoll{policy: p, root: root}
+		v := p.state.view()
+		if v.root != poll.root || v.lives != poll.life { // it has been settled, or is another database's
+			poll = compactionsPoll{policy: p, root: v.root, life: v.lives}
 		}
 		if err := poll.once(ctx, handle); err != nil && ctx.Err() == nil {
 			p.options.Logger.Warn("cannot read compactions; will try again",
@@ -73,6 +73,7 @@ func (p *Policy) pollCompactions(ctx context.Context, handle mirror.Handle) erro
 type compactionsPoll struct {
 	policy *Policy
 	root   objectstore.Path
+	life   int          // see policyView.lives
 	latest *Compactions // nil before the first
 }
 

@@ -2,6 +2,7 @@ package slatedb
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -41,10 +42,23 @@ func (p *Policy) follow(ctx context.Context, handle mirror.Handle) error {
 		if err := p.options.Clock.Sleep(ctx, p.options.FollowInterval); err != nil {
 			return err
 		}
-		err := p.observeLatest(ctx, handle, p.state.view().newest)
+		err := p.observeLatest(ctx, handle, p.state.view())
 		if p.noteLook(ctx, err) {
 			p.options.Logger.Warn("cannot follow the manifests; will try again", slog.Any("error", err))
 		}
+	}
+}
+
+// doubtDatabase looks at once if a manifest that is not newer names SSTs that are not retained. It may be
+// of a new database, whose reader must not wait for the next look to have its SSTs.
+func (p *Policy) doubtDatabase(ctx context.Context, handle mirror.Handle, own *footprint, data []byte) {
+	v := p.state.view()
+	if p.options.FollowInterval <= 0 || len(v.retained.without(own.all())) == 0 || sha256.Sum256(data) == v.digest {
+		return
+	}
+	if p.doubting.CompareAndSwap(false, true) { // the look observes a manifest too
+		defer p.doubting.Store(false)
+		_ = p.observeLatest(ctx, handle, v) // the next one reports it
 	}
 }
 
@@ -65,33 +79,55 @@ func (p *Policy) Warm(ctx context.Context, handle mirror.Handle) error {
 	if !p.state.view().rootKnown {
 		return fmt.Errorf("%w: the root of the database is not known", objectstore.ErrInvalidOption)
 	}
-	err := p.observeLatest(ctx, handle, nil)
+	err := p.observeLatest(ctx, handle, &policyView{})
 	p.noteLook(ctx, err)
 	return err
 }
 
-// observeLatest processes the newest manifest after a known one, which may be nil.
-func (p *Policy) observeLatest(ctx context.Context, handle mirror.Handle, known *Manifest) error {
+// observeLatest processes the newest manifest, unless that is the one of a known view. If the store has
+// lost that one, or has other bytes for it, the database was deleted or made anew: SlateDB never changes
+// a manifest, nor deletes the newest.
+func (p *Policy) observeLatest(ctx context.Context, handle mirror.Handle, known *policyView) error {
 	if err := p.settleRoot(ctx, handle); err != nil {
 		return err
 	}
 	from := Name{Root: p.state.view().root, Kind: KindManifest}
-	if known != nil {
-		from.Number = known.ID
+	follows := !known.newer(1) // there is a known manifest, and the listing begins with it
+	if follows {
+		from.Number = known.newest.ID - 1
 	}
-	var path objectstore.Path
-	data, err := latest(ctx, listNumbered(ctx, handle.ListRemote, from, known != nil), func(id uint64) ([]byte, error) {
-		path = ManifestPath(from.Root, id)
-		return handle.GetRemote(ctx, path)
+	var last Stored
+	data, err := latest(ctx, listNumbered(ctx, handle.ListRemote, from, follows), func(stored Stored) ([]byte, error) {
+		last = stored
+		read := p.lastRead.Load()
+		if !known.newer(last.ID) && read != nil && read.ID == last.ID && read.Meta.ETag == last.Meta.ETag && last.Meta.ETag != "" {
+			return nil, errUnchanged
+		}
+		return handle.GetRemote(ctx, last.Meta.Path)
 	})
-	if errors.Is(err, ErrNoDatabase) {
-		return fmt.Errorf("%w under %q", err, string(from.Root))
+	if follows && errors.Is(err, ErrNoDatabase) { // a listing that lags must not cost the copies
+		last = Stored{known.newest.ID, objectstore.ObjectMeta{Path: ManifestPath(from.Root, known.newest.ID)}}
+		data, err = handle.GetRemote(ctx, last.Meta.Path)
 	}
-	if err != nil {
+	switch {
+	case errors.Is(err, errUnchanged):
+		return nil
+	case errors.Is(err, ErrNoDatabase):
+		p.state.forgetOrphan()
+		return fmt.Errorf("%w under %q", err, string(from.Root))
+	case follows && !known.newer(last.ID) && (errors.Is(err, objectstore.ErrNotFound) || err == nil && sha256.Sum256(data) != known.digest):
+		p.options.Logger.Warn("the database was deleted or made anew", slog.String("root", string(from.Root)))
+		p.state.orphan(known.newest)
+		p.passed.forget()
+		return p.observeLatest(ctx, handle, &policyView{})
+	case err != nil:
 		return err
 	}
-	return p.Observe(ctx, path, data, handle)
+	p.lastRead.Store(&last)
+	return p.Observe(ctx, last.Meta.Path, data, handle)
 }
+
+var errUnchanged = errors.New("the manifest is listed as when it was read")
 
 // settleRoot looks which of its possible roots the database has. Without a manifest that stays open.
 func (p *Policy) settleRoot(ctx context.Context, handle mirror.Handle) error {

@@ -2,6 +2,7 @@ package slatedb
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -32,6 +33,7 @@ func (p *Policy) observeManifest(ctx context.Context, name Name, data []byte, ha
 	wanted := activeManifests(m, p.options.Clock)
 	newer, checkpoints := p.state.beginManifest(m.ID, wanted)
 	if !newer {
+		p.doubtDatabase(ctx, handle, own, data)
 		return p.warmOlder(ctx, handle, m, own, p.state.retained())
 	}
 
@@ -53,7 +55,7 @@ func (p *Policy) observeManifest(ctx context.Context, name Name, data []byte, ha
 
 	// 4 to 7. Advance, unless another manifest overtook this one.
 	noticed := p.state.view().newest.isNewerFormat()
-	advanced, current := p.state.advance(m, retained, checkpoints, func(gone sstSet) {
+	advanced, current := p.state.advance(m, sha256.Sum256(data), retained, checkpoints, func(gone sstSet) {
 		paths := p.state.owners.paths(gone)
 		if !partial { // or their copies stay until the objects are deleted
 			handle.Evict(paths...)

@@ -18,6 +18,13 @@ type passed struct {
 	err      error  // why
 }
 
+// forget drops the failure of a manifest whose database is gone.
+func (p *passed) forget() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.manifest, p.err = 0, nil
+}
+
 // refuse returns the reason to refuse a call, or logs it and returns nil if the call passes.
 func (p *Policy) refuse(reason error) error {
 	if !p.options.PassThrough {

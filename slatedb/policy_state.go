@@ -1,6 +1,7 @@
 package slatedb
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -38,6 +39,11 @@ type policyView struct {
 	unsettled []objectstore.Path
 	// newest is the newest manifest processed, nil before the first.
 	newest *Manifest
+	digest [sha256.Size]byte // of its bytes
+	// orphaned says that the store has lost newest, and has no later one: the database was deleted or
+	// made anew. Any manifest is newer then. lives counts those events.
+	orphaned bool
+	lives    int
 	// retained must not be evicted: the selected SSTs of the newest manifest
 	// and of its active checkpoints.
 	retained retainedSet
@@ -108,7 +114,31 @@ func (s *policyState) settle(root objectstore.Path) {
 }
 
 // newer reports whether a manifest is newer than all processed.
-func (v *policyView) newer(id uint64) bool { return v.newest == nil || id > v.newest.ID }
+func (v *policyView) newer(id uint64) bool { return v.newest == nil || v.orphaned || id > v.newest.ID }
+
+// orphan records that the database of a manifest is gone, unless a newer one has been processed.
+func (s *policyState) orphan(known *Manifest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := *s.view()
+	if next.newest == known {
+		next.orphaned = true
+		next.lives++
+		s.current.Store(&next)
+		s.checkpoints = nil
+	}
+}
+
+// forgetOrphan drops all that is known of an orphaned database. Its copies go with the next scan.
+func (s *policyState) forgetOrphan() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := *s.view()
+	if next.orphaned {
+		next.newest, next.retained, next.orphaned = nil, nil, false
+		s.current.Store(&next)
+	}
+}
 
 // beginManifest reports whether a manifest is newer than all processed, and
 // returns those of the wanted checkpoint footprints that are cached. The caller
@@ -132,7 +162,7 @@ func (s *policyState) beginManifest(id uint64, wanted []uint64) (newer bool, cac
 // has been processed meanwhile. It calls evict with the SSTs that are no longer
 // retained, under the lock, so that evictions reach the mirror in the order of
 // their manifests. It returns false, and what is retained, when m is not newer.
-func (s *policyState) advance(m *Manifest, retained retainedSet, checkpoints map[uint64]*footprint, evict func(sstSet)) (bool, retainedSet) {
+func (s *policyState) advance(m *Manifest, digest [sha256.Size]byte, retained retainedSet, checkpoints map[uint64]*footprint, evict func(sstSet)) (bool, retainedSet) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	v := s.view()
@@ -143,7 +173,7 @@ func (s *policyState) advance(m *Manifest, retained retainedSet, checkpoints map
 		evict(gone)
 	}
 	next := *v
-	next.newest, next.retained = m, retained
+	next.newest, next.digest, next.retained, next.orphaned = m, digest, retained, false
 	s.current.Store(&next)
 	s.checkpoints = checkpoints // drops those that are no longer active
 	return true, retained

@@ -113,8 +113,8 @@ func decodeCompactionsAt(path objectstore.Path, id uint64, data []byte) (*Compac
 // Through a mirror with a [Policy] this warms the mirror: when it returns, every
 // selected SST of the manifest is local.
 func LatestManifest(ctx context.Context, store objectstore.Store, root objectstore.Path) (*Manifest, error) {
-	m, err := latest(ctx, ListManifests(ctx, store, root), func(id uint64) (*Manifest, error) {
-		return ReadManifest(ctx, store, root, id)
+	m, err := latest(ctx, ListManifests(ctx, store, root), func(last Stored) (*Manifest, error) {
+		return ReadManifest(ctx, store, root, last.ID)
 	})
 	if errors.Is(err, ErrNoDatabase) {
 		return nil, fmt.Errorf("%w under %q in %v", err, string(root), store)
@@ -126,8 +126,8 @@ func LatestManifest(ctx context.Context, store objectstore.Store, root objectsto
 // root. It returns nil when there is none, as in a database that never had a
 // compactor.
 func LatestCompactions(ctx context.Context, store objectstore.Store, root objectstore.Path) (*Compactions, error) {
-	cs, err := latest(ctx, ListCompactions(ctx, store, root), func(id uint64) (*Compactions, error) {
-		return ReadCompactions(ctx, store, root, id)
+	cs, err := latest(ctx, ListCompactions(ctx, store, root), func(last Stored) (*Compactions, error) {
+		return ReadCompactions(ctx, store, root, last.ID)
 	})
 	if errors.Is(err, ErrNoDatabase) {
 		return nil, nil
@@ -138,7 +138,7 @@ func LatestCompactions(ctx context.Context, store objectstore.Store, root object
 // latest reads the last of a list. A collector may have deleted it since, but
 // only after a newer one was there, so the list is then read again. The error
 // for an empty list is ErrNoDatabase.
-func latest[T any](ctx context.Context, list iter.Seq2[Stored, error], read func(id uint64) (T, error)) (none T, _ error) {
+func latest[T any](ctx context.Context, list iter.Seq2[Stored, error], read func(Stored) (T, error)) (none T, _ error) {
 	for previous := (Stored{}); ; {
 		var last Stored
 		for stored, err := range list {
@@ -150,7 +150,7 @@ func latest[T any](ctx context.Context, list iter.Seq2[Stored, error], read func
 		if last.Meta.Path == "" {
 			return none, ErrNoDatabase
 		}
-		value, err := read(last.ID)
+		value, err := read(last)
 		if !errors.Is(err, objectstore.ErrNotFound) || last.ID == previous.ID {
 			return value, err
 		}

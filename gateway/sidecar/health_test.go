@@ -240,3 +240,38 @@ func TestAStandbyFollowsADatabaseThatIsMadeLater(t *testing.T) {
 		}
 	})
 }
+
+func TestADatabaseThatIsMadeAnewAtTheSameRootIsWarmed(t *testing.T) {
+	// The first has a lower number than the old database's newest manifest, and the second the same.
+	for _, fixture := range []string{"b-checkpoints/db", "c-clone/parent"} {
+		for _, noticed := range []string{"by a look", "by a read", "after an empty look"} {
+			inScene(t, func(s *scene) {
+				s.start()
+				s.wantState(time.Minute+time.Second, 200, "warm", "")
+				if s.bucket.getsOf(latestManifest) > 4 { // two are the test's own
+					s.Errorf("the manifest was read %d times", s.bucket.getsOf(latestManifest))
+				}
+				for object := range s.bucket.List(s.Context(), &objectstore.ListOptions{}) {
+					if err := s.bucket.Delete(s.Context(), object.Path); err != nil {
+						s.Fatal(err)
+					}
+				}
+				if noticed == "after an empty look" {
+					s.wantState(6*time.Second, 200, "no database yet", "")
+				}
+				s.bucket.load(t, fixture, "db")
+				if noticed == "by a read" {
+					newest, _ := slatedb.LatestManifest(s.Context(), s.bucket, "db")
+					s.read(string(slatedb.ManifestPath("db", newest.ID)))
+				} else {
+					s.wantState(6*time.Second, 200, "warm", "")
+				}
+				for _, path := range ssts(t, s.bucket) {
+					if !s.mirror.Handle().Contains(objectstore.Path(path)) {
+						s.Fatalf("%s, noticed %s: %s is not local", fixture, noticed, path)
+					}
+				}
+			})
+		}
+	}
+}

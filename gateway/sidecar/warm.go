@@ -15,7 +15,6 @@ import (
 // startup is how far the first warming has got.
 type startup struct {
 	ready bool
-	found bool  // the upstream had a database
 	err   error // of a step that is repeated
 }
 
@@ -24,14 +23,15 @@ const (
 	warmPause = 5 * time.Second
 	// warmPoll is how often warming looks whether the downloads have ended.
 	warmPoll = 20 * time.Millisecond
+	// retryPatience is longer than the mirror's longest pause after a failed download.
+	retryPatience = 35 * time.Second
 )
 
 // warmUp makes the sidecar ready. It retries until that succeeds: an upstream that is down now
 // will be up again.
 func (s *Sidecar) warmUp(ctx context.Context) {
 	clock := s.options.clock()
-	found, err := s.warmOnce(ctx)
-	for ; err != nil; found, err = s.warmOnce(ctx) {
+	for err := s.warmOnce(ctx); err != nil; err = s.warmOnce(ctx) {
 		if ctx.Err() != nil {
 			return
 		}
@@ -41,31 +41,28 @@ func (s *Sidecar) warmUp(ctx context.Context) {
 			return
 		}
 	}
-	s.start.Store(&startup{found: found})
-	for !s.triedAll() {
+	s.start.Store(&startup{})
+	for !s.triedAll() || s.mayGetFurther(ctx) {
 		if clock.Sleep(ctx, warmPoll) != nil {
 			return
 		}
 	}
-	s.start.Store(&startup{ready: true, found: found})
+	s.start.Store(&startup{ready: true})
 	s.options.Logger.Info("ready", "state", string(s.health().state))
 	close(s.ready)
 }
 
 // warmOnce reaches the upstream, and shows the policy the latest manifest if there is one.
-func (s *Sidecar) warmOnce(ctx context.Context) (found bool, err error) {
+func (s *Sidecar) warmOnce(ctx context.Context) error {
 	// Even with nothing to warm: a sidecar that is ready has reached its upstream.
 	if err := s.reach(ctx); err != nil || s.database == nil || s.options.Database.Root == nil {
-		return false, err
+		return err
 	}
-	err = s.database.Warm(ctx, s.mirror.Handle())
-	if errors.Is(err, slatedb.ErrNoDatabase) {
-		return false, nil
+	err := s.database.Warm(ctx, s.mirror.Handle())
+	if errors.Is(err, slatedb.ErrNoDatabase) || isUnmirrorable(err) { // the policy reports that, and tries again
+		return nil
 	}
-	if isUnmirrorable(err) {
-		return true, nil // the policy reports it, and tries again
-	}
-	return err == nil, err
+	return err
 }
 
 // isUnmirrorable reports whether the upstream has refused an object that a client may still read, with
@@ -91,6 +88,26 @@ func (s *Sidecar) triedAll() bool {
 	// An upstream that has delivered nothing would fail the clients too.
 	_, local := errors.AsType[*mirror.Local](w.Err)
 	return local || handle.Stats().Objects > 0
+}
+
+// mayGetFurther reports whether downloads that have failed for a passing reason deserve more time. They
+// do while the upstream is down, and as long as their retries bring any object.
+func (s *Sidecar) mayGetFurther(ctx context.Context) bool {
+	handle := s.mirror.Handle()
+	before := handle.Warmth()
+	if before.Failing == 0 || !objectstore.IsTransient(before.Err) {
+		return false
+	}
+	if s.reach(ctx) != nil {
+		_ = s.options.clock().Sleep(ctx, warmPause) // the caller sees the end of ctx
+		return true
+	}
+	for range retryPatience / time.Second {
+		if s.options.clock().Sleep(ctx, time.Second) != nil || handle.Warmth().Missing != before.Missing {
+			return true
+		}
+	}
+	return false
 }
 
 // reach asks the upstream for one object of those that are kept. It is not retried here, so that
