@@ -18,6 +18,10 @@ use crate::sidecar::Sidecar;
 /// The most that is read at a time, in bytes. A longer range is a stream of such chunks.
 const CHUNK: u64 = 2 << 20;
 
+/// After so many reads in a row have found no copy, the directory is likely one that no sidecar fills.
+const MISSES_TO_WARN: u64 = 100;
+const UNFILLED: &str = "many reads in a row have found no copy; is it the sidecar's --dir?";
+
 type Body = BoxStream<'static, Result<Bytes>>;
 
 /// What a [`MirrorStore`](crate::MirrorStore) has done since it was opened.
@@ -40,6 +44,8 @@ pub struct Reader {
     pub sidecar: Arc<Sidecar>,
     local_reads: AtomicU64,
     sidecar_reads: AtomicU64,
+    /// The reads since the last local one that have found no copy.
+    misses: AtomicU64,
 }
 
 /// A copy's answer to a request.
@@ -67,6 +73,7 @@ impl Reader {
             sidecar: sidecar.into(),
             local_reads: 0.into(),
             sidecar_reads: 0.into(),
+            misses: 0.into(),
         }
     }
 
@@ -88,6 +95,7 @@ impl Reader {
             Err(miss) => return self.ask_sidecar(path, options, miss).await,
         };
         self.local_reads.fetch_add(1, Relaxed);
+        self.misses.store(0, Relaxed);
         let mut body = body_of(answer.chunk);
         if !answer.rest.is_empty() {
             let same_version = options.with_if_match(answer.meta.e_tag.clone());
@@ -141,6 +149,11 @@ impl Reader {
             Ok(answer) => return answer.ok_or(Miss::Plain),
             Err(error) => error,
         };
+        if error.kind() == ErrorKind::NotFound
+            && self.misses.fetch_add(1, Relaxed) + 1 == MISSES_TO_WARN
+        {
+            self.sidecar.warn(UNFILLED.into());
+        }
         match error.kind() {
             ErrorKind::InvalidData | ErrorKind::UnexpectedEof => return Err(Miss::Doubted),
             ErrorKind::TimedOut => self.sidecar.warn(STALLED.into()),

@@ -351,3 +351,29 @@ async fn a_directory_of_no_use_gets_one_warning() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn an_old_directory_of_the_same_bucket_gets_a_warning() {
+    let sidecar = Sidecar::new();
+    let bytes = sidecar.write(1_000).await;
+    let old = sidecar.home.path().join("old");
+    fs::create_dir(&old).unwrap();
+    fs::copy(sidecar.directory().join("LOCK"), old.join("LOCK")).unwrap();
+    let store = MirrorStore::open(&old, sidecar.s3()).await;
+    for _ in 0..200 {
+        assert!(!reads_locally(&store, &bytes, 0..1_000).await);
+    }
+    let warnings = warnings_about(&old);
+    assert!(warnings.len() == 1 && warnings[0].contains("--dir"));
+}
+
+#[tokio::test]
+async fn what_is_no_sst_is_confirmed_by_a_consistent_sidecar() {
+    let sidecar = Sidecar::with_flags(&["--consistent"]);
+    let store = sidecar.store().await;
+    let path = "db/compacted/THISISNOULIDBUTLOOKSLIKEIT.sst";
+    store.put(&path.into(), "old".into()).await.unwrap();
+    fs::write(sidecar.home.path().join("bucket").join(path), "newer").unwrap();
+    let read = store.get(&path.into()).await.unwrap();
+    assert_eq!(read.bytes().await.unwrap(), "newer");
+}
