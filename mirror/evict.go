@@ -67,9 +67,12 @@ func (m *Mirror) sweep() {
 
 // warnOfLeftovers is called at the close, after which nobody knows that those files are no copies.
 func (m *Mirror) warnOfLeftovers() {
+	const message = "some copies could not be removed, and may be served after the next start; delete the directory before that"
+	if !m.local.Disk.AwaitPutOff() {
+		m.logger.Error(message, "directory", m.local.Dir, "error", ErrDiskStalled)
+	}
 	paths := m.local.Leftovers.All()
 	if len(paths) > 0 {
-		m.logger.Error("some copies could not be removed, and may be served after the next start; delete the directory before that",
-			"directory", m.local.Dir, "count", len(paths), "first", paths[0])
+		m.logger.Error(message, "directory", m.local.Dir, "count", len(paths), "first", paths[0])
 	}
 }

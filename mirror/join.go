@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/internal/source"
+	"github.com/stardustdb/stardust/mirror/internal/stall"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -22,13 +23,31 @@ type whole struct {
 	sums *local.Sums
 }
 
+// has reports whether the parts chosen are here, as the remote has them. p may be nil.
+func (p *parts) has(chosen []objectstore.Part) bool {
+	if p == nil {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.hasLocked(chosen)
+}
+
+func (p *parts) hasLocked(chosen []objectstore.Part) bool {
+	lacks := func(want objectstore.Part) bool {
+		have := p.kept[want.Number]
+		return have == nil || want.ETag != "" && have.etag != want.ETag
+	}
+	return p.failed == nil && !p.over && !p.unsure && !slices.ContainsFunc(chosen, lacks)
+}
+
 // assemble makes a finished temporary file of the parts chosen, in order. It returns nil if that may
 // differ from what the remote will have. The error is a Local. It may be called again, also with
 // other parts; discarding the file remains the parts' task.
 func (p *parts) assemble(ctx context.Context, chosen []objectstore.Part) (*whole, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.failed != nil || p.over || p.unsure {
+	if !p.hasLocked(chosen) {
 		return nil, p.failed
 	}
 	w := &whole{list: make([]*part, len(chosen))}
@@ -37,9 +56,6 @@ func (p *parts) assemble(ctx context.Context, chosen []objectstore.Part) (*whole
 	var placed int64
 	for i, want := range chosen {
 		have := p.kept[want.Number]
-		if have == nil || want.ETag != "" && have.etag != want.ETag {
-			return nil, nil
-		}
 		if have.s == p.shared {
 			inPlace = inPlace && have.off == w.size
 			placed += have.size
@@ -78,7 +94,10 @@ func (p *parts) join(ctx context.Context, w *whole, inPlace bool) (err error) {
 	}
 	shared, err := p.reader(ctx)
 	if err == nil {
-		err = errors.Join(p.gather(w, shared), shared.Close())
+		err = errors.Join(p.gather(ctx, w, shared), shared.Close())
+	}
+	if err == nil {
+		err = w.s.Flush(ctx)
 	}
 	if err == nil {
 		err = w.s.W.Truncate(w.size)
@@ -112,13 +131,15 @@ type unclosed struct{ io.ReaderAt }
 func (unclosed) Close() error { return nil }
 
 // gather adds the parts to w. One that is in its place, and made of whole pieces, is not read.
-func (p *parts) gather(w *whole, shared io.ReaderAt) error {
+func (p *parts) gather(ctx context.Context, w *whole, shared io.ReaderAt) error {
 	var off int64
 	for _, x := range w.list {
 		end := off + x.size
 		aligned := off%local.PieceSize == 0 && (end%local.PieceSize == 0 || end == w.size)
 		var err error
 		switch {
+		case errors.Is(context.Cause(ctx), stall.ErrBehind): // see writeTurn.finish
+			err = stall.ErrBehind
 		case x.s == w.s && aligned:
 			w.sums.Add(x.sums.Of(0, x.size), off)
 		case x.s == p.shared:

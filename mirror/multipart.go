@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/stardustdb/stardust/mirror/internal/draft"
 	"github.com/stardustdb/stardust/mirror/internal/local"
-	"github.com/stardustdb/stardust/mirror/internal/order"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -137,16 +137,16 @@ func (m *Mirror) completeParts(
 	defer leave()
 	// The object is created here, so the write takes its turn only now: an upload that
 	// nobody completes must not hold up its path.
-	release, err := m.takeTurn(ctx, order.Write, path)
+	turn, err := m.beginWrite(ctx, path)
 	if err != nil {
 		return nil, m.fail(op, path, err)
 	}
-	defer release()
-	var w *whole
+	defer turn.end()
 	if p != nil {
-		defer p.pin()()
-		w, err = p.assemble(ctx, chosen)
-		if err != nil {
+		turn.hold(p.pin())
+	}
+	if p != nil && !p.keep { // a local failure must come while the upload can be aborted
+		if _, err := p.assemble(ctx, chosen); err != nil {
 			m.local.Tally.Errors.Add(1)
 			m.abortAfter(ctx, path, p, err, abort)
 			return nil, m.fail(op, path, err)
@@ -157,27 +157,35 @@ func (m *Mirror) completeParts(
 		m.afterFailedWrite(ctx, path, err)
 		return nil, m.fail(op, path, err)
 	}
-	if p != nil {
-		defer p.discard()
-	}
-	if w == nil {
-		if err := m.downloadWritten(ctx, op, path, result); err != nil {
-			return nil, err
-		}
-		return result, nil
-	}
-	md := local.Metadata{Size: w.size, Attributes: p.attributes, Sums: w.sums}
-	// Only some remotes keep the metadata that a completion adds.
-	m.describeWritten(ctx, path, &md, result, addsMetadata || result.MoreHeaders)
-	if err := m.finishWrite(ctx, op, path, w.s, md, result, nil); err != nil {
-		return nil, err
+	turn.hold(p.discard)
+	if err := m.finishParts(ctx, turn, p, chosen, result, addsMetadata); err != nil {
+		return nil, m.committed(op, path, result, err)
 	}
 	return result, nil
 }
 
+// finishParts makes the copy of an upload that the remote has completed. p may be nil.
+func (m *Mirror) finishParts(ctx context.Context, turn *writeTurn, p *parts, chosen []objectstore.Part, result *objectstore.PutResult, addsMetadata bool) error {
+	if !p.has(chosen) {
+		return m.downloadWritten(ctx, turn.path)
+	}
+	md := local.Metadata{Attributes: p.attributes}
+	// Only some remotes keep the metadata that a completion adds.
+	m.describeWritten(ctx, turn.path, &md, result, addsMetadata || result.MoreHeaders)
+	chosen = slices.Clone(chosen)
+	return turn.finish(ctx, func(ctx context.Context) error {
+		w, _ := p.assemble(ctx, chosen) // without KeepUploads, it has succeeded before
+		if w == nil {
+			return m.downloadWritten(ctx, turn.path)
+		}
+		md.Size, md.Sums = w.size, w.sums
+		return m.finishWrite(ctx, turn.path, w.s, md, nil)
+	})
+}
+
 // downloadWritten downloads an object that was just written and whose bytes
 // are not here. The path's turn is held.
-func (m *Mirror) downloadWritten(ctx context.Context, op string, path objectstore.Path, result *objectstore.PutResult) error {
+func (m *Mirror) downloadWritten(ctx context.Context, path objectstore.Path) error {
 	if m.options.StreamMisses { // the writer need not wait: no read would
 		m.discard(path, reason{cause: outdated})
 		m.prefetch([]objectstore.Path{path})
@@ -195,5 +203,5 @@ func (m *Mirror) downloadWritten(ctx context.Context, op string, path objectstor
 	if errors.Is(err, draft.ErrNotKept) {
 		return nil // the policy has no room for it
 	}
-	return m.committed(op, path, result, err)
+	return err
 }

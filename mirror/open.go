@@ -92,7 +92,7 @@ func (m *Mirror) recover(ctx context.Context) (*local.Recovery, error) {
 		"recovered", r.Result.Recovered, "from_index", r.Result.FromIndex,
 		"invalid", r.Result.Invalid, "unreadable", r.Result.Unreadable, "temporary", r.Result.Temporary)
 	if m.options.DiskTimeout > 0 { // only now: a slow start is better than none
-		m.local.Bound(m.options.DiskTimeout)
+		m.local.Bound(m.options.DiskTimeout, m.options.MaxCopyDelay)
 	}
 	r.Announce()
 	return r, nil

@@ -103,9 +103,15 @@ type Options struct {
 	RecreateDir bool
 	// DiskTimeout is how long a call waits for the local disk; zero or less means as long as it takes.
 	// After that, and until the disk has answered, it counts as failed with [ErrDiskStalled]: writes make
-	// no copy, reads go on in the remote, and removals are put off. So does a disk that is late by as
-	// much over the calls of one file. Open itself waits. With it, no Body is an objectstore.FileBody.
+	// no copy, reads go on in the remote, and removals are put off. Slow reads of one file that
+	// follow each other share one timeout. Open itself waits, and Close waits five times as long for
+	// removals. With it, no Body is an objectstore.FileBody.
 	DiskTimeout time.Duration
+	// MaxCopyDelay is how long a write or a miss waits for its copy; zero means as long as the disk
+	// answers. It needs DiskTimeout, with which a copy follows its transfer through a queue. If that stays
+	// full for so long, the copy is given up and downloaded later. If the copy is not installed so long
+	// after the remote has a write, the write returns, and reads miss until it is.
+	MaxCopyDelay time.Duration
 	// ConfirmRecovered has the remote confirm each copy that Open has found, since the last mirror may have
 	// ended before it could remove a stale one. The scan does that, or else the first [ReadThrough]
 	// with a HEAD. If the remote does not answer that within two seconds, the copy is read.
@@ -135,6 +141,8 @@ func (o *Options) check() error {
 		message = "the stall timeout is negative; WithoutStallTimeout turns it off"
 	case o.UploadTimeout < 0:
 		message = "the upload timeout is negative"
+	case o.MaxCopyDelay < 0, o.MaxCopyDelay > 0 && o.DiskTimeout <= 0:
+		message = "the delay of a copy is negative, or has no DiskTimeout"
 	case o.IndexInterval < 0:
 		message = "the index interval is negative"
 	case o.MaxIdleFiles < NoIdleFiles:

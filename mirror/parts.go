@@ -90,7 +90,7 @@ func (p *parts) put(ctx context.Context, number int, body objectstore.Body, send
 		_, err := send(body)
 		return err
 	}
-	tee := &tee{sums: to.sums, write: func(data []byte, off int64) error { return to.s.Write(data, to.off+off) }}
+	tee := &tee{to: to.s, start: to.off, sums: to.sums}
 	sent := tee.send(body, func(body objectstore.Body) (err error) {
 		to.etag, err = send(body)
 		return err

@@ -56,7 +56,7 @@ func (e *env) write(path objectstore.Path, data string) {
 // sidecarLike has the options by which a write succeeds without its copy.
 func sidecarLike(o *mirror.Options) {
 	impatient(o)
-	o.KeepUploads, o.StreamMisses, o.DetachDownloads = true, true, true
+	o.KeepUploads, o.StreamMisses, o.DetachDownloads, o.MaxCopyDelay = true, true, true, diskTimeout/8
 }
 
 func TestADiskThatWakesUpLateInstallsNothingStale(t *testing.T) {
@@ -186,5 +186,39 @@ func TestByDefaultAWriteWaitsForTheDisk(t *testing.T) {
 		time.AfterFunc(time.Hour, thaw)
 		e.put("a/x", "data")
 		e.wantLocal("a/x", "data")
+	})
+}
+
+func TestCloseWaitsAWhileForTheRemovalsOfAStall(t *testing.T) {
+	bubbleWith(t, sidecarLike, func(e *env) {
+		e.put("a/x", "old")
+		_, thaw := e.freeze(0, diskChanges...)
+		e.write("a/x", "new")
+		time.AfterFunc(3*diskTimeout, thaw)
+		_ = e.m.Close() // the startup index may be lost
+		if len(e.files()) > 0 {
+			t.Errorf("%v are left when the process may end", e.files())
+		}
+		e.open()
+	})
+}
+
+func TestReadsThatAreAlwaysJustInTimeGoOnInTheRemote(t *testing.T) {
+	bubbleWith(t, sidecarLike, func(e *env) {
+		data := big(4 << 20)
+		e.put("a/x", data)
+		e.onDisk(func(op vfs.Op, name string) error {
+			if op == vfs.OpRead && strings.HasSuffix(name, ".obj") {
+				<-time.After(diskTimeout * 3 / 5)
+			}
+			return nil
+		})
+		e.within(2*diskTimeout, func() {
+			got, err := e.read("a/x", nil)
+			if err != nil || got != data {
+				t.Errorf("%d bytes, %v", len(got), err)
+			}
+		})
+		<-time.After(diskTimeout)
 	})
 }

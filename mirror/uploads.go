@@ -15,12 +15,14 @@ import (
 // settle forgets the local side of an upload that is over, as the error of its
 // last call tells: it was completed, aborted, or is unknown to the remote.
 func (m *Mirror) settle(key uploadKey, p *parts, err error, completed bool) {
-	if completed || isCommitted(err) || local.IsFailure(err) || errors.Is(err, objectstore.ErrUploadNotFound) {
-		if p != nil {
-			p.discard()
-		}
-		m.uploads.remove(key)
+	switch {
+	case completed, isCommitted(err): // its turn discards the parts
+	case local.IsFailure(err), errors.Is(err, objectstore.ErrUploadNotFound):
+		p.discard()
+	default:
+		return
 	}
+	m.uploads.remove(key)
 }
 
 // uploads are the mirrored uploads in progress.

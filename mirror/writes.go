@@ -7,7 +7,6 @@ import (
 	"io"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
-	"github.com/stardustdb/stardust/mirror/internal/order"
 	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -70,13 +69,13 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 	if err := body.Validate(); err != nil {
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
-	release, err := m.takeTurn(ctx, order.Write, path)
+	turn, err := m.beginWrite(ctx, path)
 	if err != nil {
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
-	defer release()
+	defer turn.end()
 	room := reservation{m: m}
-	defer room.Release()
+	turn.hold(room.Release)
 	if !room.GrowTo(body.Size()) {
 		return m.putWithoutCopy(ctx, path, body, options)
 	}
@@ -84,10 +83,9 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 	if err != nil && !local.IsFailure(err) {
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
-	tee := &tee{sums: local.NewSums(body.Size()), err: err} // a file that can't be made is reported in the end
+	tee := &tee{to: s, sums: local.NewSums(body.Size()), err: err} // a file that can't be made is reported in the end
 	if s != nil {
-		defer s.Discard()
-		tee.write = s.Write
+		turn.hold(s.Discard)
 	}
 	var result *objectstore.PutResult
 	err = tee.send(body, func(body objectstore.Body) (err error) {
@@ -98,10 +96,13 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 		m.afterFailedWrite(ctx, path, err)
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
-	md := local.Metadata{Size: body.Size(), Attributes: options.Attributes, Sums: tee.sums}
+	md := local.Metadata{Size: body.Size(), Attributes: options.Attributes.Clone(), Sums: tee.sums}
 	m.describeWritten(ctx, path, &md, result, result.MoreHeaders)
-	if err := m.finishWrite(ctx, objectstore.OpPut, path, s, md, result, tee.err); err != nil {
-		return nil, err
+	err = turn.finish(ctx, func(ctx context.Context) error {
+		return m.finishWrite(ctx, path, s, md, tee.err)
+	})
+	if err != nil {
+		return nil, m.committed(objectstore.OpPut, path, result, err)
 	}
 	return result, nil
 }
@@ -132,16 +133,18 @@ func (m *Mirror) describeWritten(ctx context.Context, path objectstore.Path, md 
 
 // finishWrite installs the local copy of a write that the remote has, unless
 // the copy failed already. The path's turn is held.
-func (m *Mirror) finishWrite(ctx context.Context, op string, path objectstore.Path, s *local.Staged, md local.Metadata, result *objectstore.PutResult, failed error) error {
+func (m *Mirror) finishWrite(ctx context.Context, path objectstore.Path, s *local.Staged, md local.Metadata, failed error) error {
 	if failed == nil {
-		// Giving up now would leave the write half done.
-		_, failed = s.Install(context.WithoutCancel(ctx), md)
+		failed = s.Flush(ctx)
+	}
+	if failed == nil {
+		_, failed = s.Install(ctx, md)
 	}
 	m.noteOutcome(path, md.Size, failed)
 	if failed != nil {
 		m.discard(path, reason{cause: outdated})
 		m.keeper.failed(path, failed)
-		return m.committed(op, path, result, failed)
+		return failed
 	}
 	bump(&m.counters.MirrorWrites, 1)
 	return nil
@@ -150,7 +153,8 @@ func (m *Mirror) finishWrite(ctx context.Context, op string, path objectstore.Pa
 // tee copies a body to the local disk while the remote reads it. A local
 // failure does not disturb the remote.
 type tee struct {
-	write func(p []byte, off int64) error
+	to    *local.Staged
+	start int64         // of the body in that file
 	stop  chan struct{} // closed when the copy is no longer of use
 	sums  *local.Sums
 	at    int64
@@ -212,7 +216,8 @@ func (t *tee) Write(p []byte) (int, error) {
 			t.err = errStopped
 		default:
 			piece := rest[:min(source.CopySize, len(rest))]
-			if t.err = t.write(piece, t.at); t.err == nil {
+			t.err = t.write(piece)
+			if t.err == nil {
 				t.sums.Write(piece, t.at)
 				t.at += int64(len(piece))
 			}
@@ -220,6 +225,14 @@ func (t *tee) Write(p []byte) (int, error) {
 		}
 	}
 	return len(p), nil
+}
+
+// write writes the next bytes, unless the disk has fallen behind.
+func (t *tee) write(p []byte) error {
+	if err := t.to.CheckPace(); err != nil {
+		return err
+	}
+	return t.to.Write(p, t.start+t.at)
 }
 
 var errStopped = errors.New("the remote did not accept the object")

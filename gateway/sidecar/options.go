@@ -20,6 +20,9 @@ import (
 // clients give up after three seconds of silence.
 const DefaultDiskTimeout = 2 * time.Second
 
+// DefaultCopyDelay is how long a write or a miss waits for its copy, before it goes on without.
+const DefaultCopyDelay = 250 * time.Millisecond
+
 // Options say what a sidecar serves. Upstream, Dir, Bucket, a policy and
 // credentials are required; the rest has defaults.
 type Options struct {
@@ -71,8 +74,9 @@ type Options struct {
 	// local read checks its blocks, and goes on in the upstream if they are damaged.
 	WithoutVerification bool
 	// Mirror are the mirror's other options; Verify is ignored, and KeepUploads, StreamMisses,
-	// DetachDownloads, RecreateDir and StorePieceSums are always on. A DiskTimeout of zero is
-	// [DefaultDiskTimeout] here, and a nil Inspector is that of SlateDB's SSTs.
+	// DetachDownloads, RecreateDir and StorePieceSums are always on, as is ConfirmRecovered without
+	// Database. A DiskTimeout of zero is [DefaultDiskTimeout] here, a MaxCopyDelay of zero is
+	// [DefaultCopyDelay], and a nil Inspector is that of SlateDB's SSTs.
 	Mirror mirror.Options
 	// MaxConcurrentRequests bounds the requests served at a time; zero means
 	// the endpoint's default.
@@ -158,6 +162,9 @@ func (o *Options) mirror(database *slatedb.Policy) *mirror.Options {
 	options.Verify, options.KeepUploads = !o.WithoutVerification, true
 	options.StreamMisses, options.DetachDownloads, options.RecreateDir = true, true, true
 	options.StorePieceSums, options.DiskTimeout = true, cmp.Or(options.DiskTimeout, DefaultDiskTimeout)
+	if options.DiskTimeout > 0 {
+		options.MaxCopyDelay = cmp.Or(options.MaxCopyDelay, DefaultCopyDelay)
+	}
 	options.ConfirmRecovered = database == nil // SSTs never change
 	if options.Inspector == nil {
 		options.Inspector = slatedb.Inspector{}

@@ -112,17 +112,16 @@ func (f *Feed) write(p []byte, pace Pace) error {
 	for i := 0; err == nil && i < len(gaps); i++ {
 		data := p[gaps[i].From-piece.From : gaps[i].To-piece.From]
 		shares[i] = d.content.sums.Shares(data, gaps[i].From)
-		err = d.files.staged.Write(data, gaps[i].From)
-		for errors.Is(err, stall.ErrStalled) && pace.Outwait != nil && pace.Outwait() {
-			err = d.files.staged.Write(data, gaps[i].From) // the late write has the same bytes
-		}
+		err = outlast(pace.Outwait, func() error { return d.files.staged.Write(data, gaps[i].From) })
 	}
 	if err != nil {
 		d.Fail(err)
 		return err
 	}
 	f.sums.skipped = f.sums.skipped || len(gaps) != 1 || gaps[0] != piece
+	lagging := d.IsRead() && d.files.staged.CheckPace() != nil
 	d.change(func() {
+		d.lagging = lagging
 		for i, gap := range gaps {
 			d.content.present.add(gap)
 			d.content.sums.Add(shares[i], gap.From)
@@ -131,6 +130,15 @@ func (f *Feed) write(p []byte, pace Pace) error {
 		f.stopIfUnfollowed()
 	})
 	return nil
+}
+
+// outlast repeats a call that meets a stalled disk, as long as outwait says so. That may be nil.
+func outlast(outwait func() bool, call func() error) error {
+	err := call()
+	for errors.Is(err, stall.ErrStalled) && outwait != nil && outwait() {
+		err = call()
+	}
+	return err
 }
 
 // claim returns the parts of a piece that the feed is to write, and reserves room for them.

@@ -34,6 +34,8 @@ type Draft struct {
 	changed chan struct{} // closed at the next change; nil while nobody waits for one
 	state   state         // changed only by enter
 	retired bool
+	// lagging says that the disk is slower than the network, so readers do not wait for it.
+	lagging bool
 	failure error // why it has failed
 	description
 	company

@@ -90,7 +90,7 @@ func (d *Draft) ReadAnswer(ctx context.Context, a *Answer, extensions objectstor
 		return nil
 	}
 	d.change(func() {
-		if d.usable() && a.detach() {
+		if d.usable() && !d.lagging && a.detach() {
 			bytes := Span{a.get.At, a.get.End}
 			r = d.newReader(ctx, bytes, extensions)
 			r.runFeed(a.call, a.cancel, bytes, a.get)

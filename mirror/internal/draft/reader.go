@@ -157,7 +157,7 @@ func (r *Reader) awaitBytes() {
 	var own, arrived bool
 	d.change(func() {
 		arrived = d.state != open || d.content.present.skip(r.at) > r.at
-		if !arrived {
+		if !arrived && !d.lagging {
 			f = r.chooseFeed()
 			own = f == r.own
 		}
@@ -176,7 +176,7 @@ func (r *Reader) awaitBytes() {
 func (r *Reader) awaitVerdict() error {
 	d, size := r.d, r.remote.Object.Size
 	d.await(r.ctx, followTimeout, func() bool {
-		if d.state > installing {
+		if d.state > installing || d.lagging && d.content.verified {
 			return true
 		}
 		ending := slices.ContainsFunc(d.feeds, func(f *Feed) bool { return f.at == size })

@@ -114,7 +114,10 @@ func (f *Feed) finishDraft(ctx context.Context) {
 		release, ok := d.table.Lines.TryTurn(d.path)
 		if ok {
 			defer release()
-			_, err := d.Install(context.WithoutCancel(ctx))
+			ctx, giveUp := context.WithCancel(context.WithoutCancel(ctx))
+			defer giveUp()
+			d.table.Lines.YieldBy(d.path, giveUp)
+			_, err := d.Install(ctx, nil)
 			d.table.Ended(d.path, f.get.End, err)
 			return
 		}

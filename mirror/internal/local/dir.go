@@ -56,9 +56,10 @@ func New(fs vfs.FS, dir string, clock Waiter, logger *slog.Logger, maxIdle int, 
 	}
 }
 
-// Bound lets no later call wait for the disk for longer than a limit. Nobody else may use d yet.
-func (d *Dir) Bound(limit time.Duration) {
-	d.Disk = stall.New(d.FS, limit, d.logger)
+// Bound lets no later call wait for the disk for longer than a limit; see [stall.New]. Nobody else may
+// use d yet.
+func (d *Dir) Bound(limit, patience time.Duration) {
+	d.Disk = stall.New(d.FS, limit, patience, d.logger)
 	d.FS, d.Files.fs = d.Disk, d.Disk
 }
 

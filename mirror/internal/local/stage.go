@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"sync/atomic"
 
+	"github.com/stardustdb/stardust/mirror/internal/stall"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -53,6 +54,9 @@ func (d *Dir) StageAtOnce(ctx context.Context, path objectstore.Path) (*Staged, 
 }
 
 func (d *Dir) stage(ctx context.Context, path objectstore.Path, maxWaits int) (*Staged, error) {
+	if d.Disk.IsCrowded() {
+		return nil, d.behind(path)
+	}
 	name, hashed, err := d.Layout.claim(path)
 	if err != nil {
 		if errors.Is(err, objectstore.ErrInvalidPath) {
@@ -78,6 +82,31 @@ func (d *Dir) stage(ctx context.Context, path objectstore.Path, maxWaits int) (*
 func (s *Staged) Write(p []byte, off int64) error {
 	_, err := s.W.WriteAt(p, off)
 	return Fail("write the temporary file", s.Path, err)
+}
+
+// CheckPace returns a Local if the disk is too slow for the transfer that writes the file. The
+// caller then goes on without it.
+func (s *Staged) CheckPace() error {
+	queue, ok := s.W.(*stall.Writer)
+	if ok && queue.IsBehind() {
+		return s.d.behind(s.Path)
+	}
+	return nil
+}
+
+// behind logs that a transfer leaves its copy, and returns the Local that says so.
+func (d *Dir) behind(path objectstore.Path) error {
+	d.logger.Warn("the disk is slower than a transfer, which goes on without it; the copy is fetched later", "path", path)
+	return Fail("write the temporary file", path, stall.ErrBehind)
+}
+
+// Flush waits until the disk has what was written. The error is a Local, also if ctx ends.
+func (s *Staged) Flush(ctx context.Context) error {
+	queue, ok := s.W.(*stall.Writer)
+	if !ok {
+		return nil
+	}
+	return Fail("write the temporary file", s.Path, queue.Flush(ctx))
 }
 
 // Finish ends the writing, unless it has ended: no write can fail any more. The

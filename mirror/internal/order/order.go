@@ -13,6 +13,7 @@ package order
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/stardustdb/stardust/internal/invariants"
@@ -42,7 +43,7 @@ type Turn struct {
 	Canceled func()
 	// Waits runs whenever a turn before this one ends, without locks held. May be nil.
 	Waits func()
-	// Work is what a download's turn is shared for; nil for other kinds.
+	// Work is what a download's turn is shared for. Other kinds have none, but for [Lines.YieldBy].
 	Work Work
 	// Merge lets the turn be dropped if the one before it in line, which hasn't
 	// begun, does the same.
@@ -256,6 +257,23 @@ func (o *Lines) TryTurn(path objectstore.Path) (release func(), ok bool) {
 	o.counts[t.Kind]++
 	return func() { o.Finish(t) }, true
 }
+
+// YieldBy has yield called if an operation other than a download waits for a path, now or later in
+// the turn that the caller holds. That turn is no download's.
+func (o *Lines) YieldBy(path objectstore.Path, yield func()) {
+	o.mu.Lock()
+	line := o.lines[path]
+	line[0].Work = yielder(yield)
+	awaited := slices.ContainsFunc(line[1:], func(t *Turn) bool { return t.Kind != Download })
+	o.mu.Unlock()
+	if awaited {
+		yield()
+	}
+}
+
+type yielder func()
+
+func (y yielder) Yield() { y() }
 
 // Load returns the number of paths with operations, and of turns by kind.
 func (o *Lines) Load() (paths int, counts [Delete + 1]int) {

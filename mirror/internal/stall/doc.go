@@ -7,6 +7,10 @@
 // takes longer is late, and the disk is stalled until all late calls have returned. Reads and changes
 // stall apart from each other, since a frozen file system can still be read.
 //
+// A disk that is merely slow must not set the pace of a transfer either. So a [Writer] queues its bytes,
+// and the disk follows. A transfer leaves its copy if that queue stays full ([Writer.IsBehind]), or if
+// the rest of the work takes long ([FS.Trail]).
+//
 // # Invariants
 //
 //  1. While the disk is stalled, new calls fail at once with [ErrStalled]. So at most maxCalls reads
@@ -17,5 +21,5 @@
 //     removes what its failed rename may have made has undone it, however late the rename comes.
 //  5. A file that a late call has opened is closed, and one that it has created is removed.
 //
-// Nobody waits for the goroutine of a late call.
+// Nobody waits for the goroutine of a late call, nor for that of a closed writer's last write.
 package stall

@@ -1,7 +1,6 @@
 package stall
 
 import (
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -9,35 +8,17 @@ import (
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
-const (
-	// bufferSize is the most that one call reads or writes, in bytes.
-	bufferSize = 256 << 10
-
-	// A disk whose every call returns just in time would hold a request up as long as a stuck one. So
-	// what the calls of one file take beyond these adds up, and counts against the limit.
-	fairCall = 50 * time.Millisecond
-	fairRate = 2 << 20 // bytes a second
-)
+// bufferSize is the most that one call reads or writes, in bytes.
+const bufferSize = 256 << 10
 
 // file is a vfs.File of an FS.
 type file struct {
 	fs    *FS
 	name  string
 	inner vfs.File
-	debt  atomic.Int64 // a time.Duration
-}
-
-// run is lane.run for a call that moves so many bytes of the file.
-func (f *file) run(l *lane, bytes int, call func()) bool {
-	began := time.Now() //nolint:forbidigo // how long it takes, whatever the time is
-	debt := time.Duration(f.debt.Load())
-	inTime := l.run(f.fs.limit-debt, call, nil)
-	debt += time.Since(began) - fairCall - time.Duration(bytes)*time.Second/fairRate
-	if !inTime {
-		debt = 0
-	}
-	f.debt.Store(int64(max(0, debt)))
-	return inTime
+	// slow is the time.Duration of the slow reads since the last fast one. They share one limit, or a
+	// disk that is always just in time would hold a request up as long as a stuck one.
+	slow atomic.Int64
 }
 
 // ReadAt implements io.ReaderAt.
@@ -58,7 +39,16 @@ func (f *file) read(p []byte, off int64) (int, error) {
 	var err error
 	buffer := f.fs.buffers.Get().(*[bufferSize]byte)
 	data := buffer[:len(p)]
-	if !f.run(f.fs.reads, len(p), func() { n, err = f.inner.ReadAt(data, off) }) {
+	began, fast := time.Now(), f.fs.limit/ticks //nolint:forbidigo // how long it takes, whatever the time is
+	limit := max(f.fs.limit-time.Duration(f.slow.Load()), fast)
+	inTime := f.fs.reads.run(limit, func() { n, err = f.inner.ReadAt(data, off) }, nil)
+	took := time.Since(began)
+	if inTime && took > fast {
+		f.slow.Add(int64(took))
+	} else {
+		f.slow.Store(0)
+	}
+	if !inTime {
 		return 0, stalled("read", f.name)
 	}
 	copy(p, data[:n])
@@ -76,66 +66,3 @@ func (f *file) Close() error {
 	go func() { _ = once() }() // it was only read
 	return nil
 }
-
-// writer is a vfs.Writer of an FS.
-type writer struct {
-	file
-	w vfs.Writer
-}
-
-// change makes a call that changes the file.
-func (w *writer) change(op string, bytes int, call func() error) error {
-	var err error
-	if !w.run(w.fs.changes, bytes, func() { err = call() }) {
-		return stalled(op, w.name)
-	}
-	return err
-}
-
-// WriteAt implements io.WriterAt. After ErrStalled the bytes may still be written.
-func (w *writer) WriteAt(p []byte, off int64) (done int, _ error) {
-	for done < len(p) {
-		buffer := w.fs.buffers.Get().(*[bufferSize]byte)
-		data, at := buffer[:copy(buffer[:], p[done:])], off+int64(done)
-		err := w.change("write", len(data), func() error {
-			defer w.fs.buffers.Put(buffer)
-			_, err := w.w.WriteAt(data, at)
-			return err
-		})
-		if err != nil {
-			return done, err
-		}
-		done += len(data)
-	}
-	return done, nil
-}
-
-// Truncate implements vfs.Writer.
-func (w *writer) Truncate(size int64) error {
-	return w.change("truncate", 0, func() error { return w.w.Truncate(size) })
-}
-
-// Allocate implements vfs.Allocator.
-func (w *writer) Allocate(size int64) error {
-	allocator, ok := w.w.(vfs.Allocator)
-	if !ok {
-		return errors.ErrUnsupported
-	}
-	return w.change("allocate", 0, func() error { return allocator.Allocate(size) })
-}
-
-// Finish implements vfs.Writer.
-func (w *writer) Finish() (vfs.Info, error) {
-	var info vfs.Info
-	err := w.change("finish", 0, func() (err error) {
-		info, err = w.w.Finish()
-		return err
-	})
-	if err != nil {
-		return vfs.Info{}, err
-	}
-	return info, nil
-}
-
-// Close implements vfs.Writer. It is put off, so that it follows the file's late calls.
-func (w *writer) Close() error { return w.fs.Last(w.w.Close) }

@@ -6,26 +6,76 @@ import (
 	"iter"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
+
+// closeLimits is how many times its limit AwaitPutOff waits.
+const closeLimits = 5
 
 // FS is a vfs.FS whose calls fail with ErrStalled instead of waiting long. MkdirAll and Lock, and a
 // List that has begun, wait as long as it takes: only background work calls them. It may be used
 // concurrently.
 type FS struct {
 	vfs.FS
-	limit          time.Duration
-	reads, changes *lane
-	buffers        sync.Pool // of *[bufferSize]byte
+	limit, patience time.Duration
+	reads, changes  *lane
+	buffers         sync.Pool    // of *[bufferSize]byte
+	queued          atomic.Int64 // buffers in the queues of all writers
+	overdue         atomic.Int64 // copies that have trailed for longer than patience
 }
 
-// New returns a file system that waits for each call of inner for at most limit.
-func New(inner vfs.FS, limit time.Duration, logger *slog.Logger) *FS {
-	f := &FS{FS: inner, limit: limit, reads: newLane("reads", logger), changes: newLane("changes", logger)}
+// New returns a file system that waits for each call of inner for at most limit. A transfer waits for
+// its copy for patience; zero means as long as the disk answers.
+func New(inner vfs.FS, limit, patience time.Duration, logger *slog.Logger) *FS {
+	f := &FS{FS: inner, limit: limit, patience: patience, reads: newLane("reads", logger), changes: newLane("changes", logger)}
 	f.buffers.New = func() any { return new([bufferSize]byte) }
 	return f
+}
+
+// Trail times the work that a copy needs after its transfer. It calls leave once the transfer should
+// stop waiting for that: when the patience is over, or at once while another copy is overdue. The caller
+// calls end after the work; leave does not run after that. f may be nil.
+func (f *FS) Trail(leave func()) (end func()) {
+	if f == nil || f.patience == 0 {
+		return func() {}
+	}
+	leave = sync.OnceFunc(leave)
+	if f.overdue.Load() > 0 {
+		leave()
+	}
+	left := make(chan struct{})
+	timer := time.AfterFunc(f.patience, func() {
+		f.overdue.Add(1)
+		leave()
+		close(left)
+	})
+	return func() {
+		if !timer.Stop() {
+			<-left
+			f.overdue.Add(-1)
+		}
+	}
+}
+
+// IsCrowded reports whether so many copies are overdue that no other should begin. f may be nil.
+func (f *FS) IsCrowded() bool { return f != nil && f.overdue.Load() >= maxCalls }
+
+// AwaitPutOff waits a few times the limit for the calls that were put off, and reports whether they
+// were made. f may be nil.
+func (f *FS) AwaitPutOff() bool {
+	if f == nil || f.changes.countPutOff() == 0 {
+		return true
+	}
+	for range closeLimits * ticks {
+		if !f.changes.isStalled() {
+			return true
+		}
+		<-time.After(f.limit / ticks)
+	}
+	return false
 }
 
 // Err returns ErrStalled while the disk is stalled, and else nil. f may be nil.
@@ -81,7 +131,7 @@ func (f *FS) Create(name string) (vfs.Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &writer{file{fs: f, name: name, inner: made}, made}, nil
+	return &Writer{file: file{fs: f, name: name, inner: made}, w: made, moved: make(chan struct{})}, nil
 }
 
 // Rename implements vfs.FS. After ErrStalled it may still happen.
@@ -95,7 +145,7 @@ func (f *FS) Rename(from, to string) error {
 
 // Remove implements vfs.FS. It returns nil if the removal is late or put off.
 func (f *FS) Remove(name string) error {
-	if f.changes.isBacklogged() {
+	if f.changes.countPutOff() >= maxPutOff {
 		return stalled("remove", name)
 	}
 	return f.Last(func() error { return f.FS.Remove(name) })

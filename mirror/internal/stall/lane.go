@@ -2,6 +2,7 @@ package stall
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -11,7 +12,13 @@ import (
 // ErrStalled says that the disk has not answered in time, to this call or to one before it.
 var ErrStalled = errors.New("the disk does not answer")
 
+// ErrBehind says that a copy is given up because the disk is slower than its transfer. It matches ErrStalled.
+var ErrBehind = fmt.Errorf("%w fast enough", ErrStalled)
+
 const (
+	// ticks is in how many steps a limit is counted. A process that was suspended has missed only one,
+	// so it does not take that for a stall.
+	ticks = 8
 	// maxCalls bounds the calls that run in a lane at a time.
 	maxCalls = 64
 	// maxPutOff bounds the removals that are put off.
@@ -44,18 +51,9 @@ func (l *lane) run(limit time.Duration, call, undo func()) bool {
 	if l.isStalled() {
 		return false
 	}
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
-	select {
-	case l.slots <- struct{}{}:
-	case <-*l.stall.Load():
-		return false
-	case <-timer.C:
-		return false
-	}
 	done := make(chan struct{})
 	var settled atomic.Bool // by the call or by its caller, whoever comes first
-	go func() {
+	work := func() {
 		call()
 		<-l.slots
 		if settled.CompareAndSwap(false, true) {
@@ -66,13 +64,24 @@ func (l *lane) run(limit time.Duration, call, undo func()) bool {
 			undo()
 		}
 		l.catchUp()
-	}()
-	select {
-	case <-done:
-		return true
-	case <-timer.C:
-		return !l.giveUp(&settled)
 	}
+	ticker := time.NewTicker(max(limit/ticks, 1))
+	defer ticker.Stop()
+	slots, stall := l.slots, *l.stall.Load() // slots is nil once the call has begun
+	for left := ticks; left > 0; {
+		select {
+		case slots <- struct{}{}:
+			slots = nil
+			go work()
+		case <-stall:
+			left = 0
+		case <-done:
+			return true
+		case <-ticker.C:
+			left--
+		}
+	}
+	return slots == nil && !l.giveUp(&settled)
 }
 
 // giveUp counts a call as late, unless it has just returned.
@@ -134,9 +143,9 @@ func (l *lane) runOrPutOff(limit time.Duration, call func() error) error {
 	return nil
 }
 
-// isBacklogged reports whether no further removal may be put off.
-func (l *lane) isBacklogged() bool {
+// countPutOff returns how many calls are put off.
+func (l *lane) countPutOff() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.putOff) >= maxPutOff
+	return len(l.putOff)
 }

@@ -1,0 +1,87 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/stardustdb/stardust/mirror/internal/download"
+	"github.com/stardustdb/stardust/mirror/internal/order"
+	"github.com/stardustdb/stardust/mirror/internal/stall"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// writeTurn is the turn of a mirrored write on its path, and what is held with it. With
+// Options.MaxCopyDelay it may outlast the write, whose copy then trails.
+type writeTurn struct {
+	m    *Mirror
+	path objectstore.Path
+	held []func() // each gives something back
+}
+
+// beginWrite waits for the turn of a write. The caller ends it.
+func (m *Mirror) beginWrite(ctx context.Context, path objectstore.Path) (*writeTurn, error) {
+	release, err := m.takeTurn(ctx, order.Write, path)
+	if err != nil {
+		return nil, err
+	}
+	return &writeTurn{m, path, []func(){release}}, nil
+}
+
+// hold has a function called at the end, before those that were given earlier.
+func (t *writeTurn) hold(giveBack func()) { t.held = append(t.held, giveBack) }
+
+// end ends the turn, unless finish has passed it on.
+func (t *writeTurn) end() {
+	for _, giveBack := range slices.Backward(t.held) {
+		giveBack()
+	}
+}
+
+// finish runs the local rest of a write that the remote has, and returns its error. If that takes too
+// long, it returns nil, and install goes on with the turn. Its context then ends if another operation
+// needs the path.
+func (t *writeTurn) finish(ctx context.Context, install func(context.Context) error) error {
+	m, path := t.m, t.path
+	ctx = context.WithoutCancel(ctx) // giving up now would leave the write half done
+	if m.options.MaxCopyDelay == 0 || !m.gate.enter() {
+		return install(ctx)
+	}
+	// Once the write has returned, no read may get what it has replaced.
+	m.drafts.Retire(path)
+	m.dropped.add(path)
+	m.evictions.forget(path, "")
+
+	rest := &writeTurn{m, path, t.held}
+	t.held = nil
+	ctx, giveUp := context.WithCancelCause(ctx)
+	done, trails := make(chan error), make(chan struct{})
+	endTrail := m.local.Disk.Trail(func() {
+		m.keeper.note(path)
+		m.ordering.YieldBy(path, func() { giveUp(stall.ErrBehind) })
+		close(trails)
+	})
+	go func() {
+		defer m.gate.leave()
+		defer giveUp(nil)
+		err := install(ctx)
+		endTrail()
+		if errors.Is(err, stall.ErrBehind) && ctx.Err() == nil {
+			m.downloads.Launch(path, download.Demand{Background: true, Detached: true})
+		}
+		rest.end()
+		select {
+		case done <- err:
+		case <-trails:
+			if err != nil && ctx.Err() == nil {
+				m.logger.Warn("a write has returned, but its copy could not be made", "path", path, "error", err)
+			}
+		}
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-trails:
+		return nil
+	}
+}
