@@ -94,6 +94,9 @@ func (p *puller) makeFile(path string, source *container.Sealing, fill func(part
 	if closed := db.Close(); err == nil {
 		err = closed
 	}
+	if err == nil && p.options.forDirectory {
+		err = newfile.GiveToDirectory(partial)
+	}
 	if err == nil {
 		return rename(partial, path)
 	}

@@ -33,6 +33,9 @@ const (
 // Kept returns how much of its content a file keeps; never zero.
 func Kept(ctx context.Context, db *stardust.DB) (Keep, error) {
 	keep, err := lazy.KeepOf(ctx, db.Replica())
+	if keep == lazy.Unfilled {
+		keep = lazy.Read
+	}
 	return Keep(keep), err
 }
 

@@ -135,7 +135,7 @@ func Open(ctx context.Context, store objectstore.Store, path string, options *Li
 // goLive syncs an open file with the bucket, and sends its commits there from now on.
 func goLive(ctx context.Context, inner *stardust.DB, store objectstore.Store, o *LiveOptions) (*DB, error) {
 	db := &DB{DB: inner, live: newLive(rowsOfFile(inner), o)}
-	db.live.reclaim = func(ctx context.Context) error { return reclaim(ctx, inner) }
+	db.live.reclaim = reclaimer(inner)
 	if err := db.live.attach(ctx, store); err != nil {
 		db.live.content.Close()
 		return nil, err

@@ -72,6 +72,8 @@ type PushOptions struct {
 	unaudited bool
 	// brief lets a push trust what the one before it has learned of the bucket: its keys and settings.
 	brief bool
+	// presence is that of a Replicate, or nil.
+	presence *presence
 	// together lets the bucket take all commits or none.
 	together bool
 	// sizes are those of bundles; nil means the log's own.
@@ -140,6 +142,10 @@ type PullOptions struct {
 	// Progress is called now and then, one call at a time.
 	Progress func(Progress)
 
+	// near, if not nil, is asked for chunks before the bucket.
+	near database
+	// forDirectory lets root give a new file to the owner of its directory.
+	forDirectory bool
 	// cached refuses a file that has more than the log, before anything changes it.
 	cached bool
 	// For tests: sizes of bundles, and how many batches, or bytes of a state's chunks, are

@@ -28,6 +28,9 @@ func (p *pusher) beginBatch(ctx context.Context, from replica.Position) (step, e
 	k := &packer{pusher: p, batch: p.log.Next()}
 	k.batch.Abandons = from.Chunk < k.batch.Before.Chunk
 	k.batch.Before = from
+	if p.options.presence != nil {
+		k.batch.SetPresent(1)
+	}
 	k.uploads, k.uploading = errgroup.WithContext(ctx)
 	k.uploads.SetLimit(p.options.Workers)
 	return k, nil
@@ -143,6 +146,9 @@ func (p *pusher) append(ctx context.Context, b *bucketformat.Batch) (err error) 
 		return err
 	}
 	p.abandoned = p.abandoned || b.Abandons
+	if p.options.presence != nil {
+		p.options.presence.counted = &b.After
+	}
 	if p.wrote != nil {
 		p.wrote(p.log.Last)
 	}

@@ -199,6 +199,9 @@ func (p *puller) noteOrigin(ctx context.Context, identity [16]byte) error {
 
 // download implements lazy.DownloadFunc.
 func (p *puller) download(ctx context.Context, requests bucket.Requests, take bucket.TakeFunc) error {
+	if p.options.near != nil {
+		requests = takeFrom(ctx, p.options.near, requests, take)
+	}
 	chunks := 0
 	for _, r := range requests {
 		chunks += len(r.Chunks)
@@ -211,6 +214,21 @@ func (p *puller) download(ctx context.Context, requests bucket.Requests, take bu
 		}
 		return err
 	})
+}
+
+// takeFrom takes the chunks that a file has under the same rows, and returns the requests for the others.
+func takeFrom(ctx context.Context, file database, requests bucket.Requests, take bucket.TakeFunc) bucket.Requests {
+	var left []bucketformat.Chunk
+	sizes := make(map[bucketformat.Name]int64)
+	for _, r := range requests {
+		sizes[r.Pack.Name] = r.Pack.Size
+		for _, c := range r.Chunks {
+			if file.read(ctx, c.Chunk, func(data []byte) error { return take(&c, nil, data) }) != nil { // take compares the digest
+				left = append(left, c)
+			}
+		}
+	}
+	return bucket.RequestsFor(left, sizes)
 }
 
 // fetch brings the bytes of chunks to a draft.

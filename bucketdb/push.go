@@ -210,6 +210,9 @@ func (p *pusher) attempt(ctx context.Context) error {
 func (p *pusher) sendAfter(ctx context.Context, r *relation) error {
 	p.log.Last = r.log.Head()
 	switch {
+	case p.options.presence.withholds(r):
+		p.report.Revision = r.End.Transaction
+		return nil
 	case r.Order == lineage.Behind && (r.Reload || r.Local.WithoutChunks() != r.End.WithoutChunks()):
 		return behind(p.log.Store.String(), r.Local, r.End)
 	case r.Unfinished && p.abandoned: // or two pushes could go on abandoning each other
@@ -224,6 +227,9 @@ func (p *pusher) sendAfter(ctx context.Context, r *relation) error {
 		return err
 	}
 	p.report.Revision = r.End.Transaction
+	if err := p.options.presence.yield(p.log.Last); err != nil && !r.End.Reaches(p.goal) {
+		return err
+	}
 	return p.send(ctx, r.End, p.beginBatch)
 }
 

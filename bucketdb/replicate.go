@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/objectstore"
@@ -33,6 +34,9 @@ type ReplicateOptions struct {
 	Progress func(Progress)
 	// Ready is called once the file is ready, before the service runs.
 	Ready func(Start)
+	// Replayed is called after each replay of the file's commits, before they are pushed. The original
+	// file stays only if a conflict is LeftOut.
+	Replayed func(*ReplayReport)
 	// GCEvery is the pause between two runs of [GC]; zero means that none runs. The first follows the
 	// first push, so that a service which restarts often has them too.
 	GCEvery time.Duration
@@ -48,36 +52,30 @@ type ReplicateOptions struct {
 //
 //   - A missing file is cloned. If the store answers that it has nothing, the database begins there, and the
 //     file is empty. After any other answer, or none, no file is made and the service does not run.
+//   - A file that has never had a node counts as missing, unless the store has nothing.
 //   - A file that is behind is pulled. One that has diverged stays as it is, with a [DivergedError].
 //   - A file with commits is used as it is if the store does not answer within ten seconds. A store
 //     that refuses the credentials, or lacks the bucket, is an error.
 //
 // While the service runs, a failed push is tried again, even after a refusal. But once the bucket has
-// another writer's commits, or the file was replaced, nothing can be pushed any more. The service's
-// context then ends, and Replicate returns that cause. The context also ends with ctx.
+// another writer's commits, or the file was replaced, the service's context ends, and Replicate returns
+// that cause. The context also ends with ctx. When service has returned, the file's own commits are
+// put after the other writer's, as by [Replay], and pushed.
 //
 // It returns the errors of [Clone] and [Pull] before the service runs. Afterwards it returns the
 // service's error, joined with one that wraps ErrNotPushed if the last push failed, or if the bucket
 // then lacks an object. Status and Collected are called from goroutines of their own.
-func Replicate(ctx context.Context, path string, connect ConnectFunc, service func(context.Context) error, options *ReplicateOptions) (err error) {
+func Replicate(ctx context.Context, path string, connect ConnectFunc, service func(context.Context) error, options *ReplicateOptions) error {
 	r := &replication{path: path, connector: connect, options: *cmp.Or(options, new(ReplicateOptions))}
 	r.options.Follow = r.options.Follow.normalize()
 	if r.options.Follow.StopTimeout <= 0 {
 		r.options.Follow.StopTimeout = 20 * time.Second
 	}
-	start, err := r.prepare(ctx)
+	r.presence.now = r.options.Follow.Now
+	r.options.Follow.presence = &r.presence
+	db, start, err := r.enter(ctx)
 	if err != nil {
 		return err
-	}
-	db, err := r.open(true)
-	if err != nil {
-		return err
-	}
-	defer func() { err = cmp.Or(err, db.Close()) }()
-	if start.Offline == nil {
-		if err := r.checkRights(ctx, db); err != nil {
-			return err
-		}
 	}
 	if r.options.Follow.Place != "" {
 		r.problem(RecordPush(db, r.options.Follow.Place))
@@ -85,7 +83,13 @@ func Replicate(ctx context.Context, path string, connect ConnectFunc, service fu
 	if r.options.Ready != nil {
 		r.options.Ready(start)
 	}
-	return r.serve(ctx, db, service)
+	failed, unpushed := r.serve(ctx, db, service)
+	r.options.Follow.presence = nil
+	closed := db.Close()
+	if errors.Is(unpushed, ErrDiverged) || errors.Is(unpushed, ErrBehind) {
+		unpushed = r.rescue(context.WithoutCancel(ctx), unpushed)
+	}
+	return cmp.Or(errors.Join(failed, unpushed), closed)
 }
 
 // replication is one Replicate under way.
@@ -100,10 +104,11 @@ type replication struct {
 	pushing    sync.Mutex
 	route      *route
 	disconnect func() error
+	presence   presence
 }
 
-// serve calls the service, with the pushes and GCs beside it.
-func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(context.Context) error) error {
+// serve calls the service, with the pushes and GCs beside it. It returns the errors of the service and of the pushes.
+func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(context.Context) error) (failed, unpushed error) {
 	serving, stopService := context.WithCancelCause(ctx)
 	defer stopService(nil)
 	// The service still commits while it shuts down, so the pushes do not end with ctx.
@@ -120,19 +125,18 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 		}
 		return report, err
 	}
-	var unpushed error
 	work.Go(func() {
 		unpushed = f.run(following)
-		r.dropStore()
+		r.leave(following)
 		stopService(unpushed)
 	})
-	err := service(serving)
+	failed = service(serving)
 	stopFollowing()
 	work.Wait()
 	if container.HasWriter(r.path) {
 		r.problem(fmt.Errorf("a process still has %s open for writing; what it commits from now on is not pushed from here", r.path))
 	}
-	return errors.Join(err, unpushed)
+	return failed, unpushed
 }
 
 // push is Push to a store that is opened anew after each failure. The last push opens it anew too, since it
@@ -150,11 +154,34 @@ func (r *replication) push(ctx context.Context, db *stardust.DB, options *PushOp
 		}
 		r.route, r.disconnect = &route{db: db, store: store}, end
 	}
+	r.presence.expires, r.presence.stopping = hasPolicy(db), isLast
 	report, err := r.route.push(ctx, options)
 	if err != nil {
 		r.dropStore()
 	}
 	return report, err
+}
+
+// leave counts this machine out, if the last push has succeeded, and ends its store.
+func (r *replication) leave(ctx context.Context) {
+	if r.route != nil && r.route.log != nil && r.presence.expires {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+		defer cancel()
+		_ = r.presence.leave(ctx, r.route.log) // as after a kill
+	}
+	r.dropStore()
+}
+
+// leaveTimeout is how long a machine tries to count itself out.
+const leaveTimeout = 2 * time.Second
+
+func hasPolicy(db *stardust.DB) bool {
+	policies, _ := db.Retentions() // a file that cannot be read cannot be pushed either
+	return len(policies) > 0
+}
+
+func (r *replication) newWriter(b *bucket.Bucket) *bucket.Writer {
+	return b.NewWriter(r.options.Follow.Now, r.options.Follow.random)
 }
 
 func (r *replication) dropStore() {
@@ -214,11 +241,13 @@ func (r *replication) inStore(ctx context.Context, db *stardust.DB, patient bool
 }
 
 // open opens the file, which must exist. Only its holder can pull, so it never joins another.
-func (r *replication) open(readOnly bool) (*stardust.DB, error) {
+func (r *replication) open(readOnly bool) (*stardust.DB, error) { return r.openAt(r.path, readOnly) }
+
+func (r *replication) openAt(path string, readOnly bool) (*stardust.DB, error) {
 	options := *cmp.Or(r.options.Open, new(stardust.Options))
 	options.ReadOnly, options.MustExist = readOnly, true
 	options.Shared, options.SharedOnly, options.Guest = false, false, false
-	return stardust.Open(r.path, &options)
+	return stardust.Open(path, &options)
 }
 
 // problem reports an error that ends nothing, unless it is nil.

@@ -11,11 +11,13 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/newfile"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -24,7 +26,7 @@ import (
 //
 //  1. A file is made only by a clone, which names it once it is complete. At a first start the bucket's
 //     database begins first. So neither a failure nor a kill leaves a file that the next start would trust.
-//  2. Only a file with commits starts without an answer of the bucket.
+//  2. Only a file that has had a node starts without an answer of the bucket.
 //  3. A file that is known to be behind does not start until it has caught up.
 
 // Start says how [Replicate] has made the file ready. It is zero if the file was found up to date, or ahead.
@@ -42,18 +44,70 @@ type Start struct {
 // answerTimeout is how long a file with commits waits for the first answers of its bucket.
 const answerTimeout = 10 * time.Second
 
-// prepare makes the file ready for the service.
-func (r *replication) prepare(ctx context.Context) (start Start, err error) {
-	_, err = os.Lstat(r.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = r.inStore(ctx, nil, true, func(store objectstore.Store) error { return r.restore(ctx, store, &start) })
-	} else {
-		err = r.update(ctx, &start)
+// enter makes the file ready for the service, and opens it for the pushes.
+func (r *replication) enter(ctx context.Context) (db *stardust.DB, start Start, err error) {
+	const attempts = 3 // beside a machine that keeps pushing, the first push tells
+	for attempt := 1; ; attempt++ {
+		if err := r.prepare(ctx, &start); err != nil {
+			return nil, start, err
+		}
+		if err := r.settle(); err != nil {
+			return nil, start, err
+		}
+		db, err = r.open(true)
+		if err != nil || start.Offline != nil {
+			return db, start, err
+		}
+		err = r.arrive(ctx, db)
+		if err == nil || errors.Is(err, ErrBehind) && attempt == attempts {
+			return db, start, nil
+		}
+		if closed := db.Close(); closed != nil || !errors.Is(err, ErrBehind) {
+			return nil, start, errors.Join(err, closed)
+		}
 	}
+}
+
+// prepare restores or updates the file. A restore goes on where it was if another process makes the file meanwhile.
+func (r *replication) prepare(ctx context.Context, start *Start) error {
+	var restarts batchlog.Restarts
+	for {
+		err := r.restoreOrUpdate(ctx, start)
+		if !errors.Is(err, errMadeMeanwhile) || !restarts.Allow(0) {
+			return err
+		}
+	}
+}
+
+func (r *replication) restoreOrUpdate(ctx context.Context, start *Start) error {
+	if _, err := os.Lstat(r.path); errors.Is(err, fs.ErrNotExist) {
+		return r.inStore(ctx, nil, true, func(store objectstore.Store) error { return r.restore(ctx, store, start) })
+	}
+	db, err := r.open(true) // one that has diverged is not written to
 	if err != nil {
-		return start, err
+		return err
 	}
-	return start, r.settle()
+	blank, errBlank := isBlank(ctx, db)
+	keep, errKeep := lazy.KeepOf(ctx, db.Replica())
+	if err := cmp.Or(errBlank, errKeep); err != nil {
+		return errors.Join(err, db.Close())
+	}
+	behind, err := r.compare(ctx, db, !blank && keep != lazy.Unfilled, start)
+	if closed := db.Close(); closed != nil {
+		return cmp.Or(err, closed)
+	}
+	switch {
+	case blank && (behind || err != nil && !isOutage(err)):
+		return r.replaceBlank(ctx, err, start)
+	case err != nil, !behind && keep != lazy.Unfilled:
+		return err
+	}
+	options := r.pullOptions()
+	if keep == lazy.Unfilled {
+		options.Keep = KeepAll
+	}
+	start.Pulled, err = r.pull(ctx, options)
+	return err
 }
 
 // restore makes the missing file.
@@ -66,11 +120,28 @@ func (r *replication) restore(ctx context.Context, store objectstore.Store, star
 	if err != nil {
 		return advise(err, pushRights)
 	}
-	if err := os.MkdirAll(filepath.Dir(r.path), 0o777); err != nil {
+	if err := makeDirectory(filepath.Dir(r.path)); err != nil {
 		return &stardust.Error{Status: stardust.StatusIO, Op: "clone", Err: err}
 	}
 	start.Cloned, err = Clone(ctx, store, r.path, r.pullOptions())
+	if errors.Is(err, stardust.StatusConflict) && exists(r.path) {
+		*start = Start{}
+		return fmt.Errorf("%w: %w", errMadeMeanwhile, err)
+	}
 	return err
+}
+
+var errMadeMeanwhile = errors.New("another process has made the file during its restore")
+
+// makeDirectory is os.MkdirAll, but what root makes belongs to the owner of the directory above.
+func makeDirectory(dir string) error {
+	if exists(dir) || dir == filepath.Dir(dir) {
+		return nil
+	}
+	if err := cmp.Or(makeDirectory(filepath.Dir(dir)), os.MkdirAll(dir, 0o777)); err != nil {
+		return err
+	}
+	return newfile.GiveToDirectory(dir)
 }
 
 // begin creates the database of a first start.
@@ -98,38 +169,29 @@ func openUnlessEmpty(ctx context.Context, store objectstore.Store) (*bucket.Buck
 	return nil, bucket.CheckUnused(ctx, store)
 }
 
-// update compares the file with the bucket, and pulls if it is behind.
-func (r *replication) update(ctx context.Context, start *Start) error {
-	db, err := r.open(true) // one that has diverged is not written to
+// pull lets the file catch up, and leaves no byte of what others have purged.
+func (r *replication) pull(ctx context.Context, options *PullOptions) (report *Report, err error) {
+	db, err := r.open(false)
 	if err != nil {
-		return err
+		return nil, fmt.Errorf("the file is behind the bucket, and cannot catch up: %w", err)
 	}
-	behind, err := r.compare(ctx, db, start)
-	err = cmp.Or(err, db.Close())
-	if err != nil || !behind {
-		return err
-	}
-	db, err = r.open(false)
-	if err != nil {
-		return fmt.Errorf("the file is behind the bucket, and cannot catch up: %w", err)
-	}
+	erase := erasePurges(ctx, db)
 	err = r.inStore(ctx, db, true, func(store objectstore.Store) (err error) {
-		start.Pulled, err = Pull(ctx, db, store, r.pullOptions())
+		report, err = Pull(ctx, db, store, options)
 		return err
 	})
-	return cmp.Or(err, db.Close())
+	erase()
+	return report, cmp.Or(err, db.Close())
 }
 
 // compare reports whether the file is behind the bucket. In an outage it sets start.Offline, if the
-// file can start without an answer.
-func (r *replication) compare(ctx context.Context, db *stardust.DB, start *Start) (behind bool, err error) {
-	local, err := db.Replica().Position(ctx)
-	if err != nil {
-		return false, err
-	}
-	hasCommits := local != replica.Position{}
-	if hasCommits {
-		err = r.briefly(ctx, db, openUnlessEmpty)
+// file is usable without an answer.
+func (r *replication) compare(ctx context.Context, db *stardust.DB, usable bool, start *Start) (behind bool, err error) {
+	if usable {
+		err = r.briefly(ctx, db, func(ctx context.Context, store objectstore.Store) error {
+			_, err := openUnlessEmpty(ctx, store)
+			return err
+		})
 	}
 	if err == nil {
 		// This has no deadline: it may have to read a large state, and giving up would start a file that is behind.
@@ -145,30 +207,33 @@ func (r *replication) compare(ctx context.Context, db *stardust.DB, start *Start
 			})
 		})
 	}
-	if err != nil && ctx.Err() == nil && hasCommits && isOutage(err) {
+	if err != nil && ctx.Err() == nil && usable && isOutage(err) {
 		start.Offline = err
 		return false, nil
 	}
 	return behind, advise(err, pushRights)
 }
 
-// checkRights refuses credentials with which nothing could be pushed. An outage is left to the pushes.
-func (r *replication) checkRights(ctx context.Context, db *stardust.DB) error {
-	err := r.briefly(ctx, db, bucket.OpenOrCreate)
+// arrive refuses credentials with which nothing could be pushed, and counts this machine in. An outage is left to the pushes.
+func (r *replication) arrive(ctx context.Context, db *stardust.DB) error {
+	err := r.briefly(ctx, db, func(ctx context.Context, store objectstore.Store) error {
+		b, err := bucket.OpenOrCreate(ctx, store)
+		if err != nil || !hasPolicy(db) {
+			return err
+		}
+		return b.BesideGC(func() error { return r.presence.arrive(ctx, rowsOfFile(db), r.newWriter(b)) })
+	})
 	if err == nil || isOutage(err) {
 		return ctx.Err()
 	}
 	return advise(err, pushRights)
 }
 
-// briefly tries to open the bucket, without waiting for an outage to end.
-func (r *replication) briefly(ctx context.Context, db *stardust.DB, open func(context.Context, objectstore.Store) (*bucket.Bucket, error)) error {
+// briefly calls fn with a store, without waiting for an outage to end.
+func (r *replication) briefly(ctx context.Context, db *stardust.DB, fn func(context.Context, objectstore.Store) error) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	err := r.inStore(ctx, db, false, func(store objectstore.Store) error {
-		_, err := open(ctx, store)
-		return err
-	})
+	err := r.inStore(ctx, db, false, func(store objectstore.Store) error { return fn(ctx, store) })
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("no answer within %v", answerTimeout)
 	}
@@ -202,5 +267,5 @@ func (r *replication) settle() error {
 }
 
 func (r *replication) pullOptions() *PullOptions {
-	return &PullOptions{URL: r.options.Follow.Place, Progress: r.options.Progress, Problem: r.options.Follow.Problem}
+	return &PullOptions{URL: r.options.Follow.Place, Progress: r.options.Progress, Problem: r.options.Follow.Problem, forDirectory: true}
 }

@@ -61,12 +61,12 @@ type tracker struct {
 }
 
 func (t *tracker) run(ctx context.Context) error {
-	o := &t.options
+	o, reclaim := &t.options, reclaimer(t.db)
 	for idle := 0; ; {
 		var report Report
 		err := advise(t.look(ctx, &report), pullRights)
 		if err == nil && report.Forgot {
-			if err := reclaim(ctx, t.db); err != nil && ctx.Err() == nil && o.Problem != nil {
+			if err := reclaim(ctx); err != nil && ctx.Err() == nil && o.Problem != nil {
 				o.Problem(err)
 			}
 		}

@@ -22,12 +22,21 @@ func (l *live) finish(ctx context.Context) {
 	}
 }
 
-// reclaim gives back the space of what others have forgotten, in a file that stays open.
-func reclaim(ctx context.Context, db *stardust.DB) error {
-	if _, err := db.Compact(ctx, &stardust.CompactOptions{Quick: true}); err != nil {
-		return fmt.Errorf("give back the space of what was forgotten: %w", err)
+// reclaimer returns a function that gives back the space of what others have forgotten, in a file that stays
+// open. After a purge it leaves no byte of that.
+func reclaimer(db *stardust.DB) func(context.Context) error {
+	erased, _ := db.LastPurge() // without it, the first compaction is a full one
+	return func(ctx context.Context) error {
+		purged, err := db.LastPurge()
+		if err == nil {
+			_, err = db.Compact(ctx, &stardust.CompactOptions{Quick: purged == erased})
+		}
+		if err != nil {
+			return fmt.Errorf("give back the space of what was forgotten: %w", err)
+		}
+		erased = purged
+		return nil
 	}
-	return nil
 }
 
 // bundles writes the missing bundles when the log has passed a multiple of their size.

@@ -18,7 +18,8 @@ func newReplicateCommand(e *env) *cobra.Command {
 		Long: `Make FILE ready, run COMMAND, and push FILE's commits to URL until COMMAND has ended.
 This is meant as the entry point of a container.
 
-A missing FILE is restored from URL. If the bucket is empty too, this is the first
+A missing FILE is restored from URL, and so is one that has never had a file or
+directory in it. If the bucket is empty too, this is the first
 start, and FILE begins empty. Wrong keys or an outage never give an empty FILE.
 
 If the bucket has newer commits, FILE gets them first. If each has commits that the
@@ -27,7 +28,8 @@ the bucket, COMMAND starts only if FILE exists and has commits.
 
 Signals are passed on to COMMAND. When it and its workers have ended, the last commits
 are pushed. The exit code is COMMAND's, or 1 if that push did not succeed within
---stop-timeout. If another writer pushes to URL, COMMAND is stopped.
+--stop-timeout. If another machine pushes to URL, COMMAND is stopped, and FILE's own
+commits are replayed after the other's, and pushed.
 
 With --gc-every it also frees the space of what FILE has forgotten, as stardust gc does.`,
 		Example: `  stardust replicate /data/app.stardust s3://backups/app -- gunicorn app:application

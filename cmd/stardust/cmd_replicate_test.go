@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"filippo.io/age"
 
@@ -215,7 +216,7 @@ func TestReplicateWaitsForWorkersThatOutliveTheCommand(t *testing.T) {
 	}
 }
 
-func TestReplicateCatchesUpOrReportsADivergence(t *testing.T) {
+func TestReplicateCatchesUpOrReplays(t *testing.T) {
 	s := newSite(t)
 	other := s.elsewhere()
 	s.mustEnd(s.start("stardust mkdir db a"), 0, "")
@@ -228,12 +229,39 @@ func TestReplicateCatchesUpOrReportsADivergence(t *testing.T) {
 	p.expect(t, "reloaded")
 	s.mustEnd(other.start("stardust mkdir db theirs"), 0, "")
 	s.do("mkdir", "db", "ours")
-	s.mustEnd(p, 1, "sh was stopped, since its commits cannot be pushed")
-	s.mustRefuse(1, "diverged")
-
-	s.do("pull", "db", "--replay")
-	s.mustEnd(s.start("true"), 0, "")
+	s.mustEnd(p, 1, "sh was stopped: ")
 	s.mustRestore("a/\nb/\nours/\ntheirs/\n")
+	s.mustEnd(s.start("stardust stat db theirs"), 0, "")
+
+	s.do("mkdir", "db", "unattended")
+	s.mustEnd(other.start("stardust mkdir db later"), 0, "")
+	s.mustRefuse(1, "diverged")
+}
+
+func TestReplicateNamesTheConflictsOfItsLastCommits(t *testing.T) {
+	s := newSite(t)
+	s.mustEnd(s.start("echo first | stardust put db - /a; stardust mkdir db gone"), 0, "")
+	p := s.start(`trap 'echo ours | stardust put db - /a; stardust rm -r db gone; exit 5' TERM` + idle)
+	p.expect(t, "ready")
+	s.mustEnd(s.elsewhere().start("echo theirs | stardust put db - /a; stardust mkdir db gone/used"), 0, "")
+	s.signal(p, syscall.SIGTERM)
+	p.expectAll(t, "conflict: /a: this file's version is /a.conflict-", "conflict: /gone: this file's change was left out", "db.diverged has what was left out")
+	s.mustEnd(p, 5, "")
+	s.mustEnd(s.elsewhere().start("stardust cat db $(stardust ls db | grep conflict) | grep ours"), 0, "")
+}
+
+// The steps are those of docs/replicate.md.
+func TestAServiceGoesBackToAPointInTime(t *testing.T) {
+	s := newSite(t)
+	s.mustEnd(s.start("stardust mkdir db good"), 0, "")
+	before := time.Now().Format(time.RFC3339Nano)
+	s.mustEnd(s.start("stardust rm -r db good; stardust mkdir db bad"), 0, "")
+	next := &site{t, s.dir, "file://" + t.TempDir()}
+	s.do("clone", s.url, "past", "--at", before)
+	s.do("push", "past", next.url)
+	kit.Must(t, os.Remove(filepath.Join(s.dir, "db")))
+	s.mustEnd(next.start("stardust mkdir db new", "--no-create"), 0, "restored db from")
+	next.mustRestore("good/\nnew/\n")
 }
 
 func TestReplicateTellsAnEmptyBucketFromAMistakeOrAnOutage(t *testing.T) {

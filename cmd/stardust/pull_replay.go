@@ -75,7 +75,7 @@ func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON boo
 		return e.PrintJSON(out)
 	}
 	e.Println(carriedText("pull", "Pulled", e.Name(open.Redacted(from.Text)), &r.Report))
-	printConflicts(e, out.Conflicts)
+	tellConflicts(e, func(format string, args ...any) { e.Printf(format+"\n", args...) }, out.Conflicts)
 	for _, path := range out.Purged {
 		e.Printf("purged again: %s\n", e.Name(path))
 	}
@@ -83,7 +83,7 @@ func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON boo
 		return nil
 	}
 	advice := "which you may delete"
-	if slices.ContainsFunc(out.Conflicts, isLeftOut) {
+	if slices.ContainsFunc(out.Conflicts, replay.Conflict.LeftOut) {
 		advice = "which alone has what was left out"
 	}
 	e.Printf("Replayed %s after those; stardust push sends them. The file as it was is %s, %s.\n",
@@ -91,12 +91,8 @@ func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON boo
 	return nil
 }
 
-// isLeftOut reports whether the file's side of a conflict is in the old file only.
-func isLeftOut(c replay.Conflict) bool {
-	return c.KeptAs == "" && c.Reason != replay.ReasonErased && c.Reason != replay.ReasonSpared && c.Reason != replay.ReasonExpired
-}
-
-func printConflicts(e *env, conflicts []replay.Conflict) {
+// tellConflicts says one line for each conflict.
+func tellConflicts(e *env, say func(format string, args ...any), conflicts []replay.Conflict) {
 	for _, c := range conflicts {
 		name := e.Name(c.Name)
 		if c.Tag {
@@ -104,23 +100,23 @@ func printConflicts(e *env, conflicts []replay.Conflict) {
 		}
 		switch {
 		case c.Reason == replay.ReasonPurged:
-			e.Printf("conflict: %s: left out, since the other side has purged it, or removed it for good\n", name)
+			say("conflict: %s: left out, since the other side has purged it, or removed it for good", name)
 		case c.Reason == replay.ReasonErased:
-			e.Printf("conflict: %s: the other side changed it, but this file has purged it, so a push erases it there too; export it from there first to keep it\n", name)
+			say("conflict: %s: the other side changed it, but this file has purged it, so a push erases it there too; export it from there first to keep it", name)
 		case c.Reason == replay.ReasonSpared:
-			e.Printf("conflict: %s: the other side put it at a path that you have purged; it stays, so purge it too if it must go\n", name)
+			say("conflict: %s: the other side put it at a path that you have purged; it stays, so purge it too if it must go", name)
 		case c.Reason == replay.ReasonTransaction && c.KeptAs == "":
-			e.Printf("conflict: %s: its transaction was left out as a whole\n", name)
+			say("conflict: %s: its transaction was left out as a whole", name)
 		case c.Reason == replay.ReasonTransaction:
-			e.Printf("conflict: %s: its transaction was left out as a whole; this file's version is %s\n", name, e.Name(c.KeptAs))
+			say("conflict: %s: its transaction was left out as a whole; this file's version is %s", name, e.Name(c.KeptAs))
 		case c.Reason == replay.ReasonExpired:
-			e.Printf("conflict: %s: left out, since its content is not in this file and has expired in the bucket\n", name)
+			say("conflict: %s: left out, since its content is not in this file and has expired in the bucket", name)
 		case c.Reason == replay.ReasonPolicy:
-			e.Printf("conflict: both sides changed the retention policy of %s; the other side's policy was kept; save yours again if you need it\n", name)
+			say("conflict: both sides changed the retention policy of %s; the other side's policy was kept; save yours again if you need it", name)
 		case c.KeptAs == "":
-			e.Printf("conflict: %s: this file's change was left out\n", name)
+			say("conflict: %s: this file's change was left out", name)
 		default:
-			e.Printf("conflict: %s: this file's version is %s\n", name, e.Name(c.KeptAs))
+			say("conflict: %s: this file's version is %s", name, e.Name(c.KeptAs))
 		}
 	}
 }

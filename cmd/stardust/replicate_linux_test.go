@@ -2,11 +2,14 @@ package main
 
 import (
 	"bufio"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -68,4 +71,21 @@ func TestReplicateLendsItsTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.mustRestore("typed/\n")
+}
+
+func TestWhatRootRestoresBelongsToTheOwnerOfItsDirectory(t *testing.T) {
+	need.AlsoAsRoot(t)
+	if os.Geteuid() != 0 {
+		t.Skip("it takes root")
+	}
+	const owner = 4321
+	s := newSite(t)
+	kit.Must(t, os.Chown(s.dir, owner, owner))
+	s.mustEnd(start(t, s.dir, "replicate", "made/db", s.url, "--", "true"), 0, "")
+	for _, name := range []string{"made", "made/db"} {
+		info, err := os.Stat(filepath.Join(s.dir, name))
+		if err != nil || info.Sys().(*syscall.Stat_t).Uid != owner {
+			t.Errorf("%s: %+v, %v", name, info, err)
+		}
+	}
 }

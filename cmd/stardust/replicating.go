@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 	"os/exec"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -14,6 +16,8 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/child"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -69,13 +73,13 @@ func (r *replicating) run(ctx context.Context, args []string) error {
 		r.env.Warn("%s has ended with the exit code %d", args[0], code)
 		return adviseOnUnpushed(r.explain(err), r.file, r.to)
 	}
-	return ui.Exit(ui.ExitFailed, fmt.Errorf("%s was stopped, since its commits cannot be pushed: %w", args[0], r.explain(err)))
+	return ui.Exit(ui.ExitFailed, fmt.Errorf("%s was stopped: %w", args[0], r.explain(err)))
 }
 
 // options returns those of the flags, with callbacks that keep the log. The caller calls end.
 func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions, end func(), err error) {
 	e := r.env
-	options := &bucketdb.ReplicateOptions{Open: e.Options(true), GCEvery: r.gcEvery, Collected: r.collected}
+	options := &bucketdb.ReplicateOptions{Open: e.Options(true), GCEvery: r.gcEvery, Collected: r.collected, Replayed: r.replayed}
 	if err := e.GiveKeys(ctx, options.Open); err != nil {
 		return nil, nil, err
 	}
@@ -91,29 +95,48 @@ func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions
 	options.Follow.Place = place
 	options.GC = &bucketdb.GCOptions{Grace: graceOf(r.gcKeep), KeepTombstones: r.gcTombstones, Problem: e.Problem, Now: e.Now}
 
-	// The bar appears with the first bytes, after any prompt for a passphrase.
-	var bar *ui.Bar
-	var bytes int64
-	options.Progress = func(p bucketdb.Progress) {
-		if bar == nil {
-			bar = e.NewBar("restore", 0)
-		}
-		bytes = p.Bytes
-		showProgress(bar)(p)
-	}
-	endBar := sync.OnceFunc(func() {
-		if bar != nil {
-			bar.Done(bytes)
-		}
-	})
+	var endProgress func()
+	options.Progress, endProgress = r.showRestore(ctx)
 	options.Ready = func(start bucketdb.Start) {
-		endBar()
+		endProgress()
 		r.ready(start)
 	}
 	return options, func() {
-		endBar()
+		endProgress()
 		stopWatching()
 	}, nil
+}
+
+// restoreLogEvery is the time between two lines about a restore that goes on.
+const restoreLogEvery = 10 * time.Second
+
+// showRestore returns a function that shows the progress of the start: as a bar on a terminal, and otherwise in the log.
+func (r *replicating) showRestore(ctx context.Context) (show func(bucketdb.Progress), end func()) {
+	var bar *ui.Bar // it appears with the first bytes, after any prompt for a passphrase
+	var latest atomic.Pointer[bucketdb.Progress]
+	latest.Store(new(bucketdb.Progress))
+	ctx, stop := context.WithCancel(ctx)
+	var logging sync.WaitGroup
+	logging.Go(func() {
+		for !r.env.ErrTerminal && clock.Sleep(ctx, restoreLogEvery) == nil {
+			p := latest.Load()
+			r.env.Notice("still restoring %s: %d of at most %d chunks, %s", ui.Quote(r.file), p.Chunks, p.TotalChunks, ui.Size(p.Bytes))
+		}
+	})
+	show = func(p bucketdb.Progress) {
+		if bar == nil {
+			bar = r.env.NewBar("restore", 0)
+		}
+		latest.Store(&p)
+		showProgress(bar)(p)
+	}
+	return show, sync.OnceFunc(func() {
+		stop()
+		logging.Wait()
+		if bar != nil {
+			bar.Done(latest.Load().Bytes)
+		}
+	})
 }
 
 // connect implements bucketdb.ConnectFunc, with the checks of push and clone.
@@ -183,6 +206,17 @@ func (r *replicating) ready(start bucketdb.Start) {
 		r.env.Notice("%s was behind, and has caught up with %s, to revision %d", ui.Quote(r.file), r.name(), start.Pulled.Revision)
 	case start.Offline != nil:
 		r.env.Warn("starting with %s as it is: %v", ui.Quote(r.file), open.AboutStore(r.to.Text, start.Offline))
+	}
+}
+
+func (r *replicating) replayed(report *bucketdb.ReplayReport) {
+	if report.Replayed == nil {
+		return
+	}
+	r.env.Warn("another machine has pushed to %s; replayed %s after its own", r.name(), ui.Plural(report.Replayed.Commits, "commit", "commits"))
+	tellConflicts(r.env, r.env.Warn, report.Replayed.Conflicts)
+	if slices.ContainsFunc(report.Replayed.Conflicts, replay.Conflict.LeftOut) {
+		r.env.Warn("only %s has what was left out", ui.Quote(report.Original))
 	}
 }
 

@@ -35,6 +35,11 @@ type Conflict struct {
 	Reason string `json:"reason,omitempty"`
 }
 
+// LeftOut reports whether the source's side of the conflict is in the source only.
+func (c Conflict) LeftOut() bool {
+	return c.KeptAs == "" && c.Reason != ReasonErased && c.Reason != ReasonSpared && c.Reason != ReasonExpired
+}
+
 // The reasons why a replay leaves something out, other than that both changed a node or a tag.
 const (
 	// ReasonPurged: the target has purged it, its path or its directory. A purge does not say what

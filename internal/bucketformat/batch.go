@@ -208,3 +208,21 @@ func (b *Batch) Claimed() time.Duration {
 	}
 	return time.Duration(binary.LittleEndian.Uint16(b.Nonce[len(claimPrefix):])) * time.Second
 }
+
+// presentPrefix begins the nonce of a batch that counts machines. The next two bytes are their number.
+const presentPrefix = "\xffhere\xff"
+
+// SetPresent makes a batch say how many machines run with the state after it. Like a claim, that is only advice.
+func (b *Batch) SetPresent(machines int) {
+	if machines > 0 {
+		binary.LittleEndian.PutUint16(b.Nonce[copy(b.Nonce[:], presentPrefix):], uint16(min(machines, math.MaxUint16)))
+	}
+}
+
+// Present returns that number, or zero.
+func (b *Batch) Present() int {
+	if string(b.Nonce[:len(presentPrefix)]) != presentPrefix {
+		return 0
+	}
+	return int(binary.LittleEndian.Uint16(b.Nonce[len(presentPrefix):]))
+}

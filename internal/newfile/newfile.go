@@ -41,3 +41,26 @@ func NameDurably(from, to string) error {
 	}
 	return system.SyncDir(filepath.Dir(to))
 }
+
+// GiveToDirectory gives a new file or directory to the owner of the directory that it is in, if this
+// process is root's. A service that drops its rights can then use it.
+func GiveToDirectory(path string) error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	dir, err := os.OpenRoot(filepath.Dir(path)) // no link may lead elsewhere
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	owner, err := dir.Stat(".")
+	if err != nil {
+		return err
+	}
+	file, err := dir.Open(filepath.Base(path))
+	if err != nil {
+		return err
+	}
+	OwnLike(file, owner)
+	return file.Close()
+}

@@ -354,6 +354,9 @@ func (c *collection) horizon() (horizon int64) {
 
 // append writes a batch. If somebody else's came in between, it reads those, and returns false.
 func (c *collection) append(ctx context.Context, b *bucketformat.Batch) (written bool, err error) {
+	if c.log.Last != nil {
+		b.SetPresent(c.log.Last.Present())
+	}
 	err = c.log.Append(ctx, b)
 	if err == nil {
 		c.races = batchlog.Restarts{}

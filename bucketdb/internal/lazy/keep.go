@@ -51,23 +51,21 @@ const (
 	All   Keep = -1
 	Read  Keep = -2
 	Packs Keep = -3
+	// Unfilled is Read for a file that is soon to have all content.
+	Unfilled Keep = -4
 )
 
-// These are settings of a file; others are numbers of bytes.
-const (
-	keepRead  = "read"
-	keepPacks = "packs"
-)
+// names returns the settings that a file stores by name; others are numbers of bytes. An unknown one means Read.
+func names() map[Keep]string {
+	return map[Keep]string{Read: "read", Packs: "packs", Unfilled: "unfilled"}
+}
 
 // Setting returns what the file stores for it.
 func (k Keep) Setting() string {
 	if k > 0 {
 		return strconv.FormatInt(int64(k), 10)
 	}
-	if k == Packs {
-		return keepPacks
-	}
-	return keepRead
+	return cmp.Or(names()[k], names()[Read])
 }
 
 // evictsBy returns confirm if content is to be evicted, and otherwise nil.
@@ -87,8 +85,10 @@ func KeepOf(ctx context.Context, file *replica.DB) (Keep, error) {
 	if most, err := strconv.ParseInt(setting, 10, 64); err == nil && most > 0 {
 		return Keep(most), nil
 	}
-	if setting == keepPacks {
-		return Packs, nil
+	for keep, name := range names() {
+		if name == setting {
+			return keep, nil
+		}
 	}
 	return Read, nil
 }

@@ -1,0 +1,142 @@
+package bucketdb
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
+	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// # The problem
+//
+// Another machine has pushed, so the service's last commits no longer follow the log. The disk may be
+// gone in seconds, the file may be large, and the other machine may push every second.
+//
+// # Steps
+//
+//  1. The commits are replayed into a replica without content, which takes the file's place, and is pushed.
+//  2. If the other machine came first again, a claim asks it to wait, and step 1 is repeated.
+//  3. Only then does the new file get the content, from the old one as far as that has it. After a kill,
+//     the next start does that.
+
+// overtakenError says that the service was stopped for another machine's commits, and that the bucket has its own too.
+type overtakenError struct{ cause error }
+
+func (e *overtakenError) Error() string {
+	return "another machine has pushed; the bucket has the commits of both"
+}
+func (e *overtakenError) Unwrap() error { return e.cause }
+
+// rescue gets the commits of a file that the bucket has overtaken into the bucket. ended is the error of the last push.
+func (r *replication) rescue(ctx context.Context, ended error) error {
+	var replays []*ReplayReport
+	var restarts batchlog.Restarts
+	var took time.Duration
+	now := r.options.Follow.Now
+	for failing := now(); ; {
+		began := now()
+		report, err := r.pushOrReplay(ctx, took)
+		switch {
+		case report != nil && restarts.Allow(report.Revision):
+			replays = append(replays, report)
+			took, failing = max(now().Sub(began), time.Second), now()
+		case report != nil:
+			return fmt.Errorf("%w: %w", ErrNotPushed, restarts.GaveUp(ended))
+		case err == nil, errors.Is(err, ErrBehind):
+			r.problem(r.afterReplays(ctx, replays))
+			if errors.Is(ended, ErrNotPushed) {
+				return nil // the service had ended by itself
+			}
+			return &overtakenError{ended}
+		case !objectstore.IsTransient(err) || now().Sub(failing) >= r.options.Follow.StopTimeout:
+			return fmt.Errorf("%w: %w; replaying them failed: %w", ErrNotPushed, ended, err)
+		default:
+			_ = r.options.Follow.Sleep(ctx, lastPushPause) // ctx has no end
+		}
+	}
+}
+
+// pushOrReplay pushes the file. If that has diverged, it replays, and returns the report of that.
+// lost is how long the last replay took that then came too late, or zero.
+func (r *replication) pushOrReplay(ctx context.Context, lost time.Duration) (report *ReplayReport, err error) {
+	db, err := r.open(true)
+	if err != nil {
+		return nil, err
+	}
+	defer db.Close() // it is only read
+	err = r.inStore(ctx, db, false, func(store objectstore.Store) error {
+		push := r.options.Follow.PushOptions
+		push.unaudited = true
+		_, err := Push(ctx, db, store, &push)
+		if !errors.Is(err, ErrDiverged) {
+			return err
+		}
+		if lost > 0 {
+			r.problem(r.claim(ctx, store, 2*lost))
+		}
+		options := ReplayOptions{PullOptions: PullOptions{Keep: Keep(lazy.Unfilled), Problem: push.Problem}, Database: r.options.Open}
+		if err := db.Close(); err != nil {
+			return err
+		}
+		replayed, err := Replay(ctx, r.path, store, &options)
+		if err == nil {
+			report = replayed
+		}
+		return err
+	})
+	if report != nil && r.options.Replayed != nil {
+		r.options.Replayed(report)
+	}
+	return report, err
+}
+
+// claim asks other writers to wait for a time.
+func (r *replication) claim(ctx context.Context, store objectstore.Store, wait time.Duration) error {
+	b, err := bucket.Open(ctx, store)
+	if err != nil {
+		return err
+	}
+	log := r.newWriter(b)
+	return untilAlone(b.Known, func() (err error) {
+		if log.Last, err = b.Head(ctx); err != nil {
+			return err
+		}
+		next := log.Next()
+		next.Claim(wait)
+		return log.Append(ctx, next)
+	})
+}
+
+// afterReplays fills the file, and removes the old ones, which may have what is erased later. One
+// stays if it alone has something.
+func (r *replication) afterReplays(ctx context.Context, replays []*ReplayReport) (err error) {
+	if len(replays) == 0 {
+		return nil
+	}
+	err = r.fill(ctx, replays[0].Original)
+	for _, report := range replays {
+		if report.Replayed != nil && !slices.ContainsFunc(report.Replayed.Conflicts, replay.Conflict.LeftOut) {
+			err = errors.Join(err, system.Remove(report.Original))
+		}
+	}
+	return err
+}
+
+// fill gives the file all content, from another file if that has it.
+func (r *replication) fill(ctx context.Context, other string) error {
+	near, err := r.openAt(other, true)
+	if err != nil {
+		return err
+	}
+	defer near.Close() // it is only read
+	_, err = r.pull(ctx, &PullOptions{Keep: KeepAll, Problem: r.options.Follow.Problem, near: rowsOfFile(near)})
+	return err
+}
