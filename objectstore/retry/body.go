@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -64,7 +65,12 @@ func (b *body) Read(p []byte) (int, error) {
 			return n, nil
 		}
 		if b.at >= b.end {
-			b.err = err // everything has come: there is nothing left to read
+			// Everything has come. A connection that breaks now has lost nothing,
+			// but any other error may say that the bytes were wrong.
+			if brokeOff(err) {
+				err = io.EOF
+			}
+			b.err = err
 			return n, err
 		}
 		if err := b.reopen(err); err != nil {
@@ -72,6 +78,12 @@ func (b *body) Read(p []byte) (int, error) {
 			return n, err
 		}
 	}
+}
+
+// brokeOff reports whether an error is the end of a connection.
+func brokeOff(err error) bool {
+	_, ofNetwork := errors.AsType[net.Error](err)
+	return ofNetwork || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // reopen continues where the body broke off with cause.

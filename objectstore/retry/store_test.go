@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"net"
+	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
@@ -208,7 +211,7 @@ func TestBodyGoesOnWhereItBroke(t *testing.T) {
 		}
 	}
 	put(data)
-	for _, fault := range []storetest.Fault{{Cut: true, CutAt: 0}, {Cut: true, CutAt: 70_000}, {Short: true, CutAt: 70_001}} {
+	for _, fault := range []storetest.Fault{{Cut: true, CutAt: 0}, {Cut: true, CutAt: 70_000}, {Short: true, CutAt: 70_001}, {Cut: true, CutAt: 199_994}} {
 		s := retry.New(failing(inner, objectstore.OpGet, 3, fault), &retry.Options{Sleep: noSleep})
 		result, err := s.Get(t.Context(), "object", &objectstore.GetOptions{Range: objectstore.Bounded(5, 199_999)})
 		if err != nil {
@@ -219,6 +222,43 @@ func TestBodyGoesOnWhereItBroke(t *testing.T) {
 			t.Errorf("%+v: read %d bytes, %v", fault, len(got), err)
 		}
 		_ = result.Body.Close()
+	}
+}
+
+// endingWith is a store whose bodies have an error in place of their end.
+type endingWith struct {
+	objectstore.Store
+	err error
+}
+
+func (s endingWith) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	result, err := s.Store.Get(ctx, path, options)
+	if err == nil {
+		result.Body = io.NopCloser(iotest.DataErrReader(io.MultiReader(result.Body, iotest.ErrReader(s.err))))
+	}
+	return result, err
+}
+
+func TestAfterItsLastByteABodyFailsOnlyIfItMayBeWrong(t *testing.T) {
+	mismatch := errors.New("the checksum differs")
+	reset := &net.OpError{Op: "read", Err: syscall.ECONNRESET}
+	for _, data := range []string{"", "whole"} {
+		inner := memory.New(nil)
+		if _, err := inner.Put(t.Context(), "object", objectstore.Bytes([]byte(data)), nil); err != nil {
+			t.Fatal(err)
+		}
+		for last, want := range map[error]error{io.ErrUnexpectedEOF: nil, reset: nil, os.ErrDeadlineExceeded: nil, mismatch: mismatch} {
+			s := retry.New(endingWith{inner, objectstore.Transient(last, 0)}, &retry.Options{Sleep: noSleep})
+			result, err := s.Get(t.Context(), "object", nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got, err := io.ReadAll(result.Body)
+			if string(got) != data || !errors.Is(err, want) {
+				t.Errorf("%q and then %v: read %q, %v", data, last, got, err)
+			}
+			_ = result.Body.Close()
+		}
 	}
 }
 
