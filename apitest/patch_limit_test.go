@@ -44,7 +44,7 @@ func TestAttributesHaveALimit(t *testing.T) {
 	var many bytes.Buffer
 	many.WriteString("{")
 	for i := range 100_000 {
-		fmt.Fprintf(&many, "n%x 1 ", i) // not just before the large value: see docs/limits.md
+		fmt.Fprintf(&many, "%d 1 ", i) // these names sort just before the large value
 	}
 	many.WriteString("}")
 	if _, err := db.Patch(1, parse(t, many.String()), 0); err != nil {

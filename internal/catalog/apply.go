@@ -1,6 +1,12 @@
 package catalog
 
-import "github.com/ncruces/go-sqlite3"
+import (
+	"cmp"
+	"hash/crc32"
+	"slices"
+
+	"github.com/ncruces/go-sqlite3"
+)
 
 // Apply writes a transaction to the tables: the log, the tree and its history.
 // It trusts that the facts obey the tree's rules, which the caller checked in
@@ -23,11 +29,30 @@ func (t *Tx) Apply(tr *Transaction) error {
 	}
 	defer func() { t.last = max(t.last, tr.ID) }()
 	for facts := range ByEntity(tr.Facts) {
-		if err := t.applyEntity(tr.ID, facts[0].Entity, facts); err != nil {
+		if err := t.applyEntity(tr.ID, facts[0].Entity, scattered(facts)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// scattered returns an entity's facts, if they are many, in an order that has nothing to do with their names.
+// SQLite reads a row whole to compare its key. In the order of their names, thousands of new attributes could
+// each be compared with the same large one. Facts of one name keep their order.
+func scattered(facts []Fact) []Fact {
+	const few = 64
+	if len(facts) <= few {
+		return facts
+	}
+	place := func(f *Fact) uint32 {
+		if attributeCode(f.Attribute) != 0 {
+			return 0 // the node's own facts stay in their order
+		}
+		return crc32.ChecksumIEEE([]byte(f.Attribute))
+	}
+	facts = slices.Clone(facts)
+	slices.SortStableFunc(facts, func(a, b Fact) int { return cmp.Compare(place(&a), place(&b)) })
+	return facts
 }
 
 // AllowEqualNames lets nodes share a name in a directory, until it is called with false. A log

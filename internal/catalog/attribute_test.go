@@ -2,8 +2,10 @@ package catalog
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -213,4 +215,26 @@ func TestAnAttributeFromAnOlderImageCanBeReplaced(t *testing.T) {
 		}
 		return err
 	})
+}
+
+func TestALargeAttributeIsNotReadForEachOfItsNeighbors(t *testing.T) {
+	pagesRead := func(size int) (pages int64) {
+		c := openTest(t)
+		apply(t, c, 2, append(node(1, 0, "d"), Raw(1, "a", fmt.Appendf(nil, "%q", strings.Repeat("x", size))))...)
+		var facts []Fact
+		for i := range 5000 {
+			facts = append(facts, Raw(1, fmt.Sprintf("%04d", i), []byte("1")))
+		}
+		write(t, c, func(tx *Tx) error {
+			before, _, errBefore := tx.conn.sq.Status(sqlite3.DBSTATUS_CACHE_HIT, false)
+			err := tx.Apply(&Transaction{ID: 3, Time: time.Unix(3, 0), Facts: facts})
+			after, _, errAfter := tx.conn.sq.Status(sqlite3.DBSTATUS_CACHE_HIT, false)
+			pages = after - before
+			return errors.Join(errBefore, err, errAfter)
+		})
+		return pages
+	}
+	if small, large := pagesRead(1), pagesRead(1<<20); large > 2*small {
+		t.Errorf("%d pages were read beside a large attribute, and %d beside a small one", large, small)
+	}
 }
