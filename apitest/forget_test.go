@@ -279,7 +279,6 @@ func TestTagsAreNotCountedAsRevisions(t *testing.T) {
 // TestForgettingTwiceChangesNothing ends each state with the removal of a short-lived
 // file, of which the first forget leaves no trace.
 func TestForgettingTwiceChangesNothing(t *testing.T) {
-	skipIfShared(t)
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	options := withObjects()
 	options.Now = func() time.Time { return now }
@@ -292,6 +291,7 @@ func TestForgettingTwiceChangesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	now = now.Add(graceOfShared)
 	for _, days := range []int{4, 4, 3, 3} {
 		report, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepDaily: days})
 		if err != nil || report.Kept != int64(days) {
@@ -439,9 +439,8 @@ func TestCopiesRememberWhatWasForgotten(t *testing.T) {
 }
 
 func TestUnnamedPayloadsGoOnlyWhenAskedAndTakeNoRevisionAlong(t *testing.T) {
-	skipIfShared(t)
 	need.Also32Bit(t)
-	db := open(t)
+	db, pass := clocked(t)
 	unnamed, old := upload(t, db, []byte("never named")), upload(t, db, []byte("named once"))
 	file, err := db.Tree().PutPublished("file", old, nil)
 	if err == nil {
@@ -450,8 +449,11 @@ func TestUnnamedPayloadsGoOnlyWhenAskedAndTakeNoRevisionAlong(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if report, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: -1, DryRun: true}); err != nil || report.Payloads != 0 {
-		t.Errorf("not asked: %+v, %v", report, err)
+	for range 2 { // a shared file lets an upload wait for its name through two periods of half an hour
+		pass(time.Hour)
+		if report, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: -1}); err != nil || report.Payloads != 0 {
+			t.Errorf("not asked: %+v, %v", report, err)
+		}
 	}
 	for _, dry := range []bool{true, false} {
 		report, err := db.Forget(t.Context(), &stardust.ForgetOptions{Unnamed: true, DryRun: dry})

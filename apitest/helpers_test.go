@@ -61,12 +61,6 @@ func skipInRoles(t testing.TB, why string, roles ...string) {
 	}
 }
 
-// skipIfShared skips a test that counts what a forget keeps.
-func skipIfShared(t testing.TB) {
-	t.Helper()
-	skipInRoles(t, "a shared file also keeps its last second of revisions, and uploads without a name", "guest", "successor")
-}
-
 func openAt(t testing.TB, path string, options *stardust.Options) *stardust.DB {
 	t.Helper()
 	db, err := stardust.Open(path, options)

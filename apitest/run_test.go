@@ -18,6 +18,9 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
+// graceOfShared is how long a shared file keeps a revision after the next one, whatever a forget asks.
+const graceOfShared = time.Second
+
 // clocked opens a database whose clock the test moves.
 func clocked(t *testing.T) (*stardust.DB, func(time.Duration) time.Time) {
 	t.Helper()
@@ -76,7 +79,6 @@ func keepOf(runs []finishedRun, last, daily int, keep map[int64]bool) {
 
 // Runs into several destinations take hours, so some cross midnight, and some are cut short.
 func TestRetentionCountsFinishedRuns(t *testing.T) {
-	skipIfShared(t)
 	cut := errors.New("interrupted")
 	for seed := range uint64(12) {
 		random := rand.New(rand.NewPCG(seed, 26))
@@ -103,6 +105,7 @@ func TestRetentionCountsFinishedRuns(t *testing.T) {
 		for _, own := range runs {
 			keepOf(own, options.KeepLast, options.KeepDaily, want)
 		}
+		pass(graceOfShared)
 		for _, round := range []string{"once", "again"} {
 			if got := kept(t, db, options); !slices.Equal(got, slices.Sorted(maps.Keys(want))) {
 				t.Fatalf("seed %d, %s: %+v keeps %v, want %v", seed, round, options, got, slices.Sorted(maps.Keys(want)))
@@ -151,8 +154,7 @@ func TestAnImportIsOneRun(t *testing.T) {
 
 // A commit that shows an import half done must not push out the last whole one.
 func TestACommitAfterAnUnfinishedRunDisplacesNoFinishedOne(t *testing.T) {
-	skipIfShared(t)
-	db, _ := clocked(t)
+	db, pass := clocked(t)
 	if _, err := db.Tree().Import(t.Context(), numbered(2, "whole"), 0, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -165,6 +167,7 @@ func TestACommitAfterAnUnfinishedRunDisplacesNoFinishedOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	create(t, db, "[{name other}]")
+	pass(graceOfShared)
 	for range 2 {
 		if got := kept(t, db, stardust.ForgetOptions{KeepLast: 1}); !slices.Equal(got, []int64{whole, latest(t, db)}) {
 			t.Errorf("kept %v; the whole import is %d", got, whole)
@@ -174,6 +177,7 @@ func TestACommitAfterAnUnfinishedRunDisplacesNoFinishedOne(t *testing.T) {
 	if _, err := db.Tree().Import(t.Context(), numbered(1, "half"), 0, nil); err != nil {
 		t.Fatal(err)
 	}
+	pass(graceOfShared)
 	if got := kept(t, db, stardust.ForgetOptions{KeepLast: 1}); !slices.Equal(got, []int64{latest(t, db)}) {
 		t.Errorf("after the import has finished, kept %v", got)
 	}

@@ -154,6 +154,24 @@ func TestAConditionIsNotMetByAnotherFileOfTheSameRevision(t *testing.T) {
 	}
 }
 
+func TestAPatchDoesNotReachTheFileThatArrivesDuringItsBody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPausable(t, "/b/live/f", "/b/next/f")
+		other := p.record("/b/next/f")
+		body, rest := io.Pipe()
+		go func() {
+			synctest.Wait()
+			p.swap()
+			_, err := io.WriteString(rest, `{"color": "red"}`)
+			rest.CloseWithError(err)
+		}()
+		status := p.send("PATCH", "/v1/attributes/b/live/f", body, "If-Match", p.liveTag(), "Content-Type", "application/merge-patch+json")
+		if status != http.StatusPreconditionFailed || p.record("/b/live/f") != other {
+			t.Errorf("status %d; the file was %+v, and is %+v", status, other, p.record("/b/live/f"))
+		}
+	})
+}
+
 func TestAWebDAVCopyHasAllOfATransactionOrNothing(t *testing.T) {
 	for nth := range int64(4) {
 		synctest.Test(t, func(t *testing.T) {
