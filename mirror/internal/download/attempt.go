@@ -104,12 +104,11 @@ func (d *Queue) attempt(ctx context.Context, f *Flight, ranged bool, retries *in
 	defer d.Drafts.Release(target)
 	defer target.SetDownloading(false)
 	defer target.Retire()
-	transfer := d.newTransfer(f, target, ranged)
-	err = transfer.run(ctx, &front)
+	err = d.newTransfer(f, target, ranged).run(ctx, &front)
 	front.close()
 	switch {
 	case err == nil:
-		return target.Install(ctx, func() bool { return transfer.outwait(ctx) })
+		return target.Install(ctx)
 	case ctx.Err() != nil:
 		target.HandOver()
 	case local.IsFailure(err):

@@ -112,7 +112,10 @@ func (f *Feed) write(p []byte, pace Pace) error {
 	for i := 0; err == nil && i < len(gaps); i++ {
 		data := p[gaps[i].From-piece.From : gaps[i].To-piece.From]
 		shares[i] = d.content.sums.Shares(data, gaps[i].From)
-		err = outlast(pace.Outwait, func() error { return d.files.staged.Write(data, gaps[i].From) })
+		err = d.store(data, gaps[i].From)
+		for errors.Is(err, stall.ErrStalled) && pace.Outwait != nil && pace.Outwait() {
+			err = d.store(data, gaps[i].From) // the late write has the same bytes
+		}
 	}
 	if err != nil {
 		d.Fail(err)
@@ -132,13 +135,13 @@ func (f *Feed) write(p []byte, pace Pace) error {
 	return nil
 }
 
-// outlast repeats a call that meets a stalled disk, as long as outwait says so. That may be nil.
-func outlast(outwait func() bool, call func() error) error {
-	err := call()
-	for errors.Is(err, stall.ErrStalled) && outwait != nil && outwait() {
-		err = call()
+// store writes to the draft's file. Only for readers does it run ahead of the disk, which takes memory.
+func (d *Draft) store(p []byte, at int64) error {
+	err := d.files.staged.Write(p, at)
+	if err != nil || d.IsRead() {
+		return err
 	}
-	return err
+	return d.files.staged.Flush(context.Background())
 }
 
 // claim returns the parts of a piece that the feed is to write, and reserves room for them.

@@ -46,12 +46,12 @@ func (f *files) free(dir *local.Dir) {
 }
 
 // Install makes the verified draft the local copy. The path's turn is held. The error is
-// source.ErrReplaced if the draft was retired. outwait is [Pace.Outwait].
-func (d *Draft) Install(ctx context.Context, outwait func() bool) (*local.Entry, error) {
+// source.ErrReplaced if the draft was retired.
+func (d *Draft) Install(ctx context.Context) (*local.Entry, error) {
 	endTrail := d.table.Dir.Disk.Trail(func() { d.change(func() { d.lagging = true }) })
 	defer endTrail()
 	// Readers go on meanwhile, and finish from the queue if it cannot be written.
-	err := outlast(outwait, func() error { return d.files.staged.Flush(ctx) })
+	err := d.files.staged.Flush(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
 			d.table.Dir.Tally.Errors.Add(1)

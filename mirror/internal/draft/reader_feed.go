@@ -117,7 +117,7 @@ func (f *Feed) finishDraft(ctx context.Context) {
 			ctx, giveUp := context.WithCancel(context.WithoutCancel(ctx))
 			defer giveUp()
 			d.table.Lines.YieldBy(d.path, giveUp)
-			_, err := d.Install(ctx, nil)
+			_, err := d.Install(ctx)
 			d.table.Ended(d.path, f.get.End, err)
 			return
 		}
