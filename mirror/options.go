@@ -114,7 +114,8 @@ type Options struct {
 	MaxCopyDelay time.Duration
 	// ConfirmRecovered has the remote confirm each copy that Open has found, since the last mirror may have
 	// ended before it could remove a stale one. The scan does that, or else the first [ReadThrough]
-	// with a HEAD. If the remote does not answer that within two seconds, the copy is read.
+	// with a HEAD. If the remote does not answer that within two seconds, the copy is read. The same goes for a
+	// copy that is installed after its write has returned.
 	ConfirmRecovered bool
 	// Inspector checks the downloads of which the remote has no CRC; nil means none.
 	Inspector Inspector

@@ -265,3 +265,14 @@ func TestCloseEndsADownloadWhoseBodyIgnoresItsContext(t *testing.T) {
 		e.open()
 	})
 }
+
+func TestWarmReplacesACopyThatItsListingShowsToBeStale(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.put("a/x", "old")
+		e.store("a/x", "newer")
+		if err := mirror.Warm(e.Context(), e.h, "a/"); err != nil {
+			t.Fatal(err)
+		}
+		e.wantLocal("a/x", "newer")
+	})
+}

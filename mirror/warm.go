@@ -54,6 +54,7 @@ func warm(ctx context.Context, mirror Handle, prefix string, wanted func(objects
 			if err := cmp.Or(err, ctx.Err()); err != nil {
 				return err
 			}
+			mirror.m.Compare(ctx, object) // a stale copy is a missing one
 			if wanted(object.Path) && !mirror.Contains(object.Path) {
 				f := mirror.m.downloads.Launch(object.Path, download.Demand{Background: true})
 				waiters.Go(func() error { return wait(f) })

@@ -55,7 +55,8 @@ func (t *writeTurn) finish(ctx context.Context, install func(context.Context) er
 	rest := &writeTurn{m, path, t.held}
 	t.held = nil
 	ctx, giveUp := context.WithCancelCause(ctx)
-	done, trails := make(chan error), make(chan struct{})
+	var failure error // of a copy that has not trailed
+	done, trails := make(chan struct{}), make(chan struct{})
 	endTrail := m.local.Disk.Trail(func() {
 		m.keeper.note(path)
 		m.ordering.YieldBy(path, func() { giveUp(stall.ErrBehind) })
@@ -64,24 +65,33 @@ func (t *writeTurn) finish(ctx context.Context, install func(context.Context) er
 	go func() {
 		defer m.gate.leave()
 		defer giveUp(nil)
+		defer close(done)
+		defer rest.end()
 		err := install(ctx)
 		endTrail()
 		if errors.Is(err, stall.ErrBehind) && ctx.Err() == nil {
 			m.downloads.Launch(path, download.Demand{Background: true, Detached: true})
 		}
-		rest.end()
 		select {
-		case done <- err:
 		case <-trails:
-			if err != nil && ctx.Err() == nil {
-				m.logger.Warn("a write has returned, but its copy could not be made", "path", path, "error", err)
-			}
+			m.noteTrailed(ctx, path, err)
+		default:
+			failure = err
 		}
 	}()
 	select {
-	case err := <-done:
-		return err
+	case <-done:
+		return failure
 	case <-trails:
 		return nil
+	}
+}
+
+// noteTrailed follows the work on a copy whose write has returned. The path's turn is held.
+func (m *Mirror) noteTrailed(ctx context.Context, path objectstore.Path, err error) {
+	// An answer that showed a newer version meanwhile has found no copy to drop.
+	m.local.Index.SetUnconfirmed(m.local.Index.Get(path), m.options.ConfirmRecovered)
+	if err != nil && ctx.Err() == nil {
+		m.logger.Warn("a write has returned, but its copy could not be made", "path", path, "error", err)
 	}
 }
