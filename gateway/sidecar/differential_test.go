@@ -296,9 +296,10 @@ func TestTheSameRequestsLeaveTheSameBucketThroughTheSidecar(t *testing.T) {
 			through := &twin{random: rand.New(rand.NewPCG(seed, 0)), consistent: direct.consistent}
 			same, rough := newWeather(seed), newWeather(seed)
 			defer rough.clear()
-			direct.client.link = &same.link
+			direct.client.link, direct.client.throttler = &same.link, &same.link
 			var s *Sidecar
 			s, through.client, through.other = sidecarBefore(t, server, fmt.Sprint("behind-", seed), []string{"in side/é+&/", ""}[seed%2], rough, direct.consistent)
+			through.client.throttler = &rough.link
 			stale, staleToo := map[string]bool{}, map[string]bool{}
 			for step := range 300 {
 				direct.log, through.log = nil, nil

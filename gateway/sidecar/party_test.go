@@ -49,6 +49,7 @@ type party struct {
 	endpoint, bucket, prefix string
 	keys                     aws.Credentials
 	link                     http.RoundTripper // nil means withoutReuse
+	throttler                *throttler        // between this party and the bucket, if there is one
 	// ordinals number the ids, ETags and times that differ from bucket to bucket.
 	ordinals map[string]int
 }
@@ -78,18 +79,20 @@ func (a answered) texts(name string) (all []string) {
 
 func (a answered) text(name string) string { return append(a.texts(name), "")[0] }
 
-// do makes a request, and repeats it while it is throttled. headers are names and values in turn. The
+// do makes a request, and repeats it if its throttler has refused it. headers are names and values in turn. The
 // value "auto" stands for a digest of the body, and X-Amz-Trailer sends a CRC32 after it.
 func (p *party) do(method, key, query, body string, headers ...string) answered {
 	p.t.Helper()
-	got, err := p.try(method, key, query, body, headers...)
-	for retries := 0; retries < 4 && got.status == http.StatusServiceUnavailable; retries++ {
-		got, err = p.try(method, key, query, body, headers...)
+	for {
+		before := p.throttler.refusals()
+		got, err := p.try(method, key, query, body, headers...)
+		if err != nil {
+			p.t.Fatalf("%s %s?%s: %v", method, key, query, err)
+		}
+		if got.status != http.StatusServiceUnavailable || p.throttler.refusals() == before {
+			return got
+		}
 	}
-	if err != nil {
-		p.t.Fatalf("%s %s?%s: %v", method, key, query, err)
-	}
-	return got
 }
 
 func (p *party) try(method, key, query, body string, headers ...string) (answered, error) {

@@ -29,6 +29,14 @@ func (l *throttler) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusServiceUnavailable, Header: http.Header{}, Body: body, Request: r}, nil
 }
 
+// refusals counts the requests that were refused. A nil throttler refuses none.
+func (l *throttler) refusals() int64 {
+	if l == nil {
+		return 0
+	}
+	return l.refused.Load()
+}
+
 // weather is what goes wrong around a sidecar, or around a client that has none.
 type weather struct {
 	random  *rand.Rand

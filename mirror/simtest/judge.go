@@ -118,13 +118,15 @@ func (s *simulation) cause(l *life, o *op, err error) string {
 			return "the body was whole"
 		}
 	case errors.Is(err, errInjected):
-		download := o.kind == opFetch || o.kind == opFetchLater || (o.kind == opGet || o.kind == opReadMutable) && o.read == mirror.ReadRefetch
+		refetch := (o.kind == opGet || o.kind == opReadMutable) && o.read == mirror.ReadRefetch
+		download := refetch || o.kind == opFetch || o.kind == opFetchLater
 		if download && s.config.maxRetries.Or(objectstore.RetryForever) == objectstore.RetryForever {
 			return "a download repeats this forever"
 		}
 		// The body of a refetched copy that turns out damaged makes GETs of its own, with its own count.
 		call, ok := errors.AsType[*objectstore.Error](err)
-		if download && (!ok || call.Op != "read") && !s.gaveUp(o) {
+		heals := refetch && ok && call.Op == "read" && s.config.verify && (l.localFaults > 0 || s.object(o.path()).rotten)
+		if download && !heals && !s.gaveUp(o) {
 			return "the download made progress since its last failures"
 		}
 	case errors.Is(err, objectstore.ErrInvalidPart):
