@@ -4,7 +4,7 @@ GO       ?= go
 # Programs that tests and lint need, built once from pinned modules.
 BIN      := $(CURDIR)/bin
 
-.PHONY: test test-platforms ci planted lint fmt generate build unit race serial encrypted roles seeds small fuzz bench bench-backup bench-embedded bench-deps deps clean demo release
+.PHONY: test test-platforms ci planted lint fmt generate build unit race serial encrypted roles seeds small fuzz bench bench-backup bench-embedded bench-deps deps clean demo release vulnerabilities
 
 # Go obeys only the last -tags, so ours repeat those in the user's GOFLAGS.
 USER_FLAGS := $(shell $(GO) env GOFLAGS)
@@ -138,6 +138,10 @@ small:
 test-platforms:
 	tools/install-platform-deps.sh
 	GO=$(GO) tools/test-platforms.sh
+
+# Known vulnerabilities in what the code calls. It asks Go's database of them, so it needs the internet.
+vulnerabilities:
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ./...
 
 # A minute for every fuzzer.
 fuzz:

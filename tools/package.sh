@@ -1,13 +1,11 @@
 #!/bin/sh
 # Packs what is built already into the directory OUT, and writes nothing in the source tree.
 #
-#   package.sh system OUT PROGRAM EXTRAS VERSION ARCH   the .deb and the .rpm; EXTRAS has man/ and
-#                                                       completions/, and NFPM names that program
-#   package.sh python OUT LIBRARY [VERSION]             the wheel
-#   package.sh node OUT LIBRARY [VERSION]               the tarball of the Node binding
-#   package.sh client OUT [VERSION]                     the tarball of the TypeScript client
-#
-# VERSION is what "stardust version" prints; without it, it is that of the checkout.
+#   package.sh system OUT PROGRAM EXTRAS ARCH   the .deb and the .rpm; EXTRAS has man/ and
+#                                               completions/, and NFPM names that program
+#   package.sh python OUT LIBRARY               the wheel
+#   package.sh node OUT LIBRARY                 the tarball of the Node binding
+#   package.sh client OUT                       the tarball of the TypeScript client
 set -eu
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
 absolute() { echo "$(CDPATH='' cd -- "$(dirname -- "$1")" && pwd)/$(basename -- "$1")"; }
@@ -16,13 +14,12 @@ umask 022
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 
-pack() { # VERSION, folder of a package.json, what is in it
-	version=$("$root/tools/version.sh" "$1")
-	folder=$root/$2
-	shift 2
+pack() { # folder of a package.json, what is in it
+	folder=$root/$1
+	shift
 	(cd "$folder" && cp -R package.json "$@" "$root/LICENSE" "$stage/")
 	[ ! -d "$folder/node_modules" ] || ln -s "$folder/node_modules" "$stage/"
-	(cd "$stage" && npm pkg set "version=$version" && npm pack --loglevel=error --pack-destination "$out")
+	(cd "$stage" && npm pack --loglevel=error --pack-destination "$out")
 }
 
 case $kind in
@@ -34,19 +31,19 @@ system)
 	chmod -R a+rX "$stage"
 	nfpm=$(absolute "${NFPM:-$root/bin/nfpm}")
 	for format in deb rpm; do
-		(cd "$stage" && VERSION=$5 ARCH=$6 "$nfpm" package --config "$root/deploy/nfpm.yaml" --packager $format --target "$out")
+		(cd "$stage" && VERSION=$("$root/tools/version.sh") ARCH=$5 "$nfpm" package --config "$root/deploy/nfpm.yaml" --packager $format --target "$out")
 	done
 	;;
 python)
-	STARDUST_LIBRARY=$3 STARDUST_VERSION=${4:-} PYTHONPATH=$root/bindings/python python3 -B -c 'import sys, backend; print(backend.build_wheel(sys.argv[1]))' "$out"
+	STARDUST_LIBRARY=$3 PYTHONPATH=$root/bindings/python python3 -B -c 'import sys, backend; print(backend.build_wheel(sys.argv[1]))' "$out"
 	;;
 node)
 	STARDUST_LIBRARY=$(absolute "$3")
 	export STARDUST_LIBRARY
-	pack "${4:-}" bindings/node bundle.js stardust.js stardust.d.ts lib
+	pack bindings/node bundle.js stardust.js stardust.d.ts lib
 	;;
 client)
-	pack "${3:-}" client/typescript package-lock.json README.md tsconfig.json src
+	pack client/typescript package-lock.json README.md tsconfig.json src
 	;;
 *)
 	echo "package.sh: $kind is none of system, python, node and client" >&2

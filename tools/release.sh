@@ -9,8 +9,7 @@
 #   stardust-client-*.tgz             the TypeScript client
 #   SHA256SUMS
 #
-# The version is that of the commit, as Go notes it in the program. The same
-# commit gives the same bytes. TARGETS names other platforms than all.
+# The same commit gives the same bytes. TARGETS names other platforms than all.
 set -eu
 cd "$(dirname -- "$0")/.."
 root=$PWD
@@ -32,10 +31,7 @@ build() { # GOOS GOARCH output
 ${GO:-go} build -C tools/sbom -trimpath -buildvcs=false -o "$root/dist/stage/sbom" .
 ${GO:-go} build -C tools/nfpm -trimpath -buildvcs=false -o "$root/dist/stage/nfpm" github.com/goreleaser/nfpm/v2/cmd/nfpm
 build "$(${GO:-go} env GOHOSTOS)" "$(${GO:-go} env GOHOSTARCH)" dist/stage/host
-version=$(dist/stage/host version | sed -n 's/^stardust //p')
-case $version in
-'' | *'('*) echo "release: Go noted no version: build from a clone, not from a linked work tree" >&2; exit 1 ;;
-esac
+version=v$(tools/version.sh)
 
 ${GO:-go} build -tags man -trimpath -buildvcs=false -o dist/stage/man ./cmd/stardust
 dist/stage/man man dist/stage/extra/man
@@ -64,7 +60,7 @@ for target in $targets; do
 	size=$(wc -c <"$folder/$program")
 	echo "$name: $size bytes"
 	[ "$size" -le "$largest" ] || { echo "release: that is more than $largest: see decision 0040" >&2; exit 1; }
-	[ "$os" != linux ] || NFPM=dist/stage/nfpm tools/package.sh system dist "$folder/$program" dist/stage/extra "$version" "$arch"
+	[ "$os" != linux ] || NFPM=dist/stage/nfpm tools/package.sh system dist "$folder/$program" dist/stage/extra "$arch"
 done
 
 has() { # program, what is left out without it
@@ -73,9 +69,9 @@ has() { # program, what is left out without it
 if has cc "the packages with the C library"; then
 	CGO_ENABLED=1 GOFLAGS="$GOFLAGS -trimpath" make shared BUILD=dist/stage/library
 	library=$(echo dist/stage/library/*)
-	if has python3 "the wheel"; then tools/package.sh python dist "$library" "$version"; fi
-	if has npm "the package for Node"; then tools/package.sh node dist "$library" "$version"; fi
+	if has python3 "the wheel"; then tools/package.sh python dist "$library"; fi
+	if has npm "the package for Node"; then tools/package.sh node dist "$library"; fi
 fi
-if has npm "the TypeScript client"; then tools/package.sh client dist "$version"; fi
+if has npm "the TypeScript client"; then tools/package.sh client dist; fi
 rm -rf dist/stage
 (cd dist && sha256sum -- * >SHA256SUMS)

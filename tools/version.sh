@@ -1,35 +1,23 @@
 #!/bin/sh
-# Prints the version of the packages for Python and Node, as semantic versioning writes it.
-#
-#   version.sh v1.2.3    that of a release, given as "stardust version" prints it
-#   version.sh           that of the checkout, found the way Go finds it
-#
-# Go calls a commit before the first tag v0.0.0-TIME-COMMIT. But packages of such commits were
-# released as 0.1.0, and a later one must be an upgrade. So they count as following a tag v0.1.0.
+# Prints the version, which stands in internal/release. With an argument such as 1.2.3, it sets
+# the version there, and in the manifests and lock files that cannot read it.
 set -eu
-cd -- "$(dirname -- "$0")"
-first=0.1.0
+cd -- "$(dirname -- "$0")/.."
+home=internal/release/version.go
 
-following() { # a tag without its v, TIME-COMMIT
-	case $1 in
-	*-*) echo "$1.0.$2" ;;
-	*) echo "${1%.*}.$((${1##*.} + 1))-0.$2" ;;
-	esac
+edit() { # a script for sed, files
+	script=$1
+	shift
+	for file; do
+		edited=$(sed "$script" "$file")
+		printf '%s\n' "$edited" >"$file"
+	done
 }
 
-if [ -n "${1:-}" ]; then
-	version=${1#v}
-	version=${version%%+*}
-	case $version in
-	0.0.0-*) following $first "${version#0.0.0-}" ;;
-	[0-9]*.[0-9]*.[0-9]*) echo "$version" ;;
-	*) echo "version.sh: $1 is no version such as v1.2.3" >&2; exit 2 ;;
-	esac
-elif tag=$(git describe --tags --match 'v[0-9]*.*.*' --exact-match 2>/dev/null); then
-	echo "${tag#v}"
-elif commit=$(TZ=UTC git log -1 --no-show-signature --date=format-local:%Y%m%d%H%M%S --abbrev=12 --format=%cd-%h 2>/dev/null); then
-	tag=$(git describe --tags --match 'v[0-9]*.*.*' --abbrev=0 2>/dev/null || echo $first)
-	following "${tag#v}" "$commit"
-else
-	echo $first # a copy of the source without its history
+if [ $# -gt 0 ]; then
+	echo "$1" | grep -qxE '[0-9]+\.[0-9]+\.[0-9]+' || { echo "version.sh: $1 is no version such as 1.2.3" >&2; exit 2; }
+	edit "s/^const Version = .*/const Version = \"$1\"/" $home
+	edit "/\"name\": \"stardust[a-z-]*\"/{n;s/\"version\": \".*\"/\"version\": \"$1\"/;}" bindings/node/package*.json client/typescript/package*.json
+	edit "/^name = \"stardust-mirror\"/{n;s/\".*\"/\"$1\"/;}" bindings/rust/Cargo.toml bindings/rust/Cargo.lock bench/rust/Cargo.lock
 fi
+sed -n 's/^const Version = "\(.*\)"$/\1/p' $home

@@ -1,8 +1,7 @@
 """Builds the wheel for pip (PEP 517), with nothing to download.
 
 The wheel has the C library that STARDUST_LIBRARY names, else a new one, for this machine.
-It runs only Go, which needs a C compiler, and git if that is there.
-Its version is that of the release STARDUST_VERSION, else that of the checkout.
+It runs only Go, which needs a C compiler.
 """
 
 from __future__ import annotations
@@ -18,7 +17,6 @@ import sys
 import sysconfig
 import tempfile
 import zipfile
-from datetime import datetime, timezone
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -28,7 +26,6 @@ LIBRARY = {"win32": "stardust.dll", "darwin": "libstardust.1.dylib"}.get(sys.pla
 LINK = {"win32": "-w", "darwin": f"-w -extldflags=-Wl,-install_name,@rpath/{LIBRARY}"}.get(
     sys.platform, f"-w -extldflags=-Wl,-soname,{LIBRARY}"
 )
-FIRST_VERSION = "0.1.0"  # packages had it before the first tag, so a later commit counts as following it
 ENTRY_POINTS = "[fsspec.specs]\nstardust = stardust.fsspec:StardustFileSystem\n"
 OLDEST_GLIBC = (2, 17)  # the first for which pip knows tags of every architecture
 
@@ -69,59 +66,8 @@ def build_wheel(wheel_directory: str, config_settings: object = None, metadata_d
 
 
 def _version() -> str:
-    """Returns the version as Python writes it (PEP 440).
-
-    A commit after a tag is a post-release of that tag. pip would not upgrade to a pre-release of the next.
-    """
-    semantic = _given_version() or _checkout_version()
-    parts = re.fullmatch(r"(\d+\.\d+)\.(\d+)(?:-(alpha|beta|rc)\.?(\d+))?(?:[-.]0\.(\d{14})-[0-9a-f]+)?", semantic)
-    if not parts:
-        raise ValueError(f"Python has no version for {semantic}: tag a release as v1.2.3 or v1.2.3-rc.1")
-    minor, patch, stage, number, time = parts.groups()
-    if stage:
-        tag = f"{minor}.{patch}" + {"alpha": "a", "beta": "b", "rc": "rc"}[stage] + number
-    else:
-        tag = f"{minor}.{int(patch) - 1}" if time else f"{minor}.{patch}"  # Go counts a commit toward the next patch
-    return f"{tag}.post{time}" if time else tag
-
-
-def _given_version() -> str:
-    """Returns STARDUST_VERSION in the form that tools/version.sh gives it for npm, or nothing."""
-    version = re.sub(r"^v|\+.*", "", os.environ.get("STARDUST_VERSION", ""))
-    if version.startswith("0.0.0-"):
-        return _following(FIRST_VERSION, version[len("0.0.0-") :])
-    return version
-
-
-def _checkout_version() -> str:
-    """Returns the version of the checkout in the same form, found the way Go finds it."""
-    describe = ["describe", "--tags", "--match", "v[0-9]*.*.*"]
-    tag = _git(*describe, "--exact-match")
-    if tag:
-        return tag[1:]
-    commit = _git("log", "-1", "--no-show-signature", "--abbrev=12", "--format=%ct %h")
-    if not commit:
-        return FIRST_VERSION  # a copy of the source without its history
-    seconds, name = commit.split()
-    when = datetime.fromtimestamp(int(seconds), timezone.utc).strftime("%Y%m%d%H%M%S")
-    return _following(_git(*describe, "--abbrev=0")[1:] or FIRST_VERSION, f"{when}-{name}")
-
-
-def _following(tag: str, commit: str) -> str:
-    """Returns the version of a commit, given as TIME-HASH, that follows a tag."""
-    if "-" in tag:
-        return f"{tag}.0.{commit}"
-    minor, patch = tag.rsplit(".", 1)
-    return f"{minor}.{int(patch) + 1}-0.{commit}"
-
-
-def _git(*arguments: str) -> str:
-    """Returns what git prints. That is nothing if it fails or is not installed."""
-    try:
-        done = subprocess.run(["git", *arguments], cwd=ROOT, check=False, capture_output=True, text=True)
-    except FileNotFoundError:
-        return ""
-    return done.stdout.strip() if done.returncode == 0 else ""
+    source = (ROOT / "internal" / "release" / "version.go").read_text(encoding="utf-8")
+    return source.split('const Version = "')[1].split('"')[0]
 
 
 def _platform(library: bytes) -> str:

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/release"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -57,8 +58,13 @@ var update = flag.Bool("update", false, "rewrite docs/c.md with what its program
 
 // The program, its man pages and its completions are installed with the library.
 func (l *library) testProgram(t *testing.T) {
-	if out := run(t, l.installed("bin/stardust"), "version"); !strings.HasPrefix(out, "stardust ") {
+	if out := run(t, l.installed("bin/stardust"), "version"); !strings.HasPrefix(out, "stardust v"+release.Version+"\n") {
 		t.Errorf("the installed program prints %q", out)
+	}
+	source := filepath.Join(t.TempDir(), "version.c")
+	write(t, source, "#include <stdio.h>\n#include <stardust.h>\nint main(void) { return puts(stardust_library_version()) < 0; }\n")
+	if out := run(t, l.compile(t, "cc", "version", source)); out != release.Version+"\n" {
+		t.Errorf("the installed library says %q", out)
 	}
 	for _, name := range []string{
 		"share/man/man1/stardust.1", "share/man/man1/stardust-import.1",

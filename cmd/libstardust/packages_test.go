@@ -2,7 +2,6 @@ package main_test
 
 import (
 	"debug/elf"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/release"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -75,9 +75,9 @@ func programAfter(t *testing.T, heading, language string) string {
 
 func (l *library) testSystemPackages(t *testing.T) {
 	need.Ask(t, need.Nfpm, need.Dpkg)
-	out := pack(t, "system", l.installed("bin/stardust"), l.built(), "v1.2.3", runtime.GOARCH)
+	out := pack(t, "system", l.installed("bin/stardust"), l.built(), runtime.GOARCH)
 	root, dir := t.TempDir(), workDir(t)
-	run(t, "dpkg-deb", "--extract", only(t, out, "stardust_1.2.3_*.deb"), root)
+	run(t, "dpkg-deb", "--extract", only(t, out, "stardust_"+release.Version+"_*.deb"), root)
 	program := filepath.Join(root, "usr", "bin", "stardust")
 	runIn(t, dir, nil, program, "import", "notes.stardust", "in")
 	if got := runIn(t, dir, nil, program, "cat", "notes.stardust", "file1"); got != read(t, filepath.Join(dir, "in", "file1")) {
@@ -86,7 +86,7 @@ func (l *library) testSystemPackages(t *testing.T) {
 	if unit := read(t, filepath.Join(root, "usr/lib/systemd/system/stardust.service")); !strings.Contains(unit, "ExecStart=/usr/bin/stardust ") {
 		t.Errorf("the unit starts another program:\n%s", unit)
 	}
-	rpm := read(t, only(t, out, "stardust-1.2.3-1.*.rpm")) // its header has names and directories as plain text
+	rpm := read(t, only(t, out, "stardust-"+release.Version+"-1.*.rpm")) // its header has names and directories as plain text
 	checkServiceScripts(t, only(t, out, "*.deb"), rpm)
 	for _, name := range []string{"man/man1/stardust-import.1.gz", "bash-completion/completions/stardust", "zsh/*/_stardust", "fish/*/stardust.fish"} {
 		only(t, filepath.Join(root, "usr", "share"), name)
@@ -129,56 +129,30 @@ func checkServiceScripts(t *testing.T, deb, rpm string) {
 	}
 }
 
-// The order is that in which they would be released, after the packages of 0.1.0.
-func TestEachVersionIsAnUpgradeOfTheOneBefore(t *testing.T) {
+func TestAWheelNamesTheNewestGlibcThatItNeeds(t *testing.T) {
 	need.Ask(t, need.Python)
-	python := need.Program(t, need.Pip)
 	library := filepath.Join(t.TempDir(), "library")
 	write(t, library, "\x00GLIBC_2.2.5\x00GLIBC_2.28\x00GLIBC_2.9\x00")
-	wheels := []string{"0.1.0"}
-	for _, c := range []struct{ release, npm, python string }{
-		{"v0.0.0-20261226120000-812e4774abcd", "0.1.1-0.20261226120000-812e4774abcd", "0.1.0.post20261226120000"},
-		{"v0.0.0-20270101000000-0123456789ab+dirty", "0.1.1-0.20270101000000-0123456789ab", "0.1.0.post20270101000000"},
-		{"v1.0.0-rc.1", "1.0.0-rc.1", "1.0.0rc1"},
-		{"v1.0.0-rc.1.0.20270202000000-0123456789ab", "1.0.0-rc.1.0.20270202000000-0123456789ab", "1.0.0rc1.post20270202000000"},
-		{"v1.0.0", "1.0.0", "1.0.0"},
-		{"v1.0.1-0.20270303000000-0123456789ab", "1.0.1-0.20270303000000-0123456789ab", "1.0.0.post20270303000000"},
-		{"v1.0.1", "1.0.1", "1.0.1"},
-	} {
-		if got := run(t, filepath.Join("..", "..", "tools", "version.sh"), c.release); got != c.npm+"\n" {
-			t.Errorf("%s is %q for npm", c.release, got)
-		}
-		only(t, pack(t, "python", library, c.release), "stardustdb-"+c.python+"-py3-none-manylinux_2_28_*.whl")
-		wheels = append(wheels, c.python)
-	}
-	const ascending = "import sys; from pip._vendor.packaging.version import Version; assert sys.argv[1:] == sorted(sys.argv[1:], key=Version)"
-	run(t, python, append([]string{"-c", ascending}, wheels...)...)
+	only(t, pack(t, "python", library), "stardustdb-"+release.Version+"-py3-none-manylinux_2_28_*.whl")
 }
 
-// The PATH has only git and a stand-in for Go, which copies its arguments into the library.
+// The PATH has only a stand-in for Go, which copies its arguments into the library.
 func TestPipNeedsNeitherAShellNorMake(t *testing.T) {
 	python := strings.TrimSpace(run(t, need.Program(t, need.Pip), "-c", "import sys; print(sys.executable)"))
 	dir, programs := t.TempDir(), t.TempDir()
 	standIn := "#!" + python + "\nimport sys\nopen(sys.argv[sys.argv.index('-o') + 1], 'w').write(' '.join(sys.argv[1:]))\n"
-	err := os.WriteFile(filepath.Join(programs, "go"), []byte(standIn), 0o755)
-	if err := errors.Join(err, os.Symlink(need.Program(t, need.Git), filepath.Join(programs, "git"))); err != nil {
+	if err := os.WriteFile(filepath.Join(programs, "go"), []byte(standIn), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	source, err := filepath.Abs(filepath.Join("..", "..", "bindings", "python"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	env := append(os.Environ(), "PATH="+programs, "GO=go", "STARDUST_LIBRARY=", "STARDUST_VERSION=", "PYTHONDONTWRITEBYTECODE=1")
+	env := append(os.Environ(), "PATH="+programs, "GO=go", "STARDUST_LIBRARY=", "PYTHONDONTWRITEBYTECODE=1")
 	runIn(t, dir, env, python, "-m", "pip", "install", "--no-index", "--target", "site", source)
 	built := read(t, filepath.Join(dir, "site", "stardust", "libstardust.so.1"))
 	if !strings.HasPrefix(built, "build -buildmode=c-shared") {
 		t.Errorf("Go was called with %q", built)
-	}
-	// Both packages take the checkout's version from git, each by itself.
-	forNpm := strings.TrimSpace(run(t, filepath.Join("..", "..", "tools", "version.sh")))
-	forPython := runIn(t, source, env, python, "-c", "import backend; print(backend._checkout_version(), end='')")
-	if forPython != forNpm {
-		t.Errorf("the checkout is %q for Python, and %q for npm", forPython, forNpm)
 	}
 }
 
@@ -249,8 +223,8 @@ func (l *library) testTarballs(t *testing.T) {
 	write(t, filepath.Join(dir, "package.json"), `{"type": "module"}`)
 	run(t, "cp", "-RL", koffi, dir) // in place of the registry's
 	runIn(t, dir, env, npm, "install", "--ignore-scripts", "--no-audit", "--no-fund", "--omit=dev", "./koffi",
-		only(t, pack(t, "node", l.installed("lib/libstardust.so.1"), "v1.2.3"), "stardustdb-1.2.3.tgz"),
-		only(t, pack(t, "client", "v1.2.3"), "stardust-client-1.2.3.tgz"))
+		only(t, pack(t, "node", l.installed("lib/libstardust.so.1")), "stardustdb-"+release.Version+".tgz"),
+		only(t, pack(t, "client"), "stardust-client-"+release.Version+".tgz"))
 	write(t, filepath.Join(dir, "first.ts"), firstProgram(t, "js"))
 	write(t, filepath.Join(dir, "client.ts"), clientProgram)
 	runIn(t, dir, env, node, filepath.Join(typescript, "bin", "tsc"), "--strict", "--module", "nodenext", "--target", "es2022",

@@ -167,6 +167,9 @@ typedef struct stardust_watch {
 /* Returns STARDUST_ABI_VERSION of the library that runs. */
 uint32_t stardust_abi_version(void);
 
+/* Returns the release of the library that runs, such as "1.2.3". The text is never freed. Since version 1006. */
+const char *stardust_library_version(void);
+
 /* Returns the status as docs/objects.md spells it, such as "not_found", and
  * "unknown" for other numbers. The text is there for good. */
 const char *stardust_status_name(stardust_status status);

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/release"
 )
 
 // build says which program this is.
@@ -50,15 +51,12 @@ func newVersionCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-// thisBuild reads what the Go toolchain noted in the program.
+// thisBuild adds to the version what the Go toolchain noted of the checkout.
 func thisBuild() build {
-	b := build{Version: "(unknown)", Format: container.FormatVersion, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	b := build{Version: "v" + release.Version, Format: container.FormatVersion, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	noted, ok := debug.ReadBuildInfo()
 	if !ok {
 		return b
-	}
-	if noted.Main.Version != "" {
-		b.Version = noted.Main.Version
 	}
 	for _, s := range noted.Settings {
 		switch s.Key {
