@@ -150,7 +150,7 @@ func (w *world) judgeDiverged(p *process) {
 
 // lacksProof reports whether a process had to refuse to go on, since missing rows prove nothing.
 func (w *world) lacksProof(p *process) bool {
-	if w.oracle.mayLackProof(p.err) {
+	if w.oracle.mayLackProof(p.of.db.tables(), p.err) {
 		w.count("refusals after a trim", 1)
 		return true
 	}

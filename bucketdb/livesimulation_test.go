@@ -3,6 +3,7 @@ package bucketdb
 import (
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -144,7 +145,7 @@ func (w *world) judgeAnswer(a *ask) {
 		w.count("answers: refused", 1)
 	case e != nil && e.Code == CodeUnknownOutcome && strings.Contains(a.err.Error(), "deleted the tombstone"):
 		w.count("answers: unknown after a trim", 1)
-	case (a.calm || isFalseAlarm(a.err)) && !w.oracle.mayLackProof(a.err):
+	case (a.calm || isFalseAlarm(a.err)) && !w.oracle.mayLackProof(a.s.tables(), a.err):
 		w.fail("%q failed for no reason: %v", a.label, a.err)
 	case a.label == "":
 	case e != nil && e.Code == CodeNotWritten, e == nil && errors.Is(a.err, errFull):
@@ -171,7 +172,8 @@ func (w *world) closeAll() {
 		if s := m.session; s != nil {
 			a := &ask{s: s}
 			w.alone(func() { w.ask(a) })
-			if !m.db.equal(w.oracle.head()) && !w.oracle.mayLackProof(a.err) {
+			leftBehind := w.oracle.mayLackProof(m.db.tables(), a.err) && slices.ContainsFunc(w.oracle.states, m.db.equal)
+			if !m.db.equal(w.oracle.head()) && !leftBehind {
 				w.fail("equal: in the end a live replica is at %+v, the log at %+v", m.db.at, w.oracle.db.at)
 			}
 			w.alone(func() { w.close(s) })

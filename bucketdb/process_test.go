@@ -92,13 +92,13 @@ func (w *world) source() io.Reader {
 func (w *world) pushOptions(m *member) *PushOptions {
 	return &PushOptions{
 		Workers: 1 + w.draw(2), batchChunks: 1 + w.draw(6), packSize: 1 + w.draw(600), inBatch: 200*w.draw(3) - 1,
-		differenceBytes: []int{0, 0, 200, 1}[w.draw(4)], random: w.source(), sizes: []int64{3, 9}, Problem: w.problem, Now: w.clock(m.skew),
+		differenceBytes: []int{0, 0, 200, 1}[w.draw(4)], random: w.source(), sizes: []int64{3, 9}, Problem: w.problemOf(m), Now: w.clock(m.skew),
 	}
 }
 
-func (w *world) pullOptions() *PullOptions {
+func (w *world) pullOptions(m *member) *PullOptions {
 	return &PullOptions{
-		Workers: 1 + w.draw(3), groupBatches: int64(w.draw(4)), stepBytes: int64(w.draw(2) * w.draw(200)), sizes: []int64{3, 9}, Problem: w.problem,
+		Workers: 1 + w.draw(3), groupBatches: int64(w.draw(4)), stepBytes: int64(w.draw(2) * w.draw(200)), sizes: []int64{3, 9}, Problem: w.problemOf(m),
 	}
 }
 
@@ -119,7 +119,7 @@ func (w *world) push(m *member) *process {
 }
 
 func (w *world) pull(m *member) *process {
-	o := w.pullOptions()
+	o := w.pullOptions(m)
 	if !w.quiet && w.draw(5) == 0 {
 		o.At = m.db.at.Transaction + int64(w.draw(10))
 		w.tell("at %d", o.At)
@@ -136,7 +136,7 @@ func (w *world) pull(m *member) *process {
 func (w *world) gcOptions() GCOptions {
 	o := GCOptions{
 		Grace: time.Duration(1+w.draw(36)) * time.Hour, Workers: 1 + w.draw(3), packSize: 1 << w.draw(13),
-		sizes: []int64{3 << (2 * w.draw(3))}, Problem: w.problem, Now: w.clock(0),
+		sizes: []int64{3 << (2 * w.draw(3))}, Problem: w.problemOf(nil), Now: w.clock(0),
 	}
 	if w.draw(2) == 0 || w.quiet {
 		o.Grace = -1
@@ -182,15 +182,17 @@ func (w *world) collectAsPlanned() {
 	w.count("dry runs compared", 1)
 }
 
-// problem records an error that a process worked around.
-func (w *world) problem(err error) {
-	if errors.Is(err, errUndone) {
-		w.count("forgets undone", 1)
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if isFalseAlarm(err) && !w.oracle.mayLackProof(err) {
-		w.violation = "told: " + err.Error()
+// problemOf returns what records an error that a process of a member worked around. A GC has no member.
+func (w *world) problemOf(m *member) func(error) {
+	return func(err error) {
+		if errors.Is(err, errUndone) {
+			w.count("forgets undone", 1)
+		}
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if isFalseAlarm(err) && (m == nil || !w.oracle.mayLackProof(m.db.tables(), err)) {
+			w.violation = "told: " + err.Error()
+		}
 	}
 }
 

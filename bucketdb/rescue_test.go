@@ -2,6 +2,7 @@ package bucketdb
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -249,6 +250,7 @@ func (w *rescueWorld) repair(host int) {
 			w.Fatalf("revision %d has %v, which was purged", revision, secrets)
 		}
 	}
+	w.mustAddOnlyWhatExisted(cached, before, after)
 	// What lacks content stays in the cache, for a later repair.
 	waiting := err != nil || len(w.caches[host].setAside(copyPrefix)) > 0
 	for job, pictures := range cached {
@@ -277,6 +279,50 @@ func (w *rescueWorld) mustBeBack(job int64, pictures []picture, before, after pa
 	if !exact {
 		w.Fatalf("job %d was\n%v, and came back as\n%v", job, pictures, after.revisions[got[0]])
 	}
+}
+
+// mustAddOnlyWhatExisted checks each note and destination in the revision of each job that has come back. It must be as it
+// was before the repair. If a lost job wrote to it, it may also be as the cache has it, but only as a whole. Where the cache
+// has forgotten that job's import, nothing tells its directory. Then this holds for each path by itself.
+func (w *rescueWorld) mustAddOnlyWhatExisted(cached map[int64][]picture, before, after past) {
+	lost, remembered := map[string]bool{}, map[string]bool{}
+	for job := range w.job + 1 {
+		top := cmp.Or(w.imports[job], fmt.Sprint("/note", job))
+		lost[top] = lost[top] || !w.had[job]
+		for _, tree := range cached[job] {
+			remembered[tree[top+"/night"]] = true
+		}
+	}
+	for job, revisions := range after.jobs {
+		if before.jobs[job] != nil {
+			continue
+		}
+		got := after.revisions[revisions[0]]
+		for top, isLost := range lost {
+			trees := []picture{before.latest}
+			if isLost {
+				trees = append(trees, slices.Concat(slices.Collect(maps.Values(cached))...)...)
+			}
+			within := func(path string) bool {
+				return strings.HasPrefix(path+"/", top+"/") && !slices.Contains(w.secrets, path)
+			}
+			part := got.only(within)
+			existed := slices.ContainsFunc(trees, func(tree picture) bool { return maps.Equal(tree.only(within), part) })
+			if !existed && (part[top+"/night"] == "" || remembered[part[top+"/night"]] || !part.isMadeOf(trees)) {
+				w.Fatalf("job %d came back with a %s that never existed, or that no lost job wrote:\n%v", job, top, part)
+			}
+		}
+	}
+}
+
+// isMadeOf reports whether each path is as one of some trees has it.
+func (p picture) isMadeOf(trees []picture) bool {
+	for path, line := range p {
+		if !slices.ContainsFunc(trees, func(tree picture) bool { return tree[path] == line }) {
+			return false
+		}
+	}
+	return true
 }
 
 // mustEndWithTheNewest checks that the latest tree has every put, and in each destination its newest import.

@@ -57,9 +57,9 @@ func newSession(db *memoryDB, o *LiveOptions) *session {
 
 // open opens a member's replica as a live database.
 func (w *world) open(m *member) {
-	o := (&LiveOptions{Problem: w.problem, Now: w.clock(m.skew), sizes: []int64{3, 9}}).normalize()
+	o := (&LiveOptions{Problem: w.problemOf(m), Now: w.clock(m.skew), sizes: []int64{3, 9}}).normalize()
 	s := newSession(m.db, &o)
-	s.live.push, s.live.pull = w.pushOptions(m).normalize(), w.pullOptions().normalize()
+	s.live.push, s.live.pull = w.pushOptions(m).normalize(), w.pullOptions(m).normalize()
 	w.start("live", m, func(ctx context.Context, store objectstore.Store, p *process) error {
 		s.p = p
 		var queue, polls sync.WaitGroup

@@ -3,6 +3,8 @@ package bucketdb
 import (
 	"errors"
 	"os"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -84,7 +86,16 @@ func (w *world) inTrim(data []byte) {
 	}
 }
 
-// mayLackProof reports whether an error is a refusal for which deleted tombstones may be the reason.
-func (o *oracle) mayLackProof(err error) bool {
-	return errors.Is(err, ErrDiverged) && o.trim.Covers(o.trim.UpTo)
+// mayLackProof reports whether an error is a refusal for which deleted tombstones may be the reason. The
+// error must be inexact or concern a payload without a name, and the replica must have no commit that the log got after the trim.
+func (o *oracle) mayLackProof(db *memoryTables, err error) bool {
+	diverged, ok := errors.AsType[*DivergedError](err)
+	admits := ok && (diverged.inexact || strings.Contains(diverged.What, "has no name"))
+	if !admits || !o.trim.Covers(o.trim.UpTo) {
+		return false
+	}
+	trimmed := o.states[o.trim.UpTo].commit
+	return !slices.ContainsFunc(o.states[o.trim.UpTo:], func(s *memoryTables) bool {
+		return s.commit != trimmed && db.commit.follows(s.commit)
+	})
 }
