@@ -1,10 +1,10 @@
-# The commands of CONTRIBUTING.md. CI runs "make test", "make ci" and "make test-platforms".
+# The commands of CONTRIBUTING.md. The three tiers of tests are "make test", "make ci" and "make release-check".
 
 GO       ?= go
 # Programs that tests and lint need, built once from pinned modules.
 BIN      := $(CURDIR)/bin
 
-.PHONY: test test-platforms ci planted lint fmt generate build unit race serial encrypted roles seeds small fuzz bench bench-backup bench-embedded bench-deps deps clean demo release vulnerabilities
+.PHONY: test test-platforms platform-deps ci release-check slow long race-all planted lint fmt generate build unit race serial encrypted roles seeds small fuzz bench bench-backup bench-embedded bench-deps deps clean demo release vulnerabilities
 
 # Go obeys only the last -tags, so ours repeat those in the user's GOFLAGS.
 USER_FLAGS := $(shell $(GO) env GOFLAGS)
@@ -16,7 +16,7 @@ USER_TAGS  := $(patsubst -tags=%,%,$(lastword $(filter -tags=%,$(USER_FLAGS:--%=
 INLINED := std github.com/stardustdb/stardust/... github.com/ncruces/... github.com/klauspost/... golang.org/x/crypto/...
 QUICK   := -tags=invariants$(USER_TAGS:%=,%) '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
            $(INLINED:%=-gcflags=%=-dwarf=false) $(if $(filter linux/amd64 linux/arm64,$(lastword $(shell $(GO) version))),-buildmode=pie)
-CHECKS  := demo test test-platforms ci planted deps lint unit race serial encrypted roles small
+CHECKS  := demo test test-platforms ci release-check slow long race-all planted deps lint unit race serial encrypted roles small
 $(CHECKS): export GOFLAGS := $(USER_FLAGS) $(QUICK)
 $(CHECKS): export GORACE := atexit_sleep_ms=0
 
@@ -25,19 +25,28 @@ test: unit
 	@echo; echo "the short tests passed; make ci adds what was left out:"
 	@echo "  - tests with other programs: servers, clients, a browser, the mount, C, Python, Node and Rust"
 	@echo "  - the packages $(PROGRAM_PACKAGES)"
-	@echo "  - long tests and most seeds; the runs with the race detector, encryption and 32 bits"
-	@echo "  - linters and planted bugs"
+	@echo "  - longer tests, more seeds, and the race detector"
+	@echo "  - linters"
+	@echo "make release-check adds other platforms, 32 bits, planted bugs, old builds and the long runs"
 
 # With the flags of the tests, so that "make test" finds all packages compiled.
 demo:
 	$(GO) run ./cmd/stardust demo
 
-# Everything that must hold before a change lands. Two parts run at a time, since many tests
-# wait for other programs. A missing program stops it, unless STARDUST_WITHOUT names it. What
-# went untested is named again at the end, after the packages whose tests took longest.
-ci: deps
+# What must hold before a change lands, and before a release. PARTS selects some parts, such as
+# "make release-check PARTS=slow". Each part is a target too.
+ci: PARTS := serial lint race roles
+ci: JOBS := 2
+ci: export STARDUST_WITHOUT := wine,qemu,mingw,sshfs,$(STARDUST_WITHOUT)
+release-check: PARTS := test-platforms small encrypted planted slow race-all long
+release-check: JOBS := 1
+release-check: platform-deps
+
+# A missing program stops them, unless STARDUST_WITHOUT names it. What went untested is named
+# again at the end, after the packages whose tests took longest.
+ci release-check: deps
 	@$(GO) run ./tools/needs >$(BIN)/needs.txt; status=$$?; cat $(BIN)/needs.txt; exit $$status
-	@{ $(MAKE) --no-print-directory -k -j2 race serial encrypted roles lint small planted; echo $$? >$(BIN)/status; } 2>&1 | tee $(BIN)/test.log
+	@{ $(MAKE) --no-print-directory -k -j$(JOBS) $(PARTS); echo $$? >$(BIN)/status; } 2>&1 | tee $(BIN)/test.log
 	@echo; echo "slowest packages, in seconds:"; \
 	  awk '$$1 == "ok" && $$3 ~ /s$$/ { printf "%7.1f  %s\n", $$3, $$2 }' $(BIN)/test.log | sort -rn | head -15
 	@echo; cat $(BIN)/needs.txt; \
@@ -77,7 +86,7 @@ $(BIN)/golangci-lint: tools.mod tools.sum
 # Root runs the tests as an ordinary user, and then those that need root.
 ASUSER := $(BIN)/asuser$(shell $(GO) env GOEXE)
 TEST   := $(GO) test -vet=off -timeout 30m -count=1 -exec $(ASUSER)
-unit race serial encrypted roles: $(ASUSER)
+unit race race-all serial encrypted roles slow long: $(ASUSER)
 
 $(ASUSER): $(wildcard tools/asuser/*.go internal/testing/need/*.go)
 	$(GO) build -o $@ ./tools/asuser
@@ -88,15 +97,23 @@ MARKED       := $(GO) run ./tools/marked
 SKIP_NO_RACE := -skip "$$($(MARKED) NoRace | head -1)"
 
 # What takes long or runs other programs is left out, as are the packages that build programs.
+# More packages run at a time than there are cores, so that one computes while another waits.
+AT_A_TIME        := $$(($$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2) + 2))
 PACKAGES         := ./...
 PROGRAM_PACKAGES := ./bench/... ./cmd/libstardust ./e2e/... ./internal/testing/compat
 unit:
-	STARDUST_WITHOUT=programs GOGC=400 $(TEST) -short $(SKIP_NO_RACE) $$($(GO) list -e $(PACKAGES) | grep -vxF "$$($(GO) list -e $(PROGRAM_PACKAGES))")
+	STARDUST_WITHOUT=programs GOGC=400 $(TEST) -p $(AT_A_TIME) -short $(SKIP_NO_RACE) $$($(GO) list -e $(PACKAGES) | grep -vxF "$$($(GO) list -e $(PROGRAM_PACKAGES))")
 
-# Every test runs once, under the race detector or without. Without run the tests that
-# say so, and these packages: one goroutine's arithmetic, programs in other languages, and
-# simulations. They keep the invariants that the race detector turns on.
-SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/chunk ./internal/testing/compat ./internal/dust ./internal/testing/lint ./mirror/simtest
+# Every test of every package, with all programs. Only those that call need.BeforeRelease skip, and "slow" runs them.
+serial:
+	GOGC=400 $(TEST) $(PACKAGES)
+
+slow:
+	tests=$$($(MARKED) BeforeRelease) && STARDUST_RELEASE=1 GOGC=400 $(TEST) -timeout 1h -run $$tests
+
+# The race detector leaves out the tests that say so, and these packages: one goroutine's arithmetic,
+# programs in other languages, and simulations.
+SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/chunk ./internal/testing/... ./internal/dust ./mirror/simtest ./tools/...
 
 # The race detector leaves SQLite, zstd, Argon2 and the search for cut points alone: they
 # compute on memory of their own, and watching them took three quarters of the time.
@@ -105,13 +122,12 @@ UNWATCHED := $(COMPUTING:%='-gcflags=%/...=-dwarf=false -race=false')
 
 # Without a C compiler, which the race detector builds with, the tests run all the same.
 # "make ci" allows that only with STARDUST_WITHOUT=race.
-race:
+# "race" has the tests of "make test", and "race-all" the longer ones and those with programs too.
+race: export STARDUST_WITHOUT := programs,$(STARDUST_WITHOUT)
+race: LENGTH := -short
+race race-all:
 	@if $(GO) run ./tools/needs race; then set -- -race -buildmode=default $(UNWATCHED); fi; \
-	  $(TEST) "$$@" $(SKIP_NO_RACE) $$($(GO) list -e ./... | grep -vxF "$$($(GO) list -e $(SERIAL_PACKAGES))")
-
-serial:
-	$(TEST) $(SKIP_NO_RACE) $(SERIAL_PACKAGES)
-	tests=$$($(MARKED) NoRace) && GOGC=400 $(TEST) -run $$tests
+	  $(TEST) "$$@" $(LENGTH) $(SKIP_NO_RACE) $$($(GO) list -e $(PACKAGES) | grep -vxF "$$($(GO) list -e $(SERIAL_PACKAGES) $(if $(LENGTH),$(PROGRAM_PACKAGES)))")
 
 # The hardest tests once more, with encrypted files and buckets.
 encrypted:
@@ -121,8 +137,12 @@ encrypted:
 roles:
 	for role in guest successor; do STARDUST_ROLE=$$role GOGC=400 $(TEST) -short $(SKIP_NO_RACE) ./apitest || exit; done
 
-# The model's and the simulations' many seeds, ten minutes of kills, and a second S3 server:
-# about an hour.
+# The model's and the simulations' many seeds, ten minutes of kills, and a second S3 server.
+# Of the crash sweep and the planted bugs, "slow" and "planted" run a sample.
+long:
+	tests=$$($(MARKED) Long) && STARDUST_LONG=1 GOGC=400 $(TEST) -timeout 2h -skip 'Planted|IsCaught|NoOrderOfKills' -run $$tests
+
+# The same with the whole sweep and every planted bug, which takes hours.
 seeds:
 	tests=$$($(MARKED) Long) && STARDUST_LONG=1 $(GO) test -timeout 3h -v -run $$tests
 
@@ -135,13 +155,15 @@ small:
 	tools/test-32bit.sh
 
 # Windows under Wine, arm64 under qemu-user, a share, and vet for macOS: docs/platforms.md.
-test-platforms:
-	tools/install-platform-deps.sh
+test-platforms: platform-deps
 	GO=$(GO) tools/test-platforms.sh
 
 # Known vulnerabilities in what the code calls. It asks Go's database of them, so it needs the internet.
 vulnerabilities:
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ./...
+
+platform-deps:
+	tools/install-platform-deps.sh
 
 # A minute for every fuzzer.
 fuzz:

@@ -167,6 +167,7 @@ func TestALostPurgeIsListedAndNotRepeated(t *testing.T) {
 }
 
 func TestRepairAndSalvageStartFromTheNewestSnapshotThatVerifies(t *testing.T) {
+	need.NoRace(t)
 	need.SlowUnderWine(t)
 	names := []string{"aa", "b", "cc", "dd", "ee", "ff", "g"}
 	for variant := range 16 {

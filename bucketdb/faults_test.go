@@ -44,6 +44,7 @@ func cutAfter(n int, lost bool) (storetest.Script, *int) {
 // or the response, and lets the next push finish. The bucket must hold everything exactly
 // once.
 func TestAPushGoesOnWhereItWasCutOff(t *testing.T) {
+	need.NoRace(t)
 	need.AlsoEncrypted(t)
 	need.SlowUnderWine(t)
 	db := newDB(t)

@@ -23,6 +23,7 @@ import (
 // whole or partial, and each forgets and purges when it likes. No two writes have the same text, so
 // a text says who wrote it, and the judge needs nothing but the trees before and after a replay.
 func TestSimulationOfHosts(t *testing.T) {
+	need.NoRace(t)
 	need.SlowUnderWine(t)
 	for seed := range seedsOfFiles() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

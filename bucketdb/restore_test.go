@@ -209,6 +209,7 @@ func TestTheFirstGCAfterABackupMovesNoContent(t *testing.T) {
 // TestSimulationOfRestores backs up files that repeat and share chunks, or have holes, for some nights.
 // After each it restores them from a partial file that may be out of date about their places.
 func TestSimulationOfRestores(t *testing.T) {
+	need.NoRace(t)
 	need.AlsoEncrypted(t)
 	need.SlowUnderWine(t)
 	for seed, keep := range []Keep{KeepRead, KeepPacks, 2 << 20} {

@@ -89,6 +89,7 @@ func TestSilenceEndsAnAttemptBeforeOrInsideABody(t *testing.T) {
 }
 
 func TestProgressNeverTimesOut(t *testing.T) {
+	t.Parallel()
 	const limit, size = 3 * time.Second, 40
 	eachDriver(t, limit, func(w http.ResponseWriter, r *http.Request) {
 		if !beginObject(w, r, size) {

@@ -19,7 +19,6 @@
 #   - SlateDB for Python, by pip, into bin/_slatedb/
 #   - Django and Pillow for conda-forge's Python, by pip, into bin/_django/
 #   - Polars and deltalake for the same Python, by pip, into bin/_tables/
-#   - Wine, qemu-user, MinGW and sshfs, by install-platform-deps.sh
 #
 # It does nothing that is done already, and what it cannot install it names and
 # leaves out: tools/needs then fails, unless STARDUST_WITHOUT names it.
@@ -211,7 +210,7 @@ servers() {
 linter=$(awk '$1 == "github.com/golangci/golangci-lint/v2" { print substr($2, 2) }' tools.mod)
 
 # Side by side: one waits for the network while another compiles or unpacks.
-(packages; slatedb 0.17.0; promtool; tools/install-platform-deps.sh || absent "what the tests of other platforms need") &
+(packages; slatedb 0.17.0; promtool) &
 [ -x /usr/bin/gcc ] || wait # cgo may need it
 servers &
 (conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda minio minio-server=2025.01.20.14.49.07; conda rclone rclone=1.73.3; conda ruff ruff=0.16.9; conda golangci-lint "golangci-lint=$linter"

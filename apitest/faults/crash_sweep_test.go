@@ -424,8 +424,8 @@ func sample(scenes []*scene, seed uint64) sweepCase {
 }
 
 // sampleAndSweep begins with the sample in a long run too, so that a violation shows early.
-func (s *sweep) sampleAndSweep(t *testing.T, scenes []*scene) {
-	for seed := range uint64(1500) {
+func (s *sweep) sampleAndSweep(t *testing.T, scenes []*scene, samples uint64) {
+	for seed := range samples {
 		s.add(sample(scenes, seed), seed)
 	}
 	for _, in := range scenes {
@@ -452,6 +452,22 @@ func (s *sweep) sampleAndSweep(t *testing.T, scenes []*scene) {
 func TestNoOrderOfKillsDamagesADatabase(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
+	if longTests() {
+		runSweep(t, 1500)
+	} else {
+		runSweep(t, 400)
+	}
+}
+
+func TestALargeSampleOfKillsDamagesNoDatabase(t *testing.T) {
+	need.BeforeRelease(t)
+	if longTests() {
+		t.Skip("the whole sweep runs")
+	}
+	runSweep(t, 4000)
+}
+
+func runSweep(t *testing.T, samples uint64) {
 	need.NotOnWindows(t, "it needs guests")
 	s := &sweep{test: t, dir: need.FastDir(t)}
 	s.Group, s.ctx = errgroup.WithContext(t.Context())
@@ -461,7 +477,7 @@ func TestNoOrderOfKillsDamagesADatabase(t *testing.T) {
 	if err == nil {
 		s.add(sample(scenes, seed), seed)
 	} else {
-		s.sampleAndSweep(t, scenes)
+		s.sampleAndSweep(t, scenes, samples)
 	}
 	if err := s.Wait(); err != nil {
 		t.Fatal(err)

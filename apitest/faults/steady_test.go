@@ -83,6 +83,7 @@ func (l *steadyLoad) expectBounded(round func()) {
 }
 
 func TestSteadyOverwritesKeepTheFileBounded(t *testing.T) {
+	need.NoRace(t)
 	need.AlsoEncrypted(t)
 	t.Run("a writer that never closes", func(t *testing.T) {
 		l := newSteadyLoad(t)

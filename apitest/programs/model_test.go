@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore/file"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -295,11 +296,8 @@ func TestBatchesOfALiveDatabaseAreWholeInItsBucket(t *testing.T) {
 }
 
 func TestTheReleaseBeforeBatchesReadsThem(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the release")
-	}
-	need.NoRace(t)
-	git, dir := need.Program(t, need.Git), t.TempDir()
+	need.BeforeRelease(t)
+	dir := kit.Release(t, "a38e37b7")
 	run := func(in, name string, args ...string) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), name, args...)
@@ -309,8 +307,6 @@ func TestTheReleaseBeforeBatchesReadsThem(t *testing.T) {
 			t.Fatalf("%s %q: %v\n%s", name, args, err, out)
 		}
 	}
-	run("../..", git, "archive", "-o", filepath.Join(dir, "source.tar"), "a38e37b7")
-	run(dir, "tar", "-xf", "source.tar")
 	run(dir, "go", "build", "-o", "release", "./cmd/stardust")
 
 	db, _ := openAt(t, filepath.Join(dir, "db"), nil)

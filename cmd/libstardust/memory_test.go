@@ -113,9 +113,7 @@ func valgrindFaults(log string) (found []string) {
 // Building the library itself with AddressSanitizer checks its every access to C
 // memory. The build takes a minute or two.
 func TestTheLibraryUnderAddressSanitizer(t *testing.T) {
-	if os.Getenv("STARDUST_LONG") == "" {
-		t.Skip("STARDUST_LONG=1 runs it")
-	}
+	need.BeforeRelease(t)
 	need.Ask(t, need.GCCSanitizers)
 	library := filepath.Join(t.TempDir(), "libstardust.so")
 	run(t, "go", "build", "-asan", "-buildmode=c-shared", "-o", library, ".")

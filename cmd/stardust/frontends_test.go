@@ -231,6 +231,7 @@ func TestFrontEndsAgreeOnHealAndRepair(t *testing.T) {
 }
 
 func TestTreesTooLargeForOneCommitAreRemovedInParts(t *testing.T) {
+	need.NoRace(t)
 	need.SlowUnderWine(t)
 	f := newFrontEnds(t)
 	f.command(f.cli, "mkdir -p d/a/b/c/d d/e keep")

@@ -9,9 +9,11 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func TestAMistypedPassphraseIsAskedForAgain(t *testing.T) {
+	need.NoRace(t)
 	t.Setenv(open.PassphraseVariable, "")
 	dir := t.TempDir()
 	if code, _, stderr := stardustCommand(t, dir, "create", "db", "--encrypt", "--passphrase-file", saved(t, "right")); code != 0 {

@@ -9,6 +9,7 @@ import (
 )
 
 func TestAKeyMadeOfOtherBytesStillOpens(t *testing.T) {
+	need.NoRace(t)
 	need.SlowUnderWine(t)
 	for key, given := range map[string]string{
 		"\xff\xfeb\x00\r\x00": "\xff\xfeb\x00\r\x00\n\x00", "b\xe4r": "b\xe4r\r\n", "\ufeffbär": "bär", "ba\u0308r": "bär", "bär": "bär \n",

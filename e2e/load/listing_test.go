@@ -14,11 +14,12 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func TestAMillionEntriesAreListedInBoundedMemory(t *testing.T) {
+	need.BeforeRelease(t)
 	const entries, together = 1_000_000, 4000
-	phase(t)
 	path := filepath.Join(t.TempDir(), "db")
 	db, err := stardust.Open(path, &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
 	if err != nil {

@@ -18,6 +18,8 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 const (
@@ -196,6 +198,7 @@ func presigned(t *testing.T, c *http.Client, base string) *target {
 // Two hundred clients at once, by each protocol: the server's memory stays bounded,
 // nothing fails, and the rate is not far from the library's own.
 func TestTwoHundredClients(t *testing.T) {
+	need.BeforeRelease(t)
 	d := phase(t)
 	for name, path := range map[string]string{"JSON API": "v1/files/", "S3": "", "WebDAV": "dav/"} {
 		t.Run(name, func(t *testing.T) {

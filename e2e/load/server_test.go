@@ -22,7 +22,6 @@ import (
 
 // Environment variables.
 const (
-	longVariable  = "STARDUST_LONG"
 	phaseVariable = "STARDUST_LOAD"
 )
 
@@ -35,9 +34,6 @@ const (
 // phase is how long each measurement takes.
 func phase(t *testing.T) time.Duration {
 	t.Helper()
-	if os.Getenv(longVariable) == "" {
-		t.Skip("takes minutes: set " + longVariable + "=1")
-	}
 	text := os.Getenv(phaseVariable)
 	if text == "" {
 		return 5 * time.Second

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // rounds is how often measurements with and without an upload alternate, so that
@@ -63,6 +65,7 @@ const smallSize, largeSize = 4 << 10, 10 << 30
 // Small reads continue during an upload of 10 GiB: their 99th percentile latency may grow
 // at most fivefold.
 func TestSmallReadsGoOnBesideALargeUpload(t *testing.T) {
+	need.BeforeRelease(t)
 	d := phase(t)
 	s := start(t)
 	to := plain(t.Context(), manyConnections(t), s.base+"v1/files/")

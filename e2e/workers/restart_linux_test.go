@@ -18,6 +18,7 @@ import (
 )
 
 func TestWorkers(t *testing.T) {
+	need.BeforeRelease(t)
 	need.Ask(t, need.Strace, need.Namespaces)
 	current, released := buildWorkers(t)
 	t.Run("are restarted in turn", func(t *testing.T) { restartInTurn(newService(t), current, released) })

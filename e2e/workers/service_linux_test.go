@@ -33,16 +33,7 @@ func runIn(t *testing.T, dir string, line ...string) {
 
 // buildWorkers returns the worker as this source builds it, and as release 39de5140 does.
 func buildWorkers(t *testing.T) (current, released string) {
-	need.Ask(t, need.Git)
-	dir := t.TempDir()
-	// The checkout may belong to another user than the one who tests.
-	archive := exec.CommandContext(t.Context(), "git", "-c", "safe.directory=*", "-C", "../..", "archive", "39de5140")
-	source, err := archive.Output()
-	if err != nil {
-		t.Skip("this checkout lacks the history with release 39de5140: ", err)
-	}
-	must(t, os.WriteFile(filepath.Join(dir, "source.tar"), source, 0o600))
-	runIn(t, dir, "tar", "-xf", "source.tar")
+	dir := kit.Release(t, "39de5140")
 	must(t, os.CopyFS(filepath.Join(dir, "worker"), os.DirFS("worker")))
 	current, released = filepath.Join(dir, "current"), filepath.Join(dir, "released")
 	runIn(t, ".", "go", "build", "-buildvcs=false", "-o", current, "./worker")

@@ -22,9 +22,6 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-// longVariable enables long-running tests.
-const longVariable = "STARDUST_LONG"
-
 // shotsVariable names the directory that gets screenshots of the page.
 const shotsVariable = "STARDUST_SCREENSHOTS"
 
@@ -56,9 +53,7 @@ func TestTwoUseThePageAtOnce(t *testing.T) {
 // A directory of a million entries costs no more than a screen of them: see
 // e2e/page/million.mjs.
 func TestAMillionEntriesAreShown(t *testing.T) {
-	if os.Getenv(longVariable) == "" {
-		t.Skip("takes a minute: set " + longVariable + "=1")
-	}
+	need.BeforeRelease(t)
 	drive(t, "million.mjs", func(db *stardust.DB, _ string) (*server.Options, []string) {
 		makeLarge(t, db.Tree(), "million", 1_000_000, "n%07d", nil)
 		return new(server.Options), nil

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/dust"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // MaxDepth containers are accepted, however they nest, and one more is not.
@@ -37,6 +38,7 @@ func TestDepthIsLimitedExactly(t *testing.T) {
 
 // Parsing or rejecting ten megabytes allocates at most a small multiple of that.
 func TestLargeTextsTakeMemoryInProportion(t *testing.T) {
+	need.NoRace(t)
 	const size, part = 10 << 20, 2 << 20 // the latter where the race detector is slow
 	var members strings.Builder
 	for i := 0; members.Len() < part; i++ {

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -122,9 +123,7 @@ func TestBatchesListAsOne(t *testing.T) {
 
 // TestMillionFilesListInBoundedMemory takes minutes: STARDUST_LONG=1.
 func TestMillionFilesListInBoundedMemory(t *testing.T) {
-	if os.Getenv("STARDUST_LONG") == "" {
-		t.Skip("set STARDUST_LONG=1")
-	}
+	need.BeforeRelease(t)
 	dir := t.TempDir()
 	const count = 1_000_000
 	for i := range count {

@@ -1,6 +1,7 @@
 package kit
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"strings"
@@ -31,4 +32,16 @@ func ChildArgs(t testing.TB) []string {
 		t.Skip("runs as the child process of another test")
 	}
 	return strings.Split(os.Getenv(childVariable), "\n")[1:]
+}
+
+// Run runs a command that must succeed, and returns its standard output.
+func Run(t testing.TB, cmd *exec.Cmd) []byte {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%v: %v\n%s%s", cmd, err, out, &stderr)
+	}
+	return out
 }

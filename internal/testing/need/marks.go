@@ -14,6 +14,8 @@ import (
 const (
 	// LongVariable asks for all seeds, trials and crash images, which may take hours.
 	LongVariable = "STARDUST_LONG"
+	// ReleaseVariable lets the tests run that call [BeforeRelease].
+	ReleaseVariable = "STARDUST_RELEASE"
 	// EncryptedVariable asks tests to make their files and buckets encrypted.
 	EncryptedVariable = "STARDUST_ENCRYPTED"
 	// RoleVariable asks the API's tests to open their databases as a "guest", or as the "successor" of a holder.
@@ -24,19 +26,28 @@ const (
 
 // NoRace marks a test that the race detector would only slow down: one goroutine's
 // arithmetic, a simulation with its own schedule, or many bytes on paths that other tests
-// run watched. "make ci" runs it without the detector, and "make test" leaves it out.
+// run watched. "make ci" runs it only without the detector, and "make test" leaves it out.
 func NoRace(testing.TB) {}
 
-// Long marks a test that does much more under [LongVariable]. "make seeds" runs it so.
+// BeforeRelease skips a test that takes too long for every change, unless [ReleaseVariable] or
+// [LongVariable] is set. "make release-check" runs it.
+func BeforeRelease(t testing.TB) {
+	t.Helper()
+	if os.Getenv(ReleaseVariable) == "" && os.Getenv(LongVariable) == "" {
+		t.Skip("belongs to make release-check; " + ReleaseVariable + "=1 runs it")
+	}
+}
+
+// Long marks a test that does much more under [LongVariable]. "make release-check" and "make seeds" run it so.
 func Long(testing.TB) {}
 
 // Identity is the age identity that opens the files of tests under [EncryptedVariable].
 const Identity = "AGE-SECRET-KEY-1GQ9778VQXMMJVE8SK7J6VT8UJ4HDQAJUVSFCWCM02D8GEWQ72PVQ2Y5J33"
 
-// AlsoEncrypted marks a test that "make ci" runs again under [EncryptedVariable].
+// AlsoEncrypted marks a test that "make release-check" runs again under [EncryptedVariable].
 func AlsoEncrypted(testing.TB) {}
 
-// Also32Bit marks a test that "make ci" runs again as a 32-bit program.
+// Also32Bit marks a test that "make release-check" runs again as a 32-bit program.
 func Also32Bit(testing.TB) {}
 
 // AlsoAsRoot marks a test that checks more as root. When root runs "make ci", tests run as

@@ -70,6 +70,7 @@ const (
 	FUSE            Thing = "fuse"               // /dev/fuse and fusermount3, to mount a database
 	SQLite3         Thing = "sqlite3"            // Debian's sqlite3
 	Git             Thing = "git"                // git
+	History         Thing = "history"            // a clone that has the commits of the releases
 	Curl            Thing = "curl"               // curl
 	Rsync           Thing = "rsync"              // rsync
 	ACLTools        Thing = "acl"                // setfacl and setfattr
@@ -162,6 +163,7 @@ func entries() []entry {
 		{FUSE, "the mount", "apt-get install fuse3; load the module fuse, or give the container /dev/fuse", fuse},
 		{SQLite3, "SQLite on the mount", "apt-get install sqlite3", program("sqlite3")},
 		{Git, "git on the mount", "apt-get install git", program("git")},
+		{History, "the tests and programs of earlier releases", "git fetch --unshallow, in a clone", history},
 		{Curl, "three of the tutorials", "apt-get install curl", program("curl")},
 		{Rsync, "rsync on the mount", "apt-get install rsync", program("rsync")},
 		{ACLTools, "that access lists and extended attributes are restored", "apt-get install acl attr", aclTools},
@@ -172,7 +174,7 @@ func entries() []entry {
 		{ESLint, "the lint of JavaScript and TypeScript", deps + ", with npm", module("tools/lint/node_modules/eslint")},
 		{Shellcheck, "the lint of shell scripts", "apt-get install shellcheck", program("shellcheck")},
 		{TSC, "the types of JavaScript", deps + ", with npm", module("tools/lint/node_modules/typescript")},
-		{Wine, "Windows", deps + ", on Debian for amd64", built("_wine/wine")},
+		{Wine, "Windows", "make platform-deps, on Debian for amd64", built("_wine/wine")},
 		{QEMU, "the exchange of files with arm64", "apt-get install qemu-user", program("qemu-aarch64")},
 		{MinGW, "the DLL", "apt-get install gcc-mingw-w64-x86-64-win32", program("x86_64-w64-mingw32-gcc")},
 		{Strace, "workers that are restarted under load", "apt-get install strace", program("strace")},
@@ -259,7 +261,7 @@ func find(thing Thing) (string, error) {
 // isProgram reports whether a thing is installed, and not what the machine, its
 // kernel or the user are like.
 func (t Thing) isProgram() bool {
-	return !slices.Contains([]Thing{Go, Race, Run386, Attributes, Mount, Ordinary, Case, Symlinks, RawNames, Terminal}, t)
+	return !slices.Contains([]Thing{Go, Race, Run386, Attributes, Mount, Ordinary, Case, Symlinks, RawNames, Terminal, History}, t)
 }
 
 func without(thing Thing) bool { return isNamed(thing) || isNamed("programs") && thing.isProgram() }
