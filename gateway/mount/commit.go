@@ -121,7 +121,7 @@ func (f *file) publish(request context.Context) (*stardust.Digest, *stardust.Rea
 	ctx, cancel := interruptible(request)
 	defer cancel()
 	f.stopCommit = cancel
-	content := io.NewSectionReader(draftOf{f}, 0, f.draft.size)
+	content := io.NewSectionReader(draftOf{f}, 0, f.draft.Size())
 	f.mu.Unlock()
 	defer func() { f.mu.Lock(); f.stopCommit = nil }()
 	published, err := upload(f.view.tree.WithContext(ctx), content)
@@ -138,7 +138,7 @@ func (f *file) settle(base *stardust.Reader) {
 		_ = f.base.Close() // it was read only
 	}
 	f.base = base
-	f.draft.rebase(f.stored())
+	f.draft.Rebase(f.stored())
 }
 
 // stored returns the committed content, or nil if there is none. The caller holds mu.
@@ -181,7 +181,7 @@ var errLengthened = errors.New("the mount ended before the file's new length was
 // onlyLengthened reports whether a commit would be long, and bring nothing but zeros that no
 // program wrote. The caller holds mu.
 func (f *file) onlyLengthened() bool {
-	return f.written && len(f.draft.spans) == 0 && f.draft.size-f.draft.baseSize > longZeros
+	return f.written && f.draft.AddedZeros() > longZeros
 }
 
 // stop ends the commit that is reading the file, if any. The caller holds mu.

@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/fusemount"
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/rewrite"
 )
 
 // file is the state of a file that is open or not committed yet, shared by all
@@ -44,9 +45,9 @@ type file struct {
 	mu      sync.RWMutex // reads share it
 	meta    meta         // with what is not committed yet
 	base    *stardust.Reader
-	draft   *draft // nil until something is written
-	written bool   // the content is not committed
-	emptied bool   // since the last commit, so that the draft builds on nothing
+	draft   *rewrite.File // nil until something is written
+	written bool          // the content is not committed
+	emptied bool          // since the last commit, so that the draft builds on nothing
 	// described says that meta has the mode and the time that are kept.
 	described bool
 	pending   change // other uncommitted changes: mode and mtime
@@ -128,7 +129,7 @@ func (f *file) load() error {
 // close frees what the file holds. The caller holds mu.
 func (f *file) close() {
 	if f.draft != nil {
-		f.draft.close()
+		f.draft.Close()
 		f.draft = nil
 	}
 	if f.base != nil {
@@ -228,7 +229,7 @@ func (f *file) writeAt(request context.Context, p []byte, offset int64) (int, er
 	}
 	f.edited, f.writer = true, threadOf(request)
 	n, err := f.draft.WriteAt(p, offset)
-	f.meta.size = f.draft.size
+	f.meta.size = f.draft.Size()
 	return n, err
 }
 
@@ -254,7 +255,7 @@ func (f *file) truncate(request context.Context, size int64) error {
 	if err := f.edit(); err != nil {
 		return err
 	}
-	f.draft.truncate(size)
+	f.draft.Truncate(size)
 	f.meta.size = size
 	return nil
 }
@@ -262,7 +263,7 @@ func (f *file) truncate(request context.Context, size int64) error {
 // edit makes the draft. The caller holds mu.
 func (f *file) edit() error {
 	if f.draft == nil {
-		d, err := newDraft(f.view.drafts, f.view.db.Sealing().Files(), f.stored(), f.meta.size)
+		d, err := rewrite.New(f.view.drafts, f.view.db.Sealing().Files(), f.stored(), f.meta.size)
 		if err != nil {
 			return err
 		}
