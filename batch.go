@@ -47,8 +47,7 @@ type BatchOptions struct {
 // A batch reads the revision that was the latest at its first read, with its own edits. Commit refuses
 // the batch if another writer has changed anything that it has read that way: a node, the absence of one, or a
 // listing. So batches are serializable. [Tree.Atomically] runs such a batch again. A read that finds
-// nothing does not end the batch. One that passes MaxReads does, and so does one that follows an edit which
-// cannot be made.
+// nothing does not end the batch. One that follows an edit which cannot be made does.
 //
 // Adding an edit checks only its arguments. If that fails, or its content cannot be stored, the
 // batch is abandoned, and every later call returns the same error. So it is enough to check the
@@ -248,6 +247,11 @@ func (b *Batch) Commit() (BatchResult, error) {
 	}
 	if b.view != nil && b.added == 0 {
 		return BatchResult{}, nil // its reads were true together
+	}
+	if b.view != nil {
+		for _, coarse := range b.view.staging.Coarse() {
+			b.edits, b.labels = append(b.edits, coarse), append(b.labels, editLabel{})
+		}
 	}
 	edits := commit.Edits{List: b.edits, Together: !b.separable, Carried: readset.Carried(b.tree.context())}
 	r, err := db.engine().Apply(b.turn.within(b.tree.context()), &engine.Change{Edits: edits, Drafts: b.drafts})

@@ -39,6 +39,12 @@ func (b *Batch) Put(path string, from io.Reader, options *PutOptions) error {
 
 // WriteFile is [Batch.Put] of bytes in memory. It does not keep them.
 func (b *Batch) WriteFile(path string, data []byte, options *PutOptions) error {
+	if b.tree.writable() == nil && b.tree.db.engine().SendsContent() {
+		held, err := b.HoldFile(path, data, options)
+		if held {
+			return err
+		}
+	}
 	if len(data) > chunk.Max { // worth several processors
 		return b.Put(path, bytes.NewReader(data), options)
 	}
@@ -50,6 +56,23 @@ func (b *Batch) WriteFile(path string, data []byte, options *PutOptions) error {
 		defer db.calls.Done()
 		return db.engine().Payloads.DraftOf(b.tree.context(), data)
 	})
+}
+
+// HoldFile is [Batch.WriteFile] that waits for neither the disk nor another process: it keeps a copy of the bytes
+// until the commit. It does nothing, and reports false, for more than 64 KiB or if the memory budget has no room.
+func (b *Batch) HoldFile(path string, data []byte, options *PutOptions) (held bool, _ error) {
+	if b.Err() != nil {
+		return true, b.Err()
+	}
+	d := b.tree.db.engine().Payloads.Hold(data)
+	if d == nil {
+		return false, nil
+	}
+	err := b.addFile(path, options, func() (*payload.Draft, error) { return d, nil })
+	if err != nil {
+		d.Abandon()
+	}
+	return true, err
 }
 
 // PutUpload adds a [Tree.PutUpload]. The upload can only be closed afterwards.
@@ -66,10 +89,21 @@ func (b *Batch) PutUpload(path string, upload *Upload, options *PutOptions) erro
 // detach ends an upload, and returns its content for the caller to publish or abandon.
 func (s *PluginStream) detach() (d *payload.Draft, err error) {
 	err = s.write(opBatch, func(u *payload.Upload) (err error) {
-		d, err = u.Detach(s.ctx)
+		d, err = s.draftOf(u)
 		return err
 	})
 	return d, err
+}
+
+// draftOf is detach within a call of the stream.
+func (s *PluginStream) draftOf(u *payload.Upload) (*payload.Draft, error) {
+	if s.db.engine().SendsContent() {
+		held := u.Hold()
+		if held != nil {
+			return held, nil
+		}
+	}
+	return u.Detach(s.ctx)
 }
 
 // addFile adds a put of the content that store returns.

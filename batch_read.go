@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"iter"
+	"path"
+	"strings"
 
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -12,7 +14,8 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// MaxReads is how much a [Batch] may read. Each path counts as one, and so does each name in a listing.
+// MaxReads is how many reads of a [Batch] its commit checks one by one. Each path counts as one, and so does each name
+// in a listing. If it has read more, any change in a directory that it has looked into is a conflict.
 const MaxReads = commit.MaxReads
 
 // batchView is what a batch reads: one revision, with the batch's edits over it.
@@ -30,25 +33,18 @@ type readKey struct {
 	path string
 }
 
-// read makes a Stat or a List a part of the batch, and calls use with what it has found. b.mu is held meanwhile.
+// peek is the verb of a Stat that the commit does not check.
+const peek commit.Verb = 0
+
+// read makes a read a part of the batch, and calls use with what it has found. b.mu is held meanwhile.
 func (b *Batch) read(verb commit.Verb, path string, use func(*catalog.View, *commit.Found) error) error {
 	at, err := splitPath(path)
 	if err != nil {
 		return withOp(opBatch, err)
 	}
-	if err := b.tree.db.enter(); err != nil {
-		return withOp(opBatch, err)
-	}
-	defer b.tree.db.calls.Done()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.err != nil {
-		return b.err
-	}
 	var answer error // which does not end the batch
-	err = b.beginReading()
-	if err == nil {
-		err = b.view.snapshot.read(func(view *catalog.View) error {
+	err = b.reading(func() error {
+		return b.view.snapshot.read(func(view *catalog.View) error {
 			err := b.view.staging.CheckPurges(view, b.edits)
 			if err != nil {
 				return err
@@ -60,15 +56,51 @@ func (b *Batch) read(verb commit.Verb, path string, use func(*catalog.View, *com
 			answer = found.Absent
 			return err
 		})
+	})
+	return cmp.Or(err, withOp(opBatch, answer))
+}
+
+// reading calls fn while the batch has a view, and b.mu is held. An error ends the batch.
+func (b *Batch) reading(fn func() error) error {
+	if err := b.tree.db.enter(); err != nil {
+		return withOp(opBatch, err)
+	}
+	defer b.tree.db.calls.Done()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.err != nil {
+		return b.err
+	}
+	err := b.beginReading()
+	if err == nil {
+		err = fn()
 	}
 	if errors.As(err, new(*catalog.ForgottenError)) {
 		err = conflict(CodeStaleRevision, "the revision that the batch reads has been forgotten; run the transaction again")
 	}
 	if err != nil {
 		b.abandon(b.explain(err))
-		return b.err
 	}
-	return withOp(opBatch, answer)
+	return b.err
+}
+
+// Refresh lets the batch read the latest revision from now on. It returns the error that Commit would, and ends the
+// batch, if a read so far is no longer true or an edit can no longer be made. It takes as long as planning all edits.
+func (b *Batch) Refresh() error {
+	return b.reading(func() error {
+		v := b.view
+		latest, unpin, err := b.pinSnapshot()
+		if err != nil || latest.at == v.snapshot.at {
+			unpin()
+			return err
+		}
+		defer v.unpin()
+		v.snapshot, v.unpin = latest.Waiting(), unpin
+		return v.snapshot.read(func(view *catalog.View) (err error) {
+			v.staging, err = v.staging.Advance(view, latest.at, b.edits)
+			return err
+		})
+	})
 }
 
 // beginReading takes the snapshot, at the first read. b.mu is held.
@@ -101,17 +133,19 @@ func (b *Batch) pinSnapshot() (_ Tree, unpin func(), _ error) {
 // record answers a read, and adds it to the list that the commit checks. b.mu is held.
 func (b *Batch) record(view *catalog.View, read commit.Edit) (commit.Found, error) {
 	v, key := b.view, readKey{read.Verb, read.At.Path}
-	if v.recent[key] {
-		return v.staging.Read(view, b.edits, &read, MaxReads)
+	read.Verb = cmp.Or(read.Verb, commit.Stat)
+	found, err := v.staging.Read(view, b.edits, &read)
+	if err != nil || key.verb == peek || v.recent[key] || v.count > MaxReads {
+		return found, err
 	}
-	found, err := v.staging.Read(view, b.edits, &read, MaxReads-v.count)
 	v.count += 1 + len(found.Children)
-	if err == nil && v.count > MaxReads {
-		err = tree.Refuse(tree.TooLarge, "path %s: a batch reads at most %d paths and listed names", tree.Quote(key.path), MaxReads)
+	if v.count > MaxReads {
+		v.staging.Coarsen()
+		return v.staging.Read(view, b.edits, &read)
 	}
 	v.recent[key] = true
 	b.edits, b.labels, b.drafts = append(b.edits, read), append(b.labels, editLabel{}), append(b.drafts, nil)
-	return found, err
+	return found, nil
 }
 
 // recordOf returns the record of a staged node. Entities that the batch makes are negative.
@@ -192,6 +226,26 @@ func (b *Batch) List(path string) iter.Seq2[Record, error] {
 	}
 }
 
+// Glob returns the nodes that match a pattern, by their whole paths. Each part of the pattern is one of [path.Match], or
+// "**" for any number of names. Unlike a listing, it makes the commit depend on the matches alone.
+func (b *Batch) Glob(pattern string) (matches map[string]Record, err error) {
+	for part := range strings.SplitSeq(pattern, "/") {
+		if _, err := path.Match(part, ""); err != nil {
+			return nil, withOp(opBatch, invalid("pattern %s: %v", tree.Quote(pattern), err))
+		}
+	}
+	matches = make(map[string]Record)
+	err = b.read(commit.Glob, pattern, func(_ *catalog.View, found *commit.Found) error {
+		for _, n := range found.Children {
+			whole := n.Name
+			_, n.Name = path.Split(whole)
+			matches[whole] = b.view.recordOf(&n)
+		}
+		return nil
+	})
+	return matches, err
+}
+
 // ReadDir is [Batch.List] with what [Batch.Stat] says of each child.
 func (b *Batch) ReadDir(path string) (children []FileInfo, err error) {
 	err = b.read(commit.List, path, func(view *catalog.View, found *commit.Found) (err error) {
@@ -209,8 +263,14 @@ func (b *Batch) ReadDir(path string) (children []FileInfo, err error) {
 
 // OpenFile is [Tree.OpenFile] of what the batch sees. Content that the batch itself brings can be read
 // only until the batch ends.
-func (b *Batch) OpenFile(path string) (*File, error) {
-	reader, info, err := b.open((*payload.Store).NewReader, path)
+func (b *Batch) OpenFile(path string) (*File, error) { return b.openFile(commit.Stat, path) }
+
+// Peek is [Batch.OpenFile], but the commit does not check this read. It is for a caller whose edit
+// has the condition itself, such as an ExpectedRevision.
+func (b *Batch) Peek(path string) (*File, error) { return b.openFile(peek, path) }
+
+func (b *Batch) openFile(verb commit.Verb, path string) (*File, error) {
+	reader, info, err := b.open(verb, (*payload.Store).NewReader, path)
 	if err != nil {
 		return nil, err
 	}
@@ -223,7 +283,7 @@ func (b *Batch) OpenFile(path string) (*File, error) {
 
 // ReadFile is [Tree.ReadFile] of what the batch sees.
 func (b *Batch) ReadFile(path string) (data []byte, err error) {
-	reader, _, err := b.open((*payload.Store).NewWholeReader, path)
+	reader, _, err := b.open(commit.Stat, (*payload.Store).NewWholeReader, path)
 	if err != nil {
 		return nil, err
 	}
@@ -233,9 +293,9 @@ func (b *Batch) ReadFile(path string) (data []byte, err error) {
 	return data, nil
 }
 
-func (b *Batch) open(open opener, path string) (reader *payload.Reader, info FileInfo, err error) {
+func (b *Batch) open(verb commit.Verb, open opener, path string) (reader *payload.Reader, info FileInfo, err error) {
 	var snapshot Tree
-	err = b.read(commit.Stat, path, func(view *catalog.View, found *commit.Found) (err error) {
+	err = b.read(verb, path, func(view *catalog.View, found *commit.Found) (err error) {
 		info, err = b.view.describe(view, &found.Node)
 		snapshot = b.view.snapshot
 		own := b.content[found.Node.Digest]

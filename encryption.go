@@ -45,7 +45,13 @@ type Encryption struct {
 	// Otherwise an unencrypted file is rejected, so that nobody can substitute it for
 	// an encrypted one.
 	Optional bool
+	// Cache, if not nil, spares later opens the work of deriving a key from the same passphrase.
+	Cache *KeyCache
 }
+
+// KeyCache keeps passphrases and their derived keys in memory. Its zero value is empty, and it may be used concurrently.
+// A passphrase that was removed from a file no longer opens it, cached or not.
+type KeyCache = seal.Cache
 
 // identities parses the age identities.
 func (e *Encryption) identities() ([]age.Identity, error) {
@@ -71,7 +77,7 @@ func (e *Encryption) credentials() (*seal.Credentials, error) {
 		return nil, nil
 	}
 	list, err := e.identities()
-	c := &seal.Credentials{Identities: list, Another: e.AnotherPassphrase, Opened: e.Opened}
+	c := &seal.Credentials{Identities: list, Another: e.AnotherPassphrase, Opened: e.Opened, Cache: e.Cache}
 	if e.Passphrase != "" || e.AskPassphrase != nil {
 		c.Passphrase = func() (string, error) { return e.passphrase(false) }
 	}
@@ -120,7 +126,7 @@ func (e *Encryption) sealing(cost seal.Cost) (*container.Sealing, error) {
 		}
 	}
 	if passphrase != "" {
-		slot, err := seal.NewPassphraseSlot(s.Key, passphrase, "", cost)
+		slot, err := seal.NewCachedSlot(s.Key, passphrase, "", cost, e.Cache)
 		if err != nil {
 			return nil, err
 		}

@@ -149,7 +149,7 @@ func (c Compression) check() error {
 // ParseOptions reads options from a document such as plugins {objects {}}.
 // Besides plugins it takes memoryBudget (bytes), readOnly, mustExist, temporary, guest, shared, sharedOnly, maintain,
 // acceptMissingLog, lockTimeout (milliseconds), compression (none or zstd) and
-// encryption, an object of passphrase, identities, recipients and optional. It returns an error of
+// encryption, an object of passphrase, identities, recipients, optional and remember. It returns an error of
 // StatusInvalidArgument that names an unknown member or a wrong value, and of
 // StatusClosed for a closed document.
 func ParseOptions(document *Document) (*Options, error) {
@@ -209,6 +209,10 @@ func parseEncryption(r *request.Request) *Encryption {
 	e.Identities = inner.Texts("identities")
 	e.Recipients = inner.Texts("recipients")
 	e.Optional, _ = inner.Boolean("optional")
+	remember, _ := inner.Boolean("remember")
+	if remember {
+		e.Cache = new(KeyCache)
+	}
 	inner.End()
 	r.Adopt(inner)
 	return e

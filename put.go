@@ -142,7 +142,7 @@ func (v Tree) finishAs(stream *PluginStream, file commit.Edit) (Record, error) {
 	var r commit.Result
 	var refusal error
 	err := stream.write(opPut, func(u *payload.Upload) error {
-		d, err := u.Detach(stream.ctx)
+		d, err := stream.draftOf(u)
 		if err != nil {
 			return err
 		}

@@ -132,15 +132,78 @@ func TestAtomicallyRunsAFunctionAgainUntilItsDeadline(t *testing.T) {
 	})
 }
 
-func TestABatchThatReadsTooMuchIsRefusedAtThatRead(t *testing.T) {
+func TestABatchThatReadsVeryMuchDependsOnTheDirectoriesThatItHasEntered(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
-	b := openPlain(t).Tree().NewBatch(nil)
-	for i := range stardust.MaxReads {
-		wantCode(t, errorOf(b.Stat(fmt.Sprint(i))), "not_found")
+	tree := openGuest(t).Tree()
+	_, err := tree.Transact(func(b *stardust.Batch) error {
+		for i := range 1000 {
+			_ = b.Mkdir(fmt.Sprint("large/", i), &stardust.MkdirOptions{Parents: true})
+		}
+		return nil
+	})
+	ok(t, err)
+	for changed, want := range map[string]string{"far/f": "", "in/read": stardust.CodeStaleRevision, "in/absent": stardust.CodeStaleRevision, "from/f": stardust.CodeStaleRevision} {
+		_, err := tree.Transact(func(b *stardust.Batch) error {
+			for _, path := range []string{"far/f", "in/read", "from/f", "to/other"} {
+				_ = b.WriteFile(path, nil, &stardust.PutOptions{Parents: true})
+			}
+			return b.Delete("in/absent", &stardust.DeleteOptions{IfExists: true})
+		})
+		ok(t, err)
+		b := tree.NewBatch(nil)
+		ok(t, b.Rename("from/f", "to/f", nil))
+		for range stardust.MaxReads / 1000 {
+			ok(t, b.Require("large", 0)) // or the next listing would count as the same
+			ok(t, drain(b.List("large")))
+		}
+		ok(t, errorOf(b.ReadFile("in/read")))
+		ok(t, errorOf(b.ReadFile("to/f")))
+		wantCode(t, errorOf(b.Stat("in/absent")), "not_found")
+		write(t, tree, changed, "changed")
+		_, err = b.Commit()
+		if (err == nil) != (want == "") || err != nil && codeOf(err) != want {
+			t.Errorf("after a change of %s: %v", changed, err)
+		}
 	}
-	wantCode(t, errorOf(b.Stat("one more")), stardust.CodeTooLarge)
-	wantCode(t, errorOf(b.Commit()), stardust.CodeTooLarge)
+}
+
+func TestAPatternConflictsOnlyOverWhatItMatches(t *testing.T) {
+	eachKind(t, func(t *testing.T, db *stardust.DB) {
+		tree := db.Tree()
+		for changed, conflicts := range map[string]bool{"in/b.csv": false, "in/new/c.csv": false, "out/d.tmp": false, "in/a.tmp": true, "in/deep/er/e.tmp": true} {
+			ok(t, errorOf(tree.WriteFile("in/a.tmp", []byte("old"), &stardust.PutOptions{Parents: true})))
+			b := tree.NewBatch(nil)
+			ok(t, b.WriteFile("in/own/f.tmp", []byte(changed), &stardust.PutOptions{Parents: true}))
+			matches, err := b.Glob("in/**/?.tmp")
+			if err != nil || matches["/in/a.tmp"].Name != "a.tmp" || matches["/in/own/f.tmp"].Size != int64(len(changed)) {
+				t.Fatalf("it matches %v: %v", matches, err)
+			}
+			wantCode(t, errorOf(b.Glob("in/[")), "invalid_argument")
+			ok(t, errorOf(tree.WriteFile(changed, []byte("new"), &stardust.PutOptions{Parents: true})))
+			_, err = b.Commit()
+			if (err != nil) != conflicts {
+				t.Errorf("after a change of %s: %v", changed, err)
+			}
+		}
+	})
+}
+
+func TestARefreshKeepsTheChecksOfEarlierReadsAndAPeekHasNone(t *testing.T) {
+	eachKind(t, func(t *testing.T, db *stardust.DB) {
+		tree := db.Tree()
+		write(t, tree, "read", "old")
+		b := tree.NewBatch(nil)
+		ok(t, b.Rename("read", "moved", nil))
+		ok(t, errorOf(b.ReadFile("moved")))
+		wantCode(t, errorOf(b.Peek("later")), "not_found")
+		write(t, tree, "later", "text")
+		ok(t, b.Refresh())
+		ok(t, errorOf(b.Stat("later")))
+		write(t, tree, "read", "new")
+		wantCode(t, b.Refresh(), stardust.CodeStaleRevision)
+		wantCode(t, errorOf(b.Commit()), stardust.CodeStaleRevision)
+	})
 }
 
 func TestAGlobReadsOneRevision(t *testing.T) {

@@ -30,13 +30,13 @@ func TestAGuestsTemporaryFilesAreAboutAsLargeAsItsOpenDrafts(t *testing.T) {
 	openAt(t, path, &stardust.Options{Shared: true})
 	_, tree := openAt(t, path, &stardust.Options{Shared: true})
 	for range 3 {
-		ok(t, tree.NewBatch(nil).WriteFile("/open", []byte("x"), nil))
+		ok(t, tree.NewBatch(nil).WriteFile("/open", content[:70<<10], nil))
 		for range 6 {
 			ok(t, errorOf(tree.Put("/overwritten", strings.NewReader(string(content)), nil)))
 		}
 	}
 	kept := namelessBytes(t, filepath.Dir(path))
 	if kept == 0 || kept > 1<<20 {
-		t.Errorf("three open bytes keep %d", kept)
+		t.Errorf("three open files of 70 KiB keep %d", kept)
 	}
 }

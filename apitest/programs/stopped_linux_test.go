@@ -174,3 +174,18 @@ func TestKeepingRevisionsEndsBesideAStoppedHolder(t *testing.T) {
 	needs.Store(&[]stardust.Need{{Revision: 1}})
 	stop()
 }
+
+func TestAGuestsSmallFilesWaitForNoHolderAndOutlastIt(t *testing.T) {
+	holder, guest := stopHolder(t, newPath(t))
+	b := guest.Tree().NewBatch(nil)
+	ok(t, b.WriteFile("/bytes", []byte("text"), nil))
+	ok(t, b.Put("/stream", strings.NewReader("more"), nil))
+	ok(t, b.WriteFile("/empty", nil, nil))
+	ok(t, errorOf(b.ReadFile("/stream")))
+	ok(t, holder.Kill())
+	ok(t, errorOf(b.Commit()))
+	for path, want := range map[string]string{"/bytes": "text", "/stream": "more", "/empty": ""} {
+		wantContent(t, guest.Tree(), path, want)
+	}
+	wantSound(t, guest)
+}

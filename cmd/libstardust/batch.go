@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/catalog"
 )
 
 // batch is a transaction that is being built.
@@ -121,18 +122,28 @@ func libstardust_batch_write_file(handle C.stardust_batch, path *C.stardust_cons
 	if err != nil {
 		return fail(err)
 	}
-	p, badPlace := b.of.at(path, flags, C.STARDUST_EXCLUSIVE)
-	var runner *database // only a guest's edit waits for another process
-	if b.of.db.IsGuest() {
-		runner = b.of
-	}
-	source, badData := runner.keep(data, length)
+	p, badPlace := b.of.at(path, flags, C.STARDUST_EXCLUSIVE|C.STARDUST_AT_ONCE)
+	source, badData := view(data, length)
 	if err := cmp.Or(badPlace, badData); err != nil {
 		return b.outcome(err)
 	}
-	return runner.run(func() C.stardust_result {
-		return b.outcome(b.edits.WriteFile(p.path, source, putOptions(flags, expected, entity)))
-	})
+	options := putOptions(flags, expected, entity)
+	atOnce, isGuest := flags&C.STARDUST_AT_ONCE != 0, b.of.db.IsGuest()
+	if atOnce || isGuest {
+		held, err := b.edits.HoldFile(p.path, source, options)
+		if held {
+			return b.outcome(err)
+		}
+	}
+	if atOnce {
+		return fail(catalog.ErrWouldWait)
+	}
+	var runner *database // only a guest's edit waits for another process
+	if isGuest {
+		runner = b.of
+	}
+	source, _ = runner.keep(data, length) // view has taken them
+	return runner.run(func() C.stardust_result { return b.outcome(b.edits.WriteFile(p.path, source, options)) })
 }
 
 //export stardust_batch_create_file

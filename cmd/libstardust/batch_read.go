@@ -8,6 +8,7 @@ import "C"
 import (
 	"cmp"
 	"io"
+	"time"
 )
 
 // readBatch checks the arguments that a batch's reads share, and calls read. Unlike that of an
@@ -60,6 +61,49 @@ func stardust_batch_list(handle C.stardust_batch, path *C.stardust_const_char) C
 			return 0, err
 		}
 		return giveValue(nodes, nil), nil
+	})
+}
+
+//export stardust_batch_glob
+func stardust_batch_glob(handle C.stardust_batch, pattern *C.stardust_const_char) C.stardust_result {
+	return readBatch(handle, pattern, func(b *batch, p place) (C.stardust_result, error) {
+		matches, err := b.edits.Glob(p.path)
+		if err != nil {
+			return 0, err
+		}
+		shown := make(map[string]node, len(matches))
+		for path, r := range matches {
+			shown[path] = node(r)
+		}
+		return giveValue(shown, nil), nil
+	})
+}
+
+//export stardust_batch_refresh
+func stardust_batch_refresh(handle C.stardust_batch) C.stardust_result {
+	b, err := get[*batch](table, uint64(handle))
+	if err != nil {
+		return fail(err)
+	}
+	return b.outcome(b.edits.Refresh())
+}
+
+//export stardust_batch_peek
+func stardust_batch_peek(handle C.stardust_batch, path *C.stardust_const_char, into *C.stardust_node, content *C.stardust_stream) C.stardust_result {
+	if into == nil || content == nil {
+		return fail(isNull("node or stream"))
+	}
+	return readBatch(handle, path, func(b *batch, p place) (C.stardust_result, error) {
+		file, err := b.edits.Peek(p.path)
+		if isAbsent(err) {
+			*into, *content = C.stardust_node{}, 0
+			return 0, nil
+		}
+		if err != nil {
+			return 0, err
+		}
+		setNode(into, &file.Info.Record, time.Time{})
+		return hand(content, &stream{content: &fileReader{file, func() {}}}), nil
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/catalog"
 )
 
 //export stardust_db_bind
@@ -19,10 +20,13 @@ func stardust_db_bind(handle C.stardust_db, cancel C.stardust_cancel, flags C.st
 	}
 	d, badDatabase := openDatabase(handle)
 	ctx, badCancel := contextOf(cancel)
-	if err := cmp.Or(badDatabase, badCancel, checkFlags(flags, C.STARDUST_BACKGROUND)); err != nil {
+	if err := cmp.Or(badDatabase, badCancel, checkFlags(flags, C.STARDUST_BACKGROUND|C.STARDUST_AT_ONCE)); err != nil {
 		return fail(err)
 	}
-	bound := &database{opened: d.opened, bound: true, background: flags != 0}
+	if flags&C.STARDUST_AT_ONCE != 0 {
+		ctx = catalog.AtOnce(ctx)
+	}
+	bound := &database{opened: d.opened, bound: true, background: flags&C.STARDUST_BACKGROUND != 0}
 	bound.ctx = bound.knowingOwner(ctx)
 	return hand(into, bound)
 }

@@ -54,6 +54,14 @@ STARDUST_EXPORT stardust_result stardust_batch_read_file(stardust_batch batch, c
 	return libstardust_batch_read_file(batch, path, (uintptr_t)buffer, length, version);
 }
 
+STARDUST_EXPORT stardust_result stardust_list(stardust_view view, const char *path, const char *after, size_t limit, stardust_flags flags, void *buffer, size_t length, stardust_listing *listing) {
+	return libstardust_list(view, path, after, limit, flags, (uintptr_t)buffer, length, listing);
+}
+
+STARDUST_EXPORT stardust_result stardust_stream_write_at(stardust_stream stream, const void *data, size_t length, int64_t offset) {
+	return libstardust_stream_write_at(stream, (uintptr_t)data, length, offset);
+}
+
 STARDUST_EXPORT stardust_result stardust_db_atomically(stardust_db db, stardust_build_fn build, void *context, int64_t milliseconds, int64_t *revision) {
 	return libstardust_db_atomically(db, build, (uintptr_t)context, milliseconds, revision);
 }

@@ -166,6 +166,9 @@ func openOptions(handle C.stardust_document) (*stardust.Options, error) {
 	if err != nil {
 		return nil, err
 	}
+	if options.Encryption != nil && options.Encryption.Cache != nil {
+		options.Encryption.Cache = &table.keys
+	}
 	members, err := given.Root()
 	if err != nil {
 		return nil, err

@@ -10,8 +10,6 @@ import (
 	"errors"
 	"io"
 	"strings"
-	"sync"
-	"sync/atomic"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/libstardust/internal/appends"
@@ -108,11 +106,7 @@ func stardust_db_create_file_if_entity(handle C.stardust_db, path *C.stardust_co
 // newUpload returns the writer of a whole file.
 func (p place) newUpload(finish func(*stardust.Upload) (*stardust.Document, error)) (*fileWriter, error) {
 	u, err := p.tree().Waiting().Upload()
-	return &fileWriter{
-		place: p, to: u,
-		free:   func() { _ = u.Close() }, // always nil
-		finish: func() (*stardust.Document, error) { return finish(u) },
-	}, err
+	return &fileWriter{place: p, upload: u, store: finish}, err
 }
 
 // newAppend returns a writer whose bytes wait in a spool. Unless it is shared, it fails if the file changes meanwhile.
@@ -125,69 +119,11 @@ func (p place) newAppend(options *stardust.PutOptions, shared bool) (*fileWriter
 	if !shared {
 		appends.RequireUnchanged(options, old)
 	}
-	more := spool.In(p.of.dir)
-	w := &fileWriter{place: p, to: more, free: more.Close, finish: func() (*stardust.Document, error) {
-		written, err := p.of.appender.Append(p.of.ctx, p.path, more.Reader(), *options)
+	w := &fileWriter{place: p, add: func(more *io.SectionReader) (*stardust.Document, error) {
+		written, err := p.of.appender.Append(p.of.ctx, p.path, more, *options)
 		return nodeDocument(written, p.putError(err, expected))
 	}}
+	w.spool = spool.In(p.of.dir)
 	w.size.Store(old.Size)
 	return w, nil
-}
-
-// fileWriter is a file that is written from start to end, as the content of a stream.
-type fileWriter struct {
-	place  place
-	to     io.Writer
-	finish func() (*stardust.Document, error)
-	free   func() // may be called again
-	size   atomic.Int64
-
-	mu sync.Mutex
-	// err ends the writer. After a write that failed, the file could only be stored with a gap.
-	err error
-}
-
-func (w *fileWriter) Size() int64 { return w.size.Load() }
-
-func (w *fileWriter) Write(p []byte) (n int, err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.err == nil && w.place.of.closed.Load() {
-		w.err = refused(stardust.StatusClosed, "the database is closed")
-	}
-	if w.err == nil {
-		n, w.err = w.to.Write(p)
-		w.size.Add(int64(n))
-	}
-	return n, w.err
-}
-
-func (w *fileWriter) Finish() (*stardust.Document, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.err != nil {
-		return nil, w.err
-	}
-	written, err := w.finish()
-	if err == nil {
-		w.err = refused(stardust.StatusClosed, "the file has been finished")
-		w.free()
-	}
-	return written, err
-}
-
-func (w *fileWriter) Close() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.err = refused(stardust.StatusClosed, "the stream is closed")
-	w.free()
-	return nil
-}
-
-func (w *fileWriter) Read([]byte) (int, error)          { return 0, w.writeOnly() }
-func (w *fileWriter) ReadAt([]byte, int64) (int, error) { return 0, w.writeOnly() }
-func (w *fileWriter) Seek(int64, int) (int64, error)    { return 0, w.writeOnly() }
-
-func (w *fileWriter) writeOnly() error {
-	return w.place.refuse("", "the stream writes the file from start to end, and can neither read nor seek")
 }

@@ -55,6 +55,7 @@ type handles struct {
 	segments [indexBits]atomic.Pointer[[]slot]
 
 	jobsEnded counter
+	keys      stardust.KeyCache // of the databases that are opened with remember
 
 	mu   sync.Mutex
 	free []uint64 // indexes of slots without an object

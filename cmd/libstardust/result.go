@@ -12,6 +12,7 @@ import (
 	"unsafe"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/system"
 )
 
@@ -74,6 +75,9 @@ func fail(err error) C.stardust_result { return give(nil, err) }
 func asError(err error) *stardust.Error {
 	if err == nil {
 		return nil
+	}
+	if errors.Is(err, catalog.ErrWouldWait) {
+		return &stardust.Error{Status: stardust.StatusUnavailable, Code: "would_wait", Err: catalog.ErrWouldWait}
 	}
 	if e, ok := errors.AsType[*stardust.Error](err); ok {
 		return withTimeout(e)

@@ -105,7 +105,9 @@ enum {
 	STARDUST_DIRECTORY = 8, /* the path must be a directory */
 	STARDUST_SHARED = 16,   /* others may write the file during an append; since version 1003 */
 	STARDUST_IF_EXISTS = 32, /* there need be nothing to remove; since version 1004 */
-	STARDUST_BACKGROUND = 64 /* writes return a job; since version 1005 */
+	STARDUST_BACKGROUND = 64, /* writes return a job; since version 1005 */
+	STARDUST_AT_ONCE = 128,  /* wait for no disk and no other process; since version 1006 */
+	STARDUST_NAMES = 256     /* list nothing but names; since version 1006 */
 };
 
 typedef uint64_t stardust_db;       /* an open database; stardust_db_close */
@@ -243,7 +245,9 @@ stardust_status stardust_document_release(stardust_document document);
  *   compression   none or zstd, for new content
  *   encryption    {passphrase "..." identities [...] recipients [...]}: a new file
  *                 gets all these keys, and any one opens it; with optional true, a
- *                 plain file opens too, and a new one is plain (docs/encryption.md)
+ *                 plain file opens too, and a new one is plain (docs/encryption.md);
+ *                 with remember true, the process keeps the passphrase and its derived
+ *                 key, so that the next such open is quick. Since version 1006
  *
  * While serve, mount or watch holds the file, the program is its guest and writes
  * through it, unless compression is given. A guest cannot change keys or hold
@@ -497,8 +501,8 @@ stardust_status stardust_batch_release(stardust_batch batch);
  * writer has changed what was read: a node, the absence of one, or a listing.
  *
  * A read that finds nothing does not end the batch. One that follows an edit which
- * cannot be made does, and returns that edit's error. So does one beyond 100,000
- * paths and listed names: STARDUST_INVALID_ARGUMENT too_large.
+ * cannot be made does, and returns that edit's error. After 100,000 paths and listed
+ * names, any change in a directory that the batch has looked into is a conflict.
  *
  * A node that the batch has made has a negative entity and the revision 0. Read a
  * stream before the batch ends.
@@ -581,6 +585,75 @@ stardust_result stardust_db_path_attributes(stardust_db db, const char *path);
 stardust_result stardust_snapshot_path_attributes(stardust_snapshot snapshot, const char *path);
 stardust_result stardust_db_patch_path(stardust_db db, const char *path, stardust_document patch, int64_t expected_revision);
 
+/* A read that returns an object of the nodes that match a pattern, by their paths. The
+ * commit depends on those alone. Each part of the pattern is a name with *, ?, [a-z],
+ * [^a-z] and \ as in the shell, or two stars for any number of names. */
+stardust_result stardust_batch_glob(stardust_batch batch, const char *pattern);
+
+/* Lets the batch read the latest revision from now on. If its commit would fail by now,
+ * this returns that error, and ends the batch. It takes as long as planning all edits. */
+stardust_result stardust_batch_refresh(stardust_batch batch);
+
+/*
+ * These change a file of stardust_db_create_file or stardust_batch_create_file, but not
+ * an append. A gap reads as zeros. stardust_stream_write goes on at the file's end, and
+ * stardust_stream_read_at reads what was written; that of an append counts from its first
+ * byte. After any of these three calls, the finish stores the whole file again, and until
+ * then its new bytes wait in a nameless, encrypted file beside the database.
+ */
+stardust_result stardust_stream_write_at(stardust_stream stream, const void *data, size_t length, int64_t offset);
+stardust_result stardust_stream_truncate(stardust_stream stream, int64_t size);
+
+/* ---- Quick calls: since version 1006 -------------------------------------- */
+
+typedef uint64_t stardust_view; /* the handle of a database, a snapshot or a batch */
+
+enum { STARDUST_KIND_NONE = 0, STARDUST_KIND_FILE = 1, STARDUST_KIND_DIRECTORY = 2 };
+
+/* A node without its name: 160 bytes, without padding. Texts are filled up with NUL bytes. */
+typedef struct stardust_node {
+	int64_t entity, parent, revision, size;
+	int64_t seconds;     /* of modified, since 1970 */
+	int32_t nanoseconds; /* of that second */
+	int32_t kind;
+	char digest[72];   /* of a file: 64 hexadecimal digits */
+	char modified[40]; /* as stardust_db_stat has it, or empty */
+} stardust_node;
+
+/* As stardust_db_stat. With STARDUST_IF_EXISTS, a missing node is no failure, but all zeros. */
+stardust_result stardust_stat(stardust_view view, const char *path, stardust_flags flags, stardust_node *node);
+
+/* What a listing has. */
+typedef struct stardust_listing {
+	size_t count; /* of nodes */
+	size_t size;  /* in bytes */
+} stardust_listing;
+
+/*
+ * As stardust_db_list, into a buffer: first the nodes, without times, and then their
+ * names, each with a NUL byte. STARDUST_NAMES leaves the nodes out. If the size is greater
+ * than length, it writes nothing and still succeeds: call it again with a larger buffer.
+ * Each call of a batch reads the whole directory.
+ */
+stardust_result stardust_list(stardust_view view, const char *path, const char *after, size_t limit, stardust_flags flags, void *buffer, size_t length, stardust_listing *listing);
+
+/* As stardust_batch_open_file, and gives the node without its time. A missing one is all
+ * zeros, with the stream 0. The commit does not check this read: give the edit that
+ * depends on it a condition. */
+stardust_result stardust_batch_peek(stardust_batch batch, const char *path, stardust_node *node, stardust_stream *stream);
+
+/*
+ * STARDUST_AT_ONCE is for an event loop. A call with it answers from memory, or returns
+ * STARDUST_UNAVAILABLE would_wait and has done nothing: make it again without the flag,
+ * on another thread.
+ *
+ * - Give it to stardust_db_bind, and that handle to stardust_stat and stardust_db_read_file.
+ *   Memory has the nodes that were read, and the files of one chunk that were read twice.
+ *   It never knows that a path is missing.
+ * - Give it to stardust_batch_write_file while no other call of that batch is under way. Up
+ *   to 64 KiB then stay in memory until the commit. would_wait does not end the batch.
+ */
+
 /* ---- Waiting: since version 1005 ------------------------------------------ */
 
 /*
@@ -590,15 +663,16 @@ stardust_result stardust_db_patch_path(stardust_db db, const char *path, stardus
  * unknown_outcome if the holder may have made it. cancel may be 0. It also stands
  * in where a call takes a cancel handle and is given 0.
  *
- * stardust_db_close of that handle ends the handle alone. Flags: STARDUST_BACKGROUND.
+ * stardust_db_close of that handle ends the handle alone. Flags: STARDUST_AT_ONCE and
+ * STARDUST_BACKGROUND.
  *
- * With that flag, the calls that may wait for a commit or a holder return a job in
+ * With the latter, the calls that may wait for a commit or a holder return a job in
  * place of their result, and go on in the background. They copy the caller's bytes.
  * Documents must stay live until the job has ended. These calls are stardust_db_
  * plugin_call, write_file, make_directory, move, remove (also with _if and _if_entity),
  * patch, patch_path, set_tag, remove_tag, set_retention, remove_retention, forget, erase,
- * compact, changes, and both imports without callbacks; stardust_stream_write and finish;
- * and a guest's stardust_batch_write_file. So are stardust_batch_commit,
+ * compact, changes, and both imports without callbacks; stardust_stream_write, write_at,
+ * truncate and finish; and a guest's stardust_batch_write_file. So are stardust_batch_commit,
  * stardust_db_batch_exclusive and stardust_retry_next, which then return their revision
  * or batch as a document, and leave their last argument alone.
  */

@@ -78,6 +78,40 @@ func libstardust_stream_write(handle C.stardust_stream, data C.uintptr_t, length
 	})
 }
 
+//export libstardust_stream_write_at
+func libstardust_stream_write_at(handle C.stardust_stream, data C.uintptr_t, length C.size_t, offset C.int64_t) C.stardust_result {
+	w, err := openWriter(handle)
+	if err != nil {
+		return fail(err)
+	}
+	source, err := w.place.of.keep(data, length)
+	if err != nil {
+		return fail(err)
+	}
+	return w.place.of.run(func() C.stardust_result { return fail(w.writeAt(source, int64(offset))) })
+}
+
+//export stardust_stream_truncate
+func stardust_stream_truncate(handle C.stardust_stream, size C.int64_t) C.stardust_result {
+	w, err := openWriter(handle)
+	if err != nil {
+		return fail(err)
+	}
+	return w.place.of.run(func() C.stardust_result { return fail(w.truncate(int64(size))) })
+}
+
+func openWriter(handle C.stardust_stream) (*fileWriter, error) {
+	s, err := openStream(handle)
+	if err != nil {
+		return nil, err
+	}
+	w, writes := s.content.(*fileWriter)
+	if !writes {
+		return nil, refused(stardust.StatusInvalidArgument, "the stream does not write a file")
+	}
+	return w, nil
+}
+
 //export stardust_stream_finish
 func stardust_stream_finish(handle C.stardust_stream) C.stardust_result {
 	s, err := openStream(handle)

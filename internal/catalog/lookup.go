@@ -35,6 +35,17 @@ type Lookup struct {
 	read    []keyedRow      // from the tables
 }
 
+// ErrWouldWait says that a read under [AtOnce] needs the disk.
+var ErrWouldWait = errors.New("the answer is not in memory")
+
+type atOnceKey struct{}
+
+// AtOnce returns a context whose lookups, and reads of whole payloads, answer from memory or return ErrWouldWait.
+func AtOnce(ctx context.Context) context.Context { return context.WithValue(ctx, atOnceKey{}, true) }
+
+// IsAtOnce reports whether a context comes from AtOnce.
+func IsAtOnce(ctx context.Context) bool { return ctx.Value(atOnceKey{}) != nil }
+
 // Look is [Catalog.Read] for a few single rows. It calls fn a second time if a commit came in between,
 // and then only that call counts. When it returns, what fn saw was either still the latest state after
 // fn, or was held by a read transaction during fn.
@@ -76,6 +87,9 @@ func (l *Lookup) run(fn func(*Lookup) error) (err error) {
 func (l *Lookup) View() (_ *View, err error) {
 	if l.view.conn != nil {
 		return &l.view, nil
+	}
+	if IsAtOnce(l.ctx) {
+		return nil, ErrWouldWait
 	}
 	l.view.conn, err = l.catalog.readers.borrow(l.ctx)
 	if err != nil {

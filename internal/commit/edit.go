@@ -13,7 +13,7 @@ import (
 // Verb says what an edit does. Guests send these numbers.
 type Verb byte
 
-// The verbs. The last four change nothing, and only refuse.
+// The verbs. Those from Require on change nothing, and only refuse.
 const (
 	Put         Verb = iota + 1 // makes a file, or gives one new content
 	Mkdir                       // makes a directory, unless it exists
@@ -24,6 +24,8 @@ const (
 	RequireFree                 // wants none
 	Stat                        // wants the node, or the absence, that a batch has read
 	List                        // wants the children that a batch has read
+	Glob                        // wants the nodes that a pattern has matched
+	AsBefore                    // wants the entries of some directories as they were at the revision Expected
 )
 
 // Target names a node: by its path, by its entity, or by its name in the directory of an entity.
@@ -72,8 +74,10 @@ type Edit struct {
 	// The options of Remove. Part lets it stop when the commit is full: see [Result.Unfinished].
 	Recursive, Part, IfExists, OnlyFile, OnlyDirectory bool
 
-	// Seen is what Stat or List has found; see [Staging.Read].
+	// Seen is what Stat, List or Glob has found; see [Staging.Read].
 	Seen Fingerprint
+	// Directories are the entities that AsBefore is about, in order.
+	Directories []int64
 }
 
 // plan returns the node that an edit is about, as it will be except for its revision.
@@ -93,8 +97,11 @@ func (p *Plan) plan(e *Edit) (catalog.Node, error) {
 		return e.require(p.recorder())
 	case RequireFree:
 		return catalog.Node{}, p.requireFree(&e.At)
-	case Stat, List:
+	case Stat, List, Glob:
 		return catalog.Node{}, p.recheck(e)
+	case AsBefore:
+		p.reads.Everything = true
+		return catalog.Node{}, e.requireAsBefore(&p.tx.View)
 	}
 	return catalog.Node{}, tree.Refuse(tree.Invalid, "edits of kind %d are unknown; upgrade the process that holds the database", e.Verb)
 }

@@ -23,6 +23,8 @@ type overlay struct {
 	names map[int64]map[string]*editedNode
 	// directories has those that were read from the tables, since many paths lead through the same.
 	directories map[slot]catalog.Node
+	// entered, unless it is nil, gets the directories in which a name is looked up, or that are listed.
+	entered map[int64]bool
 
 	// results has the node of each edit so far, as that edit left it.
 	results []catalog.Node
@@ -59,6 +61,12 @@ func newOverlay(tables *catalog.View, firstNew int64) *overlay {
 	}
 }
 
+func (o *overlay) enter(directory int64) {
+	if o.entered != nil && directory < o.firstNew {
+		o.entered[directory] = true
+	}
+}
+
 // Node implements tree.State.
 func (o *overlay) Node(entity int64) (catalog.Node, bool, error) {
 	e := o.nodes[entity]
@@ -70,6 +78,7 @@ func (o *overlay) Node(entity int64) (catalog.Node, bool, error) {
 
 // Child implements tree.State.
 func (o *overlay) Child(parent int64, name string) (n catalog.Node, found bool, err error) {
+	o.enter(parent)
 	e := o.names[parent][name]
 	if e != nil {
 		return e.now, true, nil
@@ -86,6 +95,7 @@ func (o *overlay) Child(parent int64, name string) (n catalog.Node, found bool, 
 
 // Children implements tree.State. The edited children come first.
 func (o *overlay) Children(parent int64, after string, fn func(*catalog.Node) bool) error {
+	o.enter(parent)
 	edited := o.names[parent]
 	for _, name := range slices.Sorted(maps.Keys(edited)) {
 		if name > after && !fn(&edited[name].now) {

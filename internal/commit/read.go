@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
+	"maps"
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -26,6 +27,9 @@ import (
 //  2. The commit plans the whole list on the latest tree. At each read it looks again, and refuses unless
 //     it finds the same. So it sees a node that has changed, one that has appeared, and a path that leads elsewhere.
 //  3. The commit notes what was read, so that a replay on another replica can check it too.
+//
+// Reads beyond MaxReads do not join the list. One last edit stands for them all: it refuses if any entry has
+// changed in a directory that the batch has looked into, for a read or for an edit.
 
 // Fingerprint stands for what a read has found.
 type Fingerprint [16]byte
@@ -33,7 +37,7 @@ type Fingerprint [16]byte
 // Found is the answer to a read.
 type Found struct {
 	Node     catalog.Node
-	Children []catalog.Node // of a List, in name order
+	Children []catalog.Node // of a List, in name order; or the matches of a Glob, with their paths as names
 	// Absent says why there is no node, or no directory to list.
 	Absent error
 }
@@ -50,16 +54,45 @@ func NewStaging(revision int64) *Staging {
 	return &Staging{overlay: newOverlay(nil, revision+1), next: revision + 1, checked: revision}
 }
 
-// Read answers a Stat or a List that follows some edits, and sets its Seen. The view must be of the
-// staging's revision, and the edits must begin with those of the last call. A List ends after most
-// children. The refusal of one of the edits is an [*EditError], which ends the staging.
-func (s *Staging) Read(v *catalog.View, edits []Edit, read *Edit, most int) (Found, error) {
+// Read answers a read that follows some edits, and sets its Seen. The view must be of the staging's revision, and the
+// edits must begin with those of the last call. The refusal of one of the edits is an [*EditError], which ends the staging.
+func (s *Staging) Read(v *catalog.View, edits []Edit, read *Edit) (Found, error) {
 	if err := s.Stage(v, edits); err != nil {
 		return Found{}, err
 	}
-	found, seen, err := s.plan(v).read(read, most)
+	found, seen, err := s.plan(v).read(read)
 	read.Seen = seen
 	return found, err
+}
+
+// Coarsen begins the staging anew, so that [Staging.Coarse] can stand for the reads from now on.
+func (s *Staging) Coarsen() {
+	s.overlay, s.next = newOverlay(nil, s.overlay.firstNew), s.overlay.firstNew
+	s.overlay.entered = make(map[int64]bool)
+}
+
+// Coarse returns the edit that checks all reads since Coarsen, or none if that was not called.
+func (s *Staging) Coarse() []Edit {
+	if s.overlay.entered == nil {
+		return nil
+	}
+	return []Edit{{Verb: AsBefore, Expected: s.overlay.firstNew - 1, Directories: slices.Sorted(maps.Keys(s.overlay.entered))}}
+}
+
+// Advance returns the staging of the same edits at the later revision of a view. It refuses as their commit would.
+func (s *Staging) Advance(v *catalog.View, revision int64, edits []Edit) (*Staging, error) {
+	for _, coarse := range s.Coarse() {
+		if err := coarse.requireAsBefore(v); err != nil {
+			return nil, err
+		}
+	}
+	later := NewStaging(revision)
+	later.overlay.entered = s.overlay.entered
+	p := later.plan(v)
+	p.staging = false
+	err := p.stage(edits)
+	later.next = p.next
+	return later, err
 }
 
 // Stage is the part of Read that lays the edits over the snapshot.
@@ -85,10 +118,10 @@ func (s *Staging) CheckPurges(v *catalog.View, edits []Edit) error {
 	s.checked = purge.Revision
 	again := NewStaging(s.overlay.firstNew - 1)
 	for i, read := range edits {
-		if read.Verb != Stat && read.Verb != List {
+		if read.Verb < Stat {
 			continue
 		}
-		_, err := again.Read(v, edits[:i], &read, MaxReads)
+		_, err := again.Read(v, edits[:i], &read)
 		if err != nil {
 			return err
 		}
@@ -108,9 +141,11 @@ func (s *Staging) IsNew(entity int64) bool { return entity >= s.overlay.firstNew
 // IsEdited reports whether the edits have made or changed a node.
 func (s *Staging) IsEdited(entity int64) bool { return s.overlay.nodes[entity] != nil }
 
-// read looks at what a Stat or a List names.
-func (p *Plan) read(e *Edit, most int) (found Found, seen Fingerprint, err error) {
-	found.Node, err = p.lookUp(&e.At)
+// read looks at what a Stat, a List or a Glob names.
+func (p *Plan) read(e *Edit) (found Found, seen Fingerprint, err error) {
+	if e.Verb != Glob {
+		found.Node, err = p.lookUp(&e.At)
+	}
 	if err == nil && e.Verb == List && found.Node.File {
 		err = e.At.wrongKind(&found.Node)
 	}
@@ -132,11 +167,11 @@ func (p *Plan) read(e *Edit, most int) (found Found, seen Fingerprint, err error
 	case e.Verb == Stat:
 		add(&found.Node)
 	default:
-		p.reads.Listed = append(p.reads.Listed, found.Node.Entity)
-		err = p.state().Children(found.Node.Entity, "", func(n *catalog.Node) bool {
-			found.Children = append(found.Children, *n)
-			return len(found.Children) <= most
-		})
+		if e.Verb == Glob {
+			found.Children, err = p.glob(e.At.Names)
+		} else {
+			found.Children, err = p.children(found.Node.Entity)
+		}
 		slices.SortFunc(found.Children, func(a, b catalog.Node) int { return cmp.Compare(a.Name, b.Name) })
 		for i := range found.Children {
 			add(&found.Children[i])
@@ -145,7 +180,17 @@ func (p *Plan) read(e *Edit, most int) (found Found, seen Fingerprint, err error
 	return found, Fingerprint(hash.Sum(nil)), err
 }
 
-// MaxReads is how many paths and listed names a batch may read.
+// children lists a directory, and remembers the dependency.
+func (p *Plan) children(directory int64) (children []catalog.Node, err error) {
+	p.reads.Listed = append(p.reads.Listed, directory)
+	err = p.state().Children(directory, "", func(n *catalog.Node) bool {
+		children = append(children, *n)
+		return true
+	})
+	return children, err
+}
+
+// MaxReads is how many paths and listed names of a batch are checked one by one.
 const MaxReads = 100_000
 
 // recheck plans a read.
@@ -153,14 +198,44 @@ func (p *Plan) recheck(e *Edit) error {
 	if p.staging {
 		return nil // the snapshot is the same
 	}
-	_, seen, err := p.read(e, MaxReads)
+	_, seen, err := p.read(e)
 	if err != nil || seen == e.Seen {
 		return err
+	}
+	if e.Verb == Glob {
+		return e.At.refuse(tree.Stale, "another writer has changed what it matches; run the transaction again")
 	}
 	if e.Verb == List {
 		return e.At.refuse(tree.Stale, "another writer has changed what is in it since it was listed; run the transaction again")
 	}
 	return e.At.refuse(tree.Stale, "another writer has changed it since it was read; run the transaction again")
+}
+
+// requireAsBefore plans an AsBefore.
+func (e *Edit) requireAsBefore(v *catalog.View) error {
+	stale := tree.Refuse(tree.Stale, "another writer has changed a directory that the transaction has looked into; run it again")
+	purge, err := v.Note(catalog.AttributePurge) // it leaves no trace of its nodes
+	if err == nil && (purge.Revision > e.Expected || v.Readable(e.Expected) != nil) {
+		return stale
+	}
+	changed := make(map[int64]bool)
+	err = cmp.Or(err, v.Transactions(e.Expected+1, func(t *catalog.Transaction) bool {
+		for i := range t.Facts {
+			changed[t.Facts[i].Entity] = true
+		}
+		return true
+	}))
+	for entity := range changed {
+		for _, view := range []*catalog.View{v, v.At(e.Expected)} {
+			n, found, failed := view.Node(entity)
+			_, isEntered := slices.BinarySearch(e.Directories, n.Parent)
+			if found && isEntered {
+				return stale
+			}
+			err = cmp.Or(err, failed)
+		}
+	}
+	return err
 }
 
 func (p *Plan) isNew(entity int64) bool { return p.overlay != nil && entity >= p.overlay.firstNew }

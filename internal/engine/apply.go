@@ -24,7 +24,7 @@ type Change struct {
 // edit is a [*commit.EditError].
 func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err error) {
 	defer func() { c.end(&r, err) }()
-	if c.Bytes != nil && (e.guest == nil || len(c.Bytes) > inlineBytes) {
+	if c.Bytes != nil && (e.guest == nil || len(c.Bytes) > payload.MostHeld) {
 		if err := e.draftBytes(ctx, c); err != nil {
 			return r, err
 		}
@@ -75,8 +75,16 @@ func Bring(edit *commit.Edit, d *payload.Draft) {
 	edit.Digest, edit.Size, edit.Brings = d.Digest(), d.Size(), true
 }
 
-// ready prepares a draft for its commit. One from before this engine took over is replaced by a copy.
+// ready prepares a draft for its commit. One in memory, or from before this engine took over, is replaced by a copy.
 func (e *Engine) ready(ctx context.Context, d **payload.Draft) error {
+	if (*d).Held() != nil {
+		stored, err := e.Payloads.DraftOf(ctx, (*d).Held())
+		if err != nil {
+			return err
+		}
+		(*d).Abandon()
+		*d = stored
+	}
 	if (*d).IsOf(e.Payloads) {
 		return (*d).CommitSpilled(ctx)
 	}

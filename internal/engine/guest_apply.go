@@ -3,16 +3,23 @@ package engine
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/holder"
 )
 
-// inlineBytes is the size up to which content travels with its edit.
-const inlineBytes = 64 << 10
-
-// errOldHolder says that the holder takes no edits, as those up to release 39de5140 do not.
+// errOldHolder says that the holder takes no edits, as those up to release 39de5140 do not, or not all of these.
 var errOldHolder = errors.New("the holder takes no edits")
+
+// SendsContent reports whether small content should travel to a holder with its commit; see [payload.Store.Hold].
+func (e *Engine) SendsContent() bool {
+	if e.guest == nil {
+		return false
+	}
+	to, _, _ := e.guest.link.state()
+	return to != nil && to.hello.TakesContent
+}
 
 // apply sends a change, which the holder plans and commits together with other writes.
 func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err error) {
@@ -23,7 +30,11 @@ func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err erro
 	m.Change = &guestChange{Edits: c.Edits, Author: commit.AuthorOf(ctx), Inline: c.Bytes != nil}
 	m.Change.Deadline, _ = ctx.Deadline()
 	for i, d := range c.Drafts {
-		if d != nil {
+		switch {
+		case d == nil:
+		case d.Held() != nil:
+			m.Change.Contents = append(m.Change.Contents, editContent{i, d.Held()})
+		default:
 			m.Change.Drafts = append(m.Change.Drafts, editDraft{i, d.Number()})
 		}
 	}
@@ -42,7 +53,8 @@ func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err erro
 
 // applyAt is apply with one holder.
 func (g *guest) applyAt(ctx context.Context, to *peer, m *message) (commit.Result, error) {
-	if !to.hello.TakesEdits {
+	isNewer := m.Change.Contents != nil || slices.ContainsFunc(m.Change.Edits.List, func(e commit.Edit) bool { return e.Verb > commit.List })
+	if !to.hello.TakesEdits || isNewer && !to.hello.TakesContent {
 		return commit.Result{}, errOldHolder
 	}
 	for _, d := range m.Change.Drafts {

@@ -139,6 +139,7 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 			v.excuse()
 		}
 		e.inUse.await(m.Awaited, e.options.Now())
+		answer.TakesContent = true
 		answer.Shared, answer.TakesEdits, answer.TakesDecisions, answer.LendsTurns = e.options.Shared, true, true, true
 	default:
 		err = fmt.Errorf("operation %d is unknown", m.Op)
@@ -180,6 +181,9 @@ func (v *visit) apply(ctx context.Context, m *message) (*commit.Result, error) {
 		if c.Drafts[d.Index].Digest() != c.List[d.Index].Digest { // the guest has given up
 			err = payload.ErrClosed
 		}
+	}
+	for i := 0; i < len(sent.Contents) && err == nil; i++ {
+		c.Drafts[sent.Contents[i].Index], err = v.engine.Payloads.DraftOf(ctx, sent.Contents[i].Data)
 	}
 	if err != nil {
 		c.end(new(commit.Result), err)

@@ -62,6 +62,8 @@ type message struct {
 	TakesEdits     bool
 	TakesDecisions bool
 	LendsTurns     bool
+	// TakesContent says of a holder that it knows a change's Contents, and the verbs after commit.List.
+	TakesContent bool
 	// Awaited has the payloads that the guest has published, and may yet name; see inUse.fresh.
 	Awaited map[digest.Digest]int64
 	Reason  string
@@ -100,6 +102,7 @@ type guestWrite struct {
 type guestChange struct {
 	Edits    commit.Edits
 	Drafts   []editDraft
+	Contents []editContent
 	Inline   bool // the message's Data are the change's Bytes
 	Author   string
 	Deadline time.Time // or zero
@@ -110,6 +113,12 @@ type guestChange struct {
 type editDraft struct {
 	Index  int
 	Number uint64
+}
+
+// editContent is the content that the edit with an index brings.
+type editContent struct {
+	Index int
+	Data  []byte
 }
 
 // guestForget is what a guest has chosen to keep.

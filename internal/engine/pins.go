@@ -38,7 +38,7 @@ func (e *Engine) PinSurely(ctx context.Context, revision int64) (unpin func(), e
 	unpin = e.Pin(revision)
 	err = e.awaitForgets(ctx, revision)
 	if err == nil {
-		err = e.Catalog.Read(ctx, revision, func(*catalog.View) error { return nil })
+		err = e.Catalog.Look(ctx, revision, func(*catalog.Lookup) error { return nil })
 	}
 	if err != nil {
 		unpin()

@@ -33,6 +33,7 @@ type Draft struct {
 	surplus   []heap.Location // records that the last Publish did not need
 	ended     atomic.Bool
 	number    uint64 // by which a holder knows it
+	content   []byte // see Held
 
 	newBytes atomic.Int64 // see NewBytes
 
@@ -263,7 +264,8 @@ func (d *Draft) Settle() { d.end(d.surplus) }
 // Abandon ends a draft that is not to be published. Its records become free space. Free space
 // at the file's end goes back to the disk, which it may have filled.
 func (d *Draft) Abandon() {
-	if d.ended.Load() {
+	if d.ended.Load() || d.content != nil {
+		d.end(nil)
 		return
 	}
 	if d.store.holder != nil {
@@ -282,6 +284,10 @@ func (d *Draft) Abandon() {
 // end gives back some of the draft's records, once.
 func (d *Draft) end(records []heap.Location) {
 	if d.ended.Swap(true) {
+		return
+	}
+	if d.content != nil {
+		d.store.memory.letGo(d.Size() + entryCost)
 		return
 	}
 	if d.store.holder != nil {

@@ -62,6 +62,8 @@ func (d *Draft) Chunk(ctx context.Context, name digest.Digest) ([]byte, error) {
 	switch {
 	case !found:
 		return nil, fail(ErrClosed, "the content was not committed when it was opened, and its batch has ended; open the file again")
+	case d.content != nil:
+		return d.content, nil
 	case s.holder != nil:
 		return s.holder.Read(ctx, d.number, name)
 	}

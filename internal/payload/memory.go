@@ -34,6 +34,7 @@ type memory struct {
 	small   slabs // cut into buffers of smallBuffer
 	kept    int64 // part of used held by the caches, which give it back on request
 	ahead   int64 // part of used held briefly by work in progress
+	drafts  int64 // part of used held by drafts that stay in memory
 	waiting int   // callers waiting for such work
 	dropped int64 // buffers that are no longer counted, but not collected yet
 	changes int64 // counts the calls of wake

@@ -14,6 +14,8 @@ import (
 // a time, so it needs nothing of the memory budget. After an error, data is all zeros.
 func (r *Reader) ReadAll(ctx context.Context, data []byte) (err error) {
 	switch {
+	case r.cached == nil && len(data) > 0 && catalog.IsAtOnce(ctx):
+		return catalog.ErrWouldWait
 	case r.draft != nil:
 		_, err = r.draft.readAt(ctx, data, 0)
 	case r.only != nil:

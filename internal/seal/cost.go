@@ -1,7 +1,9 @@
 package seal
 
 import (
+	"cmp"
 	"fmt"
+	"sync"
 
 	"golang.org/x/crypto/argon2"
 )
@@ -35,6 +37,32 @@ func (c Cost) check() error {
 	return nil
 }
 
-func (c Cost) key(passphrase string, salt []byte) []byte {
-	return argon2.IDKey([]byte(passphrase), salt, c.Passes, c.Memory, uint8(c.Threads), KeySize)
+// Cache remembers the keys that were derived from passphrases. It may be used concurrently. A nil one remembers nothing.
+type Cache struct {
+	mu   sync.Mutex
+	keys map[derivation][]byte
+}
+
+type derivation struct {
+	passphrase string
+	salt       [fieldSize]byte
+	cost       Cost
+}
+
+// mostCached is after how many keys a Cache begins anew.
+const mostCached = 1024
+
+// key derives that of a slot.
+func (c *Cache) key(passphrase string, s *Slot) []byte {
+	of := derivation{passphrase, s.salt, s.cost()}
+	c = cmp.Or(c, new(Cache))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.keys == nil || len(c.keys) == mostCached {
+		c.keys = make(map[derivation][]byte)
+	}
+	if c.keys[of] == nil {
+		c.keys[of] = argon2.IDKey([]byte(passphrase), of.salt[:], of.cost.Passes, of.cost.Memory, uint8(of.cost.Threads), KeySize)
+	}
+	return c.keys[of]
 }

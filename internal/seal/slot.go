@@ -125,6 +125,11 @@ func (s *Slot) cost() Cost {
 // NewPassphraseSlot returns a slot that a passphrase opens. The label, of which
 // LongestLabel bytes are kept, tells people which one it is.
 func NewPassphraseSlot(key Key, passphrase, label string, cost Cost) (Slot, error) {
+	return NewCachedSlot(key, passphrase, label, cost, nil)
+}
+
+// NewCachedSlot is NewPassphraseSlot, and tells a cache what it has derived.
+func NewCachedSlot(key Key, passphrase, label string, cost Cost, cache *Cache) (Slot, error) {
 	if passphrase == "" {
 		return Slot{}, errors.New("the passphrase is empty")
 	}
@@ -136,7 +141,7 @@ func NewPassphraseSlot(key Key, passphrase, label string, cost Cost) (Slot, erro
 	binary.LittleEndian.PutUint32(s.extra[:], cost.Passes)
 	binary.LittleEndian.PutUint32(s.extra[4:], cost.Memory)
 	binary.LittleEndian.PutUint32(s.extra[8:], cost.Threads)
-	s.fill(key, cost.key(passphrase, s.salt[:]), label)
+	s.fill(key, cache.key(passphrase, &s), label)
 	return s, nil
 }
 

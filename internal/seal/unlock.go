@@ -22,6 +22,8 @@ type Credentials struct {
 	Another func(failed int) (string, error)
 	// Opened, if not nil, is told the number of the slot that gave the key.
 	Opened func(number int)
+	// Cache may be nil.
+	Cache *Cache
 }
 
 // ParseIdentities reads age's identities, as in a file that age-keygen made: one per
@@ -72,7 +74,7 @@ func (c *Credentials) openWithPassphrase(slots []Slot) (Key, error) {
 			if slots[i].Kind != Passphrase {
 				continue
 			}
-			if key, ok := slots[i].open(slots[i].cost().key(passphrase, slots[i].salt[:])); ok {
+			if key, ok := slots[i].open(c.Cache.key(passphrase, &slots[i])); ok {
 				c.tell(&slots[i])
 				return key, nil
 			}

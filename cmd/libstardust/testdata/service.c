@@ -128,11 +128,65 @@ static void temporary(const char *dir) {
 	EXPECT(access(own, F_OK) != 0);
 }
 
+static int would_wait(stardust_result result) {
+	stardust_error error;
+	int waits = stardust_result_error(result, &error) == STARDUST_UNAVAILABLE && strcmp(error.code, "would_wait") == 0;
+	stardust_result_release(result);
+	return waits;
+}
+
+static void quick_calls(const char *path) {
+	static char large[100000];
+	stardust_db db = open_objects(path), quick = 0;
+	stardust_batch batch = 0;
+	stardust_version version;
+	stardust_listing listing;
+	stardust_node node, nodes[3];
+	char data[8];
+	int i;
+	EXPECT(sizeof node == 160);
+	OK(stardust_db_bind(db, 0, STARDUST_AT_ONCE, &quick));
+	OK(stardust_db_batch(db, 0, &batch));
+	OK(stardust_batch_write_file(batch, "/q/a", "one", 3, STARDUST_AT_ONCE, 0));
+	EXPECT(would_wait(stardust_batch_write_file(batch, "/q/b", large, sizeof large, STARDUST_AT_ONCE, 0)));
+	OK(stardust_batch_make_directory(batch, "/q/b", 0));
+	OK(stardust_list(batch, "/q", "a", 0, STARDUST_NAMES, data, sizeof data, &listing));
+	EXPECT(listing.count == 1 && listing.size == 2 && strcmp(data, "b") == 0);
+	OK(stardust_batch_commit(batch, NULL));
+	stardust_batch_release(batch);
+
+	OK(stardust_list(db, "/q", NULL, 0, 0, NULL, 0, &listing));
+	EXPECT(listing.size == 2 * sizeof node + 4);
+	OK(stardust_list(db, "/q", NULL, 0, 0, nodes, sizeof nodes, &listing));
+	EXPECT(nodes[0].size == 3 && nodes[1].kind == STARDUST_KIND_DIRECTORY && memcmp(&nodes[2], "a\0b", 4) == 0);
+	EXPECT(would_wait(stardust_stat(quick, "/q/a", 0, &node)));
+	OK(stardust_stat(db, "/q/a", 0, &node));
+	OK(stardust_stat(quick, "/q/a", 0, &node));
+	EXPECT(strlen(node.digest) == 64 && node.seconds > 0 && strchr(node.modified, 'Z') != NULL);
+	for (i = 0; i < 2; i++) {
+		EXPECT(would_wait(stardust_db_read_file(quick, "/q/a", data, sizeof data, &version)));
+		OK(stardust_db_read_file(db, "/q/a", large, sizeof large, &version));
+	}
+	OK(stardust_db_read_file(quick, "/q/a", data, sizeof data, &version));
+	EXPECT(version.size == 3 && memcmp(data, "one", 3) == 0);
+	put(db, "/q/a", "newer");
+	EXPECT(would_wait(stardust_db_read_file(quick, "/q/a", data, sizeof data, &version)));
+	OK(stardust_stat(db, "/q/none", STARDUST_IF_EXISTS, &node));
+	EXPECT(node.kind == STARDUST_KIND_NONE);
+	FAILS(STARDUST_NOT_FOUND, stardust_stat(db, "/q/none", 0, &node));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_stat(0, "/q", 0, &node));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_stat(db, "/q", 0, NULL));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_list(db, "/q", NULL, 0, 0, NULL, 1, &listing));
+	OK(stardust_db_close(quick));
+	OK(stardust_db_close(db));
+}
+
 void service(const char *dir, const char *argument) {
 	char path[4096];
 	(void)argument;
 	snprintf(path, sizeof path, "%s/service.stardust", dir);
 	erasing(path);
+	quick_calls(path);
 	maintaining(path);
 	temporary(dir);
 	EXPECT(stardust_live_handles() == 0);

@@ -1,0 +1,195 @@
+//go:build cgo
+
+package main
+
+import (
+	"cmp"
+	"crypto/rand"
+	"io"
+	"math"
+	"sync"
+	"sync/atomic"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/rewrite"
+	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/spool"
+)
+
+// fileWriter is a file that is being written, as the content of a stream.
+//
+// As long as it is written from start to end, its bytes go into an upload. After that they are the base of a
+// rewrite, and the finish uploads them again. The bytes of an append wait in a spool.
+type fileWriter struct {
+	place place
+	size  atomic.Int64
+
+	mu      sync.Mutex
+	upload  *stardust.Upload
+	store   func(*stardust.Upload) (*stardust.Document, error)
+	rewrite *rewrite.File   // or nil
+	written *stardust.File  // the rewrite's base, or nil
+	base    *stardust.Batch // has that content, and is never committed
+	spool   *spool.Spool    // nil unless it appends
+	add     func(*io.SectionReader) (*stardust.Document, error)
+	// err ends the writer. After a write that failed, the file could only be stored with a gap.
+	err error
+}
+
+func (w *fileWriter) Size() int64 { return w.size.Load() }
+
+// use makes a call whose error ends the writer.
+func (w *fileWriter) use(call func() error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.err == nil && w.place.of.closed.Load() {
+		w.err = refused(stardust.StatusClosed, "the database is closed")
+	}
+	if w.err == nil {
+		w.err = call()
+	}
+	return w.err
+}
+
+func (w *fileWriter) Write(p []byte) (n int, err error) {
+	err = w.use(func() (err error) {
+		switch {
+		case w.spool != nil:
+			n, err = w.spool.Write(p)
+		case w.rewrite != nil:
+			n, err = w.rewrite.WriteAt(p, w.Size())
+		default:
+			n, err = w.upload.Write(p)
+		}
+		w.size.Add(int64(n))
+		return err
+	})
+	return n, err
+}
+
+// edit is use for a call on the rewrite, of some bytes at an offset.
+func (w *fileWriter) edit(offset int64, length int, call func() error) error {
+	if w.spool != nil {
+		return w.place.refuse("", "an append changes only the end of its file")
+	}
+	if offset < 0 || offset > math.MaxInt64/2-int64(length) {
+		return w.place.refuse("", "the offset is negative or too large")
+	}
+	return w.use(func() (err error) {
+		if w.rewrite == nil {
+			err = w.beginRewrite()
+		}
+		if err != nil {
+			return err
+		}
+		defer func() { w.size.Store(w.rewrite.Size()) }()
+		return call()
+	})
+}
+
+// beginRewrite ends the upload. Only a batch can read content that is not committed.
+func (w *fileWriter) beginRewrite() (err error) {
+	if w.Size() > 0 {
+		name := rand.Text()
+		w.base = w.place.tree().NewBatch(nil)
+		_ = w.base.PutUpload(name, w.upload, nil) // the next call returns its error
+		w.written, err = w.base.OpenFile(name)
+	}
+	if err == nil {
+		w.rewrite, err = rewrite.New(w.place.of.dir, seal.NewKey().Files(), w.written, w.Size())
+	}
+	return err
+}
+
+func (w *fileWriter) writeAt(p []byte, offset int64) error {
+	return w.edit(offset, len(p), func() error {
+		_, err := w.rewrite.WriteAt(p, offset)
+		return err
+	})
+}
+
+func (w *fileWriter) truncate(size int64) error {
+	return w.edit(size, 0, func() error {
+		w.rewrite.Truncate(size)
+		return nil
+	})
+}
+
+// ReadAt reads what was written. The offsets of an append count from its first byte.
+func (w *fileWriter) ReadAt(p []byte, offset int64) (n int, err error) {
+	var failure error // which does not end the writer
+	if w.spool != nil && offset >= 0 {
+		err = w.use(func() error {
+			n, failure = w.spool.ReadAt(p, offset)
+			return nil
+		})
+	} else {
+		err = w.edit(offset, len(p), func() error {
+			n, failure = w.rewrite.ReadAt(p, offset)
+			return nil
+		})
+	}
+	return n, cmp.Or(err, failure)
+}
+
+func (w *fileWriter) Finish() (*stardust.Document, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.err != nil {
+		return nil, w.err
+	}
+	written, err := w.finish()
+	if err == nil {
+		w.end("the file has been finished")
+	}
+	return written, err
+}
+
+func (w *fileWriter) finish() (_ *stardust.Document, err error) {
+	if w.spool != nil {
+		return w.add(w.spool.Reader())
+	}
+	if w.rewrite != nil {
+		_ = w.upload.Close() // always nil
+		w.upload, err = w.place.tree().Waiting().Upload()
+		if err == nil {
+			_, err = w.upload.ReadFrom(io.NewSectionReader(w.rewrite, 0, w.Size()))
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return w.store(w.upload)
+}
+
+func (w *fileWriter) Close() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.end("the stream is closed")
+	return nil
+}
+
+// end frees all that the writer holds. It may be called again.
+func (w *fileWriter) end(why string) {
+	w.err = refused(stardust.StatusClosed, why)
+	_ = w.upload.Close() // always nil, as are the others
+	if w.spool != nil {
+		w.spool.Close()
+	}
+	if w.rewrite != nil {
+		w.rewrite.Close()
+	}
+	if w.written != nil {
+		_ = w.written.Close()
+	}
+	if w.base != nil {
+		_ = w.base.Close()
+	}
+}
+
+func (w *fileWriter) Read([]byte) (int, error)       { return 0, w.noPosition() }
+func (w *fileWriter) Seek(int64, int) (int64, error) { return 0, w.noPosition() }
+
+func (w *fileWriter) noPosition() error {
+	return w.place.refuse("", "the stream writes a file, and has no position; read and write it at offsets")
+}

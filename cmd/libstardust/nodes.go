@@ -1,0 +1,137 @@
+//go:build cgo
+
+package main
+
+// #include "cgo.h"
+import "C"
+
+import (
+	"cmp"
+	"encoding/hex"
+	"errors"
+	"iter"
+	"time"
+	"unsafe"
+
+	"github.com/stardustdb/stardust"
+)
+
+// nodes is what a database, a snapshot and a batch have in common.
+type nodes interface {
+	Stat(path string) (stardust.FileInfo, error)
+	List(path string) iter.Seq2[stardust.Record, error]
+}
+
+// inView is readBatch for the handle of a database, a snapshot or a batch.
+func inView(handle C.stardust_view, path *C.stardust_const_char, read func(nodes, place) error) C.stardust_result {
+	var p place
+	var err error
+	switch kindOf(uint64(handle)) { //nolint:exhaustive // inDatabase refuses the rest
+	case kindBatch:
+		return readBatch(handle, path, func(b *batch, p place) (C.stardust_result, error) { return 0, read(b.edits, p) })
+	case kindSnapshot:
+		p, err = inSnapshot(handle, path)
+	default:
+		p, err = inDatabase(handle, path, 0, 0)
+	}
+	if err != nil {
+		return fail(err)
+	}
+	return fail(read(p.tree(), p))
+}
+
+//export stardust_stat
+func stardust_stat(handle C.stardust_view, path *C.stardust_const_char, flags C.stardust_flags, into *C.stardust_node) C.stardust_result {
+	if into == nil {
+		return fail(isNull("node"))
+	}
+	if err := checkFlags(flags, C.STARDUST_IF_EXISTS); err != nil {
+		return fail(err)
+	}
+	return inView(handle, path, func(view nodes, p place) error {
+		info, err := view.Stat(p.path)
+		if flags != 0 && isAbsent(err) {
+			*into = C.stardust_node{}
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		dated, err := p.dated(&info)
+		if err == nil {
+			setNode(into, &info.Record, dated.Modified)
+		}
+		return err
+	})
+}
+
+// isAbsent reports whether a read has failed only because nothing has its path.
+func isAbsent(err error) bool {
+	e, known := errors.AsType[*stardust.Error](err)
+	_, ofEdit := errors.AsType[*stardust.EditError](err)
+	return known && !ofEdit && e.Status == stardust.StatusNotFound && e.Code == ""
+}
+
+func setNode(into *C.stardust_node, r *stardust.Record, modified time.Time) {
+	*into = C.stardust_node{
+		entity: C.int64_t(r.Entity), parent: C.int64_t(r.Parent), revision: C.int64_t(r.Revision), size: C.int64_t(r.Size),
+		kind: C.STARDUST_KIND_DIRECTORY,
+	}
+	if r.Kind == stardust.KindFile {
+		into.kind = C.STARDUST_KIND_FILE
+		hex.Encode(charsOf(into.digest[:]), r.Digest[:])
+	}
+	if !modified.IsZero() {
+		into.seconds, into.nanoseconds = C.int64_t(modified.Unix()), C.int32_t(modified.Nanosecond())
+		var text [len(into.modified)]byte // a format leaves digits behind its end
+		copy(charsOf(into.modified[:]), modified.AppendFormat(text[:0], time.RFC3339Nano))
+	}
+}
+
+func charsOf(array []C.char) []byte {
+	return unsafe.Slice((*byte)(unsafe.Pointer(&array[0])), len(array))
+}
+
+//export libstardust_list
+func libstardust_list(handle C.stardust_view, path, after *C.stardust_const_char, limit C.size_t, flags C.stardust_flags, buffer C.uintptr_t, length C.size_t, into *C.stardust_listing) C.stardust_result {
+	if into == nil {
+		return fail(isNull("listing"))
+	}
+	room, badBuffer := view(buffer, length)
+	if err := cmp.Or(badBuffer, checkFlags(flags, C.STARDUST_NAMES)); err != nil {
+		return fail(err)
+	}
+	return inView(handle, path, func(view nodes, p place) error {
+		behind := C.GoString(after)
+		children := view.List(p.path)
+		tree, isTree := view.(stardust.Tree)
+		if isTree {
+			children = tree.ListAfter(p.path, behind)
+		}
+		var structures, names []byte
+		var count C.size_t
+		var n C.stardust_node
+		for r, err := range children {
+			if err != nil {
+				return err
+			}
+			if r.Name <= behind {
+				continue
+			}
+			if flags == 0 {
+				setNode(&n, &r, time.Time{})
+				structures = append(structures, unsafe.Slice((*byte)(unsafe.Pointer(&n)), unsafe.Sizeof(n))...)
+			}
+			names = append(append(names, r.Name...), 0)
+			count++
+			if count == limit {
+				break
+			}
+		}
+		into.count, into.size = count, C.size_t(len(structures)+len(names))
+		if into.size <= length {
+			copy(room[copy(room, structures):], names)
+		}
+		return nil
+	})
+}
