@@ -181,11 +181,11 @@ bench-backup:
 	tools/install-bench-peers.sh
 	$(GO) run ./bench -only backup -files 100000 -rounds $(ROUNDS) -page docs/benchmarks.md
 
-# The library beside SQLite, a directory, bbolt and Pebble. Then Python and Node beside a plain file.
+# The library beside SQLite, a directory, bbolt and Pebble. Then Python beside sqlite3, and Node beside a plain file.
 bench-embedded: export STARDUST_LIBRARY = $(abspath $(BUILD)/$(SONAME))
 bench-embedded: shared
 	$(GO) run -C bench/embedded . -rounds $(ROUNDS)
-	PYTHONPATH=bindings/python python3 bench/embedded/read.py
+	PYTHONPATH=bindings/python python3 bench/embedded/calls.py
 	test -d bindings/node/node_modules || npm ci --prefix bindings/node
 	node bench/embedded/read.js
 

@@ -3,6 +3,8 @@
 import io
 import multiprocessing
 import pathlib
+import subprocess
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -20,12 +22,12 @@ from django.core.files.storage import default_storage, storages
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.db import connection, models
 from django.db.migrations.writer import MigrationWriter
-from django.http import FileResponse
+from django.http import FileResponse, Http404
 from django.test import RequestFactory, override_settings
 from PIL import Image
 
 import stardust
-from stardust.django import StardustStorage
+from stardust.django import StardustStorage, serve
 
 settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}, MEDIA_URL="/media/", USE_TZ=True)
 django.setup()
@@ -130,6 +132,103 @@ def test_a_file_response(storage):
         assert b"".join(response) == content
         response.close()
         assert file.closed
+
+
+def test_a_library_rewrites_a_field_and_an_exception_leaves_no_stump(storage):
+    file = posted(file=SimpleUploadedFile("a.tif", b"old")).file
+    with pytest.raises(KeyError), file.open("wb"):
+        file.write(b"half")
+        raise KeyError
+    assert read(storage, file.name) == b"old"
+    with file.open("wb"):
+        Image.new("RGB", (64, 64), "red").save(file, "TIFF")
+    with file.open("rb"):
+        assert Image.open(file).getpixel((63, 63)) == (255, 0, 0)
+
+
+def test_allow_overwrite_keeps_the_name(tmp_path):
+    storage = StardustStorage(tmp_path / "db", allow_overwrite=True)
+    assert [storage.save("d/long-name.txt", ContentFile(content), 10) for content in (b"longer", b"new")] == ["d/long.txt"] * 2
+    assert (read(storage, "d/long.txt"), storage.exists("d/long.txt")) == (b"new", True)
+    with pytest.raises(SuspiciousFileOperation):
+        storage.save("../a", ContentFile(b""))
+
+
+def served(name, method="get", **headers):
+    response = serve(getattr(RequestFactory(), method)("/", headers={key.replace("_", "-"): value for key, value in headers.items()}), name)
+    response.body = b"".join(response)
+    response.close()
+    return response
+
+
+@pytest.mark.parametrize(("asked", "status", "body", "sent"), [
+    ("bytes=2-4", 206, b"234", "bytes 2-4/10"), ("bytes=7-", 206, b"789", "bytes 7-9/10"), ("bytes=-2", 206, b"89", "bytes 8-9/10"),
+    ("bytes=9-99999999999999999999", 206, b"9", "bytes 9-9/10"), ("bytes=-99", 206, b"0123456789", "bytes 0-9/10"),
+    ("bytes=10-", 416, b"", "bytes */10"), ("bytes=-0", 416, b"", "bytes */10"),
+    *((ignored, 200, b"0123456789", None) for ignored in ("", "bytes=-", "bytes=4-2", "bytes=0-1,3-4", "lines=1-2")),
+])
+def test_the_view_serves_ranges(storage, asked, status, body, sent):
+    response = served(storage.save("a.txt", ContentFile(b"0123456789")), range=asked)
+    assert (response.status_code, response.body, response.get("Content-Range")) == (status, body, sent)
+    assert int(response.get("Content-Length", 0)) == len(body)
+
+
+def test_the_view_knows_a_file_by_its_content(storage):
+    storage.database.write_bytes("/media/a", b"old")
+    handles = stardust.live_handles()
+    etag = served("a")["ETag"]
+    assert (served("a", if_none_match=etag).status_code, served("a", if_range=etag, range="bytes=1-").body) == (304, b"ld")
+    storage.database.write_bytes("/media/a", b"new")
+    assert served("a", if_none_match=etag).body == served("a", if_range=etag, range="bytes=1-").body == b"new"
+    assert (served("a", if_match=etag).status_code, served("a", "post").status_code) == (412, 405)
+    assert (served("a", "head").body, served("a", "head")["Content-Length"]) == (b"", "3")
+    assert stardust.live_handles() <= handles
+
+
+def test_the_view_runs_no_stored_script_and_stays_in_its_location(storage):
+    storage.database.write_text("/secret", "s")
+    for name in "d/a.html", "a.svg", "a.pdf", 'a\r\n".html', "empty":
+        storage.database.write_text("/media/" + name, "" if name == "empty" else "<script></script>")
+        response = served(name)
+        assert (response.status_code, response["X-Content-Type-Options"]) == (200, "nosniff")
+        assert response["Content-Security-Policy"] == "script-src 'none'" + ("" if name == "a.pdf" else "; sandbox")
+    for name in "../secret", "/secret", "", "d", "a.svg/x", "missing", "a\0", "\udcff":
+        with pytest.raises(Http404):
+            served(name)
+
+
+GREENLETS = """
+from gevent import monkey
+monkey.patch_all()
+import gevent, sys
+from django.conf import settings
+from django.core.files.base import ContentFile
+from stardust.django import StardustStorage
+
+def count():
+    with db.transaction(exclusive=True) as tx:
+        number = int(tx.read_text("/n"))
+        gevent.sleep(0.02)
+        tx.write_text("/n", str(number + 1))
+
+def beside():
+    gevent.sleep(0.01)
+    storage.save("a", ContentFile(b"text"))
+    db.forget(keep_last=1)
+
+settings.configure()
+storage = StardustStorage(sys.argv[1])
+db = storage.database
+db.write_text("/n", "0")
+gevent.joinall([gevent.spawn(job) for job in [count, beside] * 5], raise_error=True)
+print(db.read_text("/n"), len(db.listdir()))
+"""
+
+
+def test_greenlets_wait_for_each_other_and_exit_cleanly(storage, tmp_path):
+    for path in storage.database.info()["path"], tmp_path / "held":
+        ended = subprocess.run([sys.executable, "-c", GREENLETS, path], capture_output=True, text=True, timeout=300, check=False)
+        assert (ended.stdout, ended.stderr) == ("5 6\n", "")
 
 
 class Overtaken(io.BytesIO):

@@ -7,6 +7,7 @@ import os
 import subprocess
 import sys
 import tarfile
+import tracemalloc
 import warnings
 from concurrent.futures import ThreadPoolExecutor
 
@@ -45,8 +46,34 @@ class Wrapped(Case):
                 self.assertEqual(self.db.read_text("/outside"), "new")
         self.assertEqual(self.db.read_text("/inside"), "new")
 
+    def test_a_close_that_the_program_asks_for_stores_whatever_follows(self):
+        with self.assertRaises(KeyError), self.db.open("/f", "wb") as file:
+            try:
+                raise KeyError
+            except KeyError:
+                file.write(b"whole")
+                file.close()
+                raise
+        self.assertEqual(self.db.read_text("/f"), "whole")
+
+    def test_an_exit_within_its_with_statement_warns(self):
+        for mode in "w", "wb":
+            with self.assertWarnsRegex(stardust.DataDroppedWarning, "SystemExit"), self.assertRaises(SystemExit), self.db.open("/f", mode):
+                sys.exit(0)
+        self.assertEqual(self.db.listdir(), [])
+
 
 class Read(Case):
+    def test_a_stat_has_what_the_write_has_returned_and_the_time(self):
+        (self.directory / "in").mkdir()
+        (self.directory / "in" / "f").touch()
+        os.utime(self.directory / "in" / "f", (1.5, 1.5))
+        self.db.import_(self.directory / "in")
+        self.assertEqual(self.db.stat("f")["modified"], "1970-01-01T00:00:01.5Z")
+        for path, node in ("/d/é/.", self.db.makedirs("/d/é")), ("d//f", self.db.write_text("/d/f", "text")):
+            self.assertEqual({**self.db.stat(path), "modified": ""}, {**node, "modified": ""})
+            self.assertIn(node, self.db.scandir("/d"))
+
     def test_a_snapshot_and_an_open_file_keep_their_revisions(self):
         first = self.db.write_text("/f", "one")["revision"]
         self.db.write_text("/f", "two")
@@ -147,6 +174,20 @@ class Many(Case):
             for beginning, file in zip(beginnings, files):
                 self.assertTrue(beginning + file.read() == file.name.encode() + content)
                 file.close()
+
+    def test_a_large_file_seeks_outside_of_python_s_memory(self):
+        piece = os.urandom(1 << 20)
+        tracemalloc.start()
+        self.addCleanup(tracemalloc.stop)
+        for mode in "wb", "r+b":
+            with self.db.open("/f", mode) as file:
+                for _ in range(20):
+                    file.write(piece)
+                    file.seek(1 << 20, os.SEEK_CUR)
+                file.seek(3)
+                file.write(mode.encode())
+        self.assertLess(tracemalloc.get_traced_memory()[1], 30 << 20)
+        self.assertTrue(self.db.read_bytes("/f") == piece[:3] + b"r+b" + piece[6:] + (bytes(1 << 20) + piece) * 19)
 
     def test_a_database_in_use_is_refused_at_once_on_request(self):
         error = self.refused(OSError, lambda: stardust.Database(self.directory / "db", lock_timeout=0))

@@ -175,6 +175,50 @@ def test_others_that_ask_to_share_write_meanwhile_and_the_rest_wait(fs):
     assert fs.cat("other") == b"text"
 
 
+def test_the_program_opens_its_database_while_fsspec_writes_it(fs):
+    with fs.open("table", "wb") as file:
+        file.write(b"first")
+        db = stardust.Database("db", lock_timeout=1)
+        db.write_bytes("progress", b"half")
+    with db:
+        db.write_bytes("progress", db.read_bytes("table"))
+    assert fs.cat("progress") == b"first"
+
+
+def test_a_remembered_key_opens_only_what_its_passphrase_does(fs):
+    first = fsspec.filesystem("stardust", database="db", passphrase="first")
+    first.pipe("a", b"a")
+    assert first.cat("a") == b"a"
+    with stardust.Database("db", passphrase="first") as db:
+        db.add_passphrase("second")
+        db.remove_key(1)
+    with pytest.raises(PermissionError):
+        first.cat("a")
+
+
+def test_a_name_that_exists_is_no_pattern(fs, tmp_path_factory):
+    local = tmp_path_factory.mktemp("local")
+    fs.pipe({"d[1]/f[1]": b"meant", "d[1]/f1": b"sibling", "d1/f1": b"other", "d1/f[1]": b"another"})
+    fs.get("d[1]/f[1]", f"{local}/g[1]")
+    (local / "g1").write_bytes(b"local")
+    fs.put(f"{local}/g[1]", "put")
+    fs.cp("d[1]/f[1]", "copy")
+    assert fs.cat("put") == fs.cat("copy") == fs.cat("d[1]/f[1]") == b"meant"
+    fs.mv(fs.ls("d[1]", detail=False), "e[1]/")
+    fs.rm("e[1]/f[1]")
+    assert fs.cat("e[1]/*") == {"/e[1]/f1": b"sibling"}
+    fs.rm("d[1]", recursive=True)
+    assert fs.find("/") == ["/copy", "/d1/f1", "/d1/f[1]", "/e[1]/f1", "/put"]
+
+
+def test_a_walk_leaves_out_what_its_loop_has_removed(fs):
+    fs.pipe(dict.fromkeys(["a/1", "b/1", "b/2", "c/d/1"], b""))
+    walk = fs.walk("/")
+    next(walk)
+    fs.rm(["b/1", "c"], recursive=True)
+    assert list(walk) == [("/a", [], ["1"]), ("/b", [], ["2"])]
+
+
 def test_the_database_is_closed_after_each_use_unless_it_is_kept_open(fs):
     fs.pipe("a", b"a")
     assert (os.listdir(), stardust.live_handles()) == (["db"], 0)
@@ -274,7 +318,6 @@ def test_a_copy_of_lists_may_copy_its_own_target(fs):
 
 def test_a_move_that_is_too_large_for_one_commit_is_several(fs, monkeypatch):
     monkeypatch.setattr("stardust._fsspec_edits._STEPS", 3)
-    monkeypatch.setattr("stardust._fsspec_edits._READS", 5)
     fs.pipe({"to/from/kept": b"", **{f"from/{number}": b"" for number in range(8)}})
     fs.mv("from", "to", recursive=True)
     assert (fs.ls("/", detail=False), len(fs.ls("to/from"))) == (["/to"], 9)

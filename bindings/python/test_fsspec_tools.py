@@ -1,5 +1,6 @@
 """The data tools that use fsspec. The tests of cmd/libstardust run these on the installed wheel."""
 
+import contextlib
 import subprocess
 import sys
 
@@ -137,3 +138,25 @@ def test_a_handler_that_closes_a_writer_stores_its_file(fs):
         opened.close()
     assert pyarrow.parquet.read_table("table", filesystem=fs) == table
     assert fs.cat("text") == b"whole"
+
+
+def test_an_exit_stack_stores_its_files_unless_the_exception_leaves_it(fs):
+    with pytest.raises(KeyError), contextlib.ExitStack() as files:
+        files.enter_context(fsspec.open("stardust://half::./db", "w+b")).write(b"half")
+        raise KeyError
+    files.enter_context(fsspec.open("stardust://whole::./db", "wb")).write(b"whole")
+    try:
+        raise StopIteration
+    except StopIteration:
+        files.close()
+    assert fs.cat("/*") == {"/whole": b"whole"}
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("name", ["a.csv", "a.csv.zip"])
+def test_pandas_writes_the_byte_order_marks_of_a_local_file(fs, tmp_path_factory, encoding, name):
+    local = tmp_path_factory.mktemp("local") / name
+    for target in local, f"stardust://{name}::./db":
+        for mode in "wa" if name == "a.csv" else "w":
+            TABLE.to_csv(target, mode=mode, header=mode == "w", encoding=encoding)
+    assert pandas.read_csv(f"stardust://{name}::./db", encoding=encoding).equals(pandas.read_csv(local, encoding=encoding))

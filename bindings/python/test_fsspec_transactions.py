@@ -34,9 +34,8 @@ def test_touch_and_copy_know_the_edits_of_their_transaction(fs):
         with pytest.raises(NotImplementedError):
             fs.touch("moved", truncate=False)
         fs.pipe("b", b"new")
-        with pytest.warns(UserWarning, match="before the transaction"):
-            fs.cp("b", "c")
-    assert fs.cat(fs.find("/")) == {"/moved": b"a", "/b": b"new", "/c": b"old"}
+        fs.cp("b", "c")
+    assert fs.cat(fs.find("/")) == {"/moved": b"a", "/b": b"new", "/c": b"new"}
 
 
 def test_a_call_that_fails_in_a_transaction_commits_no_half(fs):
@@ -53,7 +52,7 @@ def test_a_call_that_fails_in_a_transaction_commits_no_half(fs):
 @pytest.mark.parametrize("call", ["put", "cp", "mv"])
 @pytest.mark.parametrize("target", ["a/gone", "a", "made", "b/gone", "kept"])
 def test_the_edits_of_a_transaction_decide_where_a_directory_goes(fs, tmp_path_factory, call, target):
-    goes_inside = target == "kept" or call == "mv" and target in ("made", "b/gone")
+    goes_inside = target in ("kept", "made", "b/gone")
     want = f"{target}/src/f" if goes_inside else f"{target}/f"
     local = tmp_path_factory.mktemp("local") / "src"
     local.mkdir()
@@ -122,9 +121,7 @@ def test_patterns_in_a_transaction_may_list_more_than_it_can_read(tmp_path):
         assert len(db.listdir("/d")) == 5000 - 210
 
 
-@pytest.mark.parametrize("reads", [0, 5, 20, 1000])
-def test_a_transaction_sees_its_edits_whatever_it_may_still_read(fs, monkeypatch, reads):
-    monkeypatch.setattr("stardust._fsspec_edits._READS", reads)
+def test_patterns_see_the_edits_before_them(fs):
     fs.pipe(dict.fromkeys(["a/1.tmp", "a/2", "a/deep/3.tmp", "a/deep/4", "gone/5", "to/deep/6"], b"old"))
     with fs.transaction:
         fs.pipe("a/deep/new.tmp", b"")
@@ -142,13 +139,35 @@ def test_a_transaction_sees_its_edits_whatever_it_may_still_read(fs, monkeypatch
     assert stardust.live_handles() == 0
 
 
-def test_a_listing_that_does_not_fit_leaves_the_others_checked(fs, monkeypatch):
-    monkeypatch.setattr("stardust._fsspec_edits._READS", 20)
-    fs.pipe({"in/a": b"", **{f"big/{number}": b"" for number in range(30)}})
+def test_a_pattern_conflicts_only_over_what_it_matches(fs):
+    fs.pipe({"in/a.tmp": b"", "in/z": b""})
+    with fs.transaction:
+        fs.rm("in/**/*.t?p")
+        fsspec.filesystem("stardust", database="db").pipe({"in/other.csv": b"", "in/z": b"new", "in/sub/more.csv": b""})
+    assert fs.find("/") == ["/in/other.csv", "/in/sub/more.csv", "/in/z"]
+
+
+def test_plain_writes_conflict_with_nobody(fs):
+    fs.pipe("source", b"ours")
+    with fs.transaction:
+        fs.pipe("d/a", b"ours")
+        fs.put(__file__, "d/b")
+        fs.cp("source", "d/c")
+        fsspec.filesystem("stardust", database="db").pipe(dict.fromkeys(["d/a", "d/b", "d/c"], b"theirs"))
+    assert b"theirs" not in fs.cat("d/*").values()
+
+
+@pytest.mark.parametrize("before", [{}, {"log": b"old "}])
+def test_an_append_loses_no_line_of_another_writer(fs, before):
+    beside = fsspec.filesystem("stardust", database="db")
+    fs.pipe({"scratch": b"", **before})
     with pytest.raises(stardust.Error, match="stale_revision"), fs.transaction:
-        fs.rm("big/1?")
-        fs.rm("in/*")
-        fsspec.filesystem("stardust", database="db").pipe("in/b", b"")
+        fs.rm("scratch")
+        beside.pipe("report", b"")
+        for files, line in (fs, b"ours"), (beside, b"theirs"):
+            with files.open("log", "ab") as log:
+                log.write(line)
+    assert fs.cat("log") == before.get("log", b"") + b"theirs"
 
 
 def test_a_copy_in_a_transaction_depends_on_its_listing(tmp_path):

@@ -174,9 +174,9 @@ class Calls(Case):
         with mock.patch("stardust._snapshot._PAGE", 2):
             for after, limit, want in ("", 1, "a"), ("a", 2, "bc"), ("bb", 3, "cde"), ("b", 4, "cdef"), ("c", None, "defgh"), ("h", 5, ""):
                 self.assertEqual("".join(db.listdir(after=after, limit=limit)), want)
-        with mock.patch.object(stardust._library.c, "db_list", wraps=stardust._library.c.db_list) as fetch:
+        with mock.patch.object(stardust._library.c, "list", wraps=stardust._library.c.list) as fetch:
             db.listdir(after="f", limit=1)
-        self.assertEqual([call.args[2:] for call in fetch.call_args_list], [(b"f", 1)])
+        self.assertEqual([call.args[2:4] for call in fetch.call_args_list], [(b"f", 1)])
         self.assertRaises(ValueError, db.listdir, limit=0)
 
     def test_a_temporary_database_leaves_nothing(self):

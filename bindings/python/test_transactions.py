@@ -132,6 +132,22 @@ class Transactions(Case):
         self.db.erase("/erased")
         self.assertEqual(list(walk), [("/kept", [], ["x"])])
 
+    def test_a_walk_leaves_out_what_its_own_loop_has_taken_away(self):
+        for name in "a/1", "b/removed", "b/renamed", "b/batch", "b/again", "b/theirs", "b/c/1":
+            self.db.write_text(name, "")
+        walk = self.db.walk()
+        next(walk)
+        self.db.remove("b/removed")
+        self.db.rename("/b/renamed", "/renamed")
+        with self.db.transaction() as tx:
+            tx.remove("b/batch")
+            tx.rmtree("b/c")
+            tx.remove("b/again")
+            tx.write_text("b/again", "")
+        with ThreadPoolExecutor(1) as other:
+            other.submit(self.db.remove, "b/theirs")
+        self.assertEqual(list(walk), [("/a", [], ["1"]), ("/b", [], ["again", "theirs"])])
+
     def test_a_walk_follows_the_directories_that_its_caller_renames(self):
         self.db.write_text("/A/B/x", "1")
         seen = []

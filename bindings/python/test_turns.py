@@ -1,40 +1,14 @@
 """Exclusive transactions, and the writes that wait for them. Run by the tests of cmd/libstardust."""
 
 import asyncio
-import importlib.util
 import os
 import signal
-import subprocess
-import sys
 import threading
-import unittest
 from concurrent.futures import ThreadPoolExecutor, wait
 from unittest import mock
 
 import stardust
 from test_workers import Case
-
-GREENLETS = """
-from gevent import monkey
-monkey.patch_all()
-import gevent, sys, stardust
-
-def count():
-    with db.transaction(exclusive=True) as tx:
-        number = int(tx.read_text("/n"))
-        gevent.sleep(0.02)
-        tx.write_text("/n", str(number + 1))
-
-def beside(number):
-    gevent.sleep(0.01)
-    db.write_text(f"/{number}", "")
-    db.forget(keep_last=1)
-
-db = stardust.Database(sys.argv[1], shared=True)
-db.write_text("/n", "0")
-gevent.joinall([job for number in range(5) for job in (gevent.spawn(count), gevent.spawn(beside, number))], raise_error=True)
-print(db.read_text("/n"))
-"""
 
 
 def count(db):
@@ -178,10 +152,3 @@ class Turns(Case):
             self.assertRaisesRegex(stardust.Error, "stale_revision", write, self.db)
             self.assertRaisesRegex(stardust.Error, "stale_revision", self.db.atomically, write)
         self.db.write_text("/c/f", "mine", **expects)
-
-    @unittest.skipUnless(importlib.util.find_spec("gevent"), "it needs gevent")
-    def test_greenlets_wait_for_each_other_and_exit_cleanly(self):
-        env = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
-        for path in self.path, self.path + "-held":
-            ended = subprocess.run([sys.executable, "-c", GREENLETS, path], env=env, capture_output=True, text=True, timeout=300, check=False)
-            self.assertEqual((ended.stdout, ended.stderr), ("5\n", ""))

@@ -97,14 +97,24 @@ def local_path(path: Path) -> bytes:
     return text(os.fsencode(path), "path")
 
 
-@contextmanager
-def tree_path(path: Path) -> Iterator[bytes]:
-    """Lends a path in the database as a C string, and names it in errors."""
-    try:
-        yield text(os.fspath(path), "path")
-    except Error as error:
-        error.filename = error.filename or os.fspath(path)
-        raise
+class tree_path:
+    """Lends a path in the database as a C string, and names it in errors. A contextmanager would take as long as a read."""
+
+    __slots__ = ("_path",)
+
+    def __init__(self, path: Path) -> None:
+        self._path = os.fspath(path)
+
+    def __enter__(self) -> bytes:
+        try:
+            return text(self._path, "path")
+        except Error as error:
+            error.filename = self._path
+            raise
+
+    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+        if isinstance(error, Error):
+            error.filename = error.filename or self._path
 
 
 def integer(value: int, name: str, bits: int = 64) -> int:
@@ -120,7 +130,7 @@ def expected(revision: int) -> int:
 
 
 def conditions(revision: int, entity: int) -> Conditions:
-    return expected(revision), integer(entity, "expected_entity")
+    return integer(revision, "expected_revision"), integer(entity, "expected_entity")
 
 
 def milliseconds(seconds: float) -> int:

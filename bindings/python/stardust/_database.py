@@ -30,13 +30,14 @@ from ._calls import (
     value_of,
 )
 from ._errors import Error, invalid
-from ._file import Upload
 from ._library import DIRECTORY, EXCLUSIVE, RECURSIVE, c
 from ._opening import Handle, Opening, close_database, reopening, seconds
+from ._raw import Upload
 from ._snapshot import Snapshot, is_path
 from ._stream import PIECE, Stream
 from ._transaction import Transaction, Writable, atomically, entered
 from ._types import Attributes, Bytes, Conditions, Erased, Key, News, Node, Path, Place, Report, Request, Revision, Tag, Version
+from ._view import own
 from ._waits import Waits
 from ._watch import Cancel, OnProblem, OnProgress
 
@@ -137,7 +138,7 @@ class Database(Writable):
                     self._note_writer()
 
     def _writer(self) -> int:
-        self._refuse_own_turn()
+        self._before_write()
         return self._publisher()
 
     def _publisher(self) -> int:
@@ -257,14 +258,14 @@ class Database(Writable):
 
     def _writable(self) -> int:
         """Returns the handle for a write, which in the with statement of a transaction would pass for one of its edits."""
-        self._refuse_own_turn()
+        self._before_write()
         if self._entered():
             raise invalid(_NO_PART)
         return self._publisher()
 
     def _writable_beside(self) -> int:
         """Is _writable for the writes that programs for release 0.5 may make in a with statement. atomically would repeat them."""
-        self._refuse_own_turn()
+        self._before_write()
         inside = self._entered()
         if any(one._is_repeated for one in inside):
             raise invalid(_NO_PART)
@@ -297,19 +298,24 @@ class Database(Writable):
 
     def rename(self, source: Path, target: Path, *, expected_revision: int = 0, exclusive: bool = False) -> Node:
         """Moves a node as os.replace does."""
+        own.note_removal(source)
         with tree_path(target) as name:
             return cast(Node, self._at(c.db_move_if, source, name, EXCLUSIVE if exclusive else 0, expected(expected_revision)))
 
+    def _remove(self, path: Path, flags: int, expects: Conditions) -> None:
+        self._at(c.db_remove_if_entity, path, flags, *expects)
+        own.note_removal(path)
+
     def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
         """Removes a file. History keeps it."""
-        self._at(c.db_remove_if_entity, path, 0, *conditions(expected_revision, expected_entity))
+        self._remove(path, 0, conditions(expected_revision, expected_entity))
 
     def rmdir(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
-        self._at(c.db_remove_if_entity, path, DIRECTORY, *conditions(expected_revision, expected_entity))
+        self._remove(path, DIRECTORY, conditions(expected_revision, expected_entity))
 
     def rmtree(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
         """Removes a directory and all that is in it, in one commit."""
-        self._at(c.db_remove_if_entity, path, DIRECTORY | RECURSIVE, *conditions(expected_revision, expected_entity))
+        self._remove(path, DIRECTORY | RECURSIVE, conditions(expected_revision, expected_entity))
 
     def patch(self, path: Place, patch: Mapping[str, Any] | str, expected_revision: int = 0) -> Attributes:
         """Changes a node's attributes by a merge patch (RFC 7396) in one commit, and returns them all.

@@ -128,5 +128,9 @@ def timed_out(cause: Error | None = None) -> Error:
     return _restore(CANCELED, "timed_out", "", f"{message} ({cause})" if cause else message)
 
 
+def stale(message: str) -> Error:
+    return _restore(CONFLICT, "stale_revision", "", "conflict (stale_revision): " + message)
+
+
 def read_only(message: str) -> Error:
     return _restore(UNAVAILABLE, "read_only", "", "unavailable (read_only): " + message)

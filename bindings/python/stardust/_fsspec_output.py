@@ -1,81 +1,86 @@
-"""The files that fsspec writes."""
+"""The files of fsspec whose close is not their end."""
 
 from __future__ import annotations
 
 import io
-import sys
+import os
 from typing import IO, Any, Callable
 
 from ._errors import invalid
 from ._file import Written
-from ._fsspec_cleanup import is_cleanup
 
 
-class Output(Written, io.BufferedIOBase):
-    """A file that is written, perhaps through a compressor. Without autocommit, a transaction of fsspec ends it."""
+class Output(Written):
+    """Stands before a written file, to compress it, or to leave its commit to a transaction."""
 
-    mode = "wb"
-
-    def __init__(self, file: Any, autocommit: bool) -> None:
-        self._upload = file.raw
-        self._file = file
-        self._sink = file
+    def __init__(self, file: Written, mode: str, autocommit: bool) -> None:
+        self.file, self.raw, self.mode = file, file.raw, mode
+        self._sink: Any = file
         self._autocommit = autocommit
-        self._handled_at_open = sys.exc_info()[1]
-        self._handed_over = False
-
-    def hand_over(self) -> Any:
-        """Returns the file beneath, for another Output to go on with and to commit."""
-        if self._sink is not self._file:
-            self._sink.close()
-        self._handed_over = True
-        return self._file
-
-    def __del__(self) -> None:
-        if not self._handed_over:
-            super().__del__()
+        self._handled_before = file._handled_before
 
     def compress(self, compressor: Callable[..., IO[bytes]]) -> None:
-        self._sink = compressor(_Compressed(self._file), mode="w")
+        self._sink = compressor(_Compressed(self.file), mode="w")
+
+    def _open_sink(self) -> Any:
+        if self.closed:
+            raise invalid("the file is closed")
+        return self._sink
 
     def writable(self) -> bool:
         return True
 
+    def readable(self) -> bool:
+        return "+" in self.mode
+
+    def seekable(self) -> bool:
+        return bool(self._open_sink().seekable())
+
     def write(self, data: Any) -> int:
-        if self.closed:
-            raise invalid("the file is closed")
-        self._sink.write(data)
+        self._open_sink().write(data)
         return memoryview(data).nbytes
 
-    def tell(self) -> int:
-        return int(self._sink.tell())
+    def read(self, size: int | None = -1) -> bytes:
+        return bytes(self._open_sink().read(size)) if self.readable() else super().read(size)
 
-    def close(self) -> None:
-        if not self.closed and sys.exc_info()[1] not in (None, self._handled_at_open) and is_cleanup():
+    read1 = read
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        return int(self._open_sink().seek(offset, whence))
+
+    def tell(self) -> int:
+        return int(self._open_sink().tell())
+
+    def truncate(self, size: int | None = None) -> int:
+        return int(self._open_sink().truncate(size))
+
+    def _finish(self) -> None:
+        try:
+            if self._sink is not self.file:
+                self._sink.close()
+        except BaseException:
             self.discard()
-        elif self._autocommit:
-            super().close()
-        else:
-            io.BufferedIOBase.close(self)
+            raise
+        io.BufferedIOBase.close(self)
+        if self._autocommit:
+            self.file.commit()
 
     def commit(self) -> None:
-        self._wrapper_is_collected = False
-        if not self._handed_over:
-            super().close()
-
-    def _commit(self) -> None:
-        self._sink.close()
-        self._file.close()
+        self._finish()
+        self.file.commit()
 
     def discard(self) -> None:
-        super().discard()
+        self.file.discard()
         io.BufferedIOBase.close(self)
+
+    def __del__(self) -> None:
+        """Leaves the end to the file, which another Output may go on with."""
 
 
 class _Compressed(io.RawIOBase):
     """What a compressor writes to. One that is collected still writes and closes, which must neither fail nor commit."""
 
-    def __init__(self, file: IO[bytes]) -> None:
+    def __init__(self, file: Written) -> None:
         self._file = file
 
     def writable(self) -> bool:

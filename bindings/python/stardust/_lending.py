@@ -20,7 +20,7 @@ from ._opening import before_writing
 
 _SWEEP = 0.1  # seconds between two looks at the databases that are kept open
 # A program that has not asked to share the file may rely on having it to itself.
-_WRITER = {"plugins": {"objects": {}}, "shared": True, "sharedOnly": True}
+_WRITER = {"shared": True, "sharedOnly": True}
 
 
 class Loan:
@@ -63,7 +63,6 @@ class _Lent:
 _lock = threading.RLock()  # the collector may end a file while this thread borrows a database
 _lent: dict[tuple[str, int, str, bool], _Lent] = {}  # by path, inode, options, and whether it is written
 _sweeper: threading.Thread | None = None
-_keys_that_fit: weakref.WeakKeyDictionary[Database, set[str]] = weakref.WeakKeyDictionary()  # of the program's own
 
 
 def borrow(path: str, write: bool, options: dict[str, Any], lock_timeout: float | None, keep_open: float) -> Loan:
@@ -80,14 +79,20 @@ def borrow(path: str, write: bool, options: dict[str, Any], lock_timeout: float 
         if lent is not None:
             return Loan(lent.database, lent, keep_open)
         _close_unused(path)  # perhaps of a file that this one has replaced
-        if write:
-            lent = _Lent(Database(path, _WRITER, lock_timeout=lock_timeout, **options))
-            writers.pop(path, None)  # it is lent only by a loan
-        else:
-            lent = _Lent(Database(path, read_only=True, lock_timeout=lock_timeout, **options))
+        lent = _Lent(_open(path, write, lock_timeout, **options))
+        if writers.get(path) is lent.database:
+            del writers[path]  # it is lent only by a loan
         loan = Loan(lent.database, lent, keep_open)
         _lent[path, _inode(path), repr(options), write] = lent
         return loan
+
+
+def _open(path: str, write: bool, lock_timeout: float | None, write_timeout: float | None, **keys: Any) -> Database:
+    options: dict[str, Any] = {"plugins": {"objects": {}}, **(_WRITER if write else {})}
+    given = {name: key for name, key in keys.items() if key is not None}
+    if given:
+        options["encryption"] = {**given, "remember": True}  # or each call would derive the key
+    return Database(path, options, read_only=not write, lock_timeout=lock_timeout, write_timeout=write_timeout)
 
 
 def _inode(path: str) -> int:
@@ -107,7 +112,14 @@ def _close_unused(path: str | None = None, when_due: bool = False) -> None:
                     lent.database.close()
 
 
-before_writing.append(_close_unused)  # or the program's own database would wait for an idle one
+def _make_way(path: str) -> bool:
+    """Closes the idle databases of a path, for which the program's own would wait. It reports whether a writer is left."""
+    with _lock:
+        _close_unused(path)
+        return any(key[0] == path and key[3] for key in _lent)
+
+
+before_writing.append(_make_way)
 
 
 def _start_sweeper() -> None:
@@ -141,10 +153,7 @@ def _opened_by_the_program(path: str, write: bool, options: dict[str, Any]) -> D
         return database
     if not write or _admits_writers(database):
         return None
-    fitting = _keys_that_fit.setdefault(database, set())
-    if repr(options) not in fitting:
-        Database(path, read_only=True, **options).close()  # raises unless the keys open the file
-    fitting.add(repr(options))
+    _open(path, False, None, **options).close()  # raises unless the keys open the file
     return database
 
 

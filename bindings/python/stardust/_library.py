@@ -12,7 +12,7 @@ from ctypes import POINTER, c_char_p, c_int, c_int32, c_int64, c_size_t, c_uint3
 from typing import Any, Callable
 
 DUST, JSON = 0, 1
-EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS, BACKGROUND = 1, 2, 4, 8, 16, 32, 64
+EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS, BACKGROUND, NAMES = 1, 2, 4, 8, 16, 32, 64, 256
 _RTLD_DI_LINKMAP, _MFD_CLOEXEC = 2, 1
 _NAME = {"win32": "stardust.dll", "darwin": "libstardust.1.dylib"}.get(sys.platform, "libstardust.so.1")
 
@@ -23,6 +23,10 @@ class CError(ctypes.Structure):
 
 class CVersion(ctypes.Structure):
     _fields_ = [("size", c_int64), ("revision", c_int64)]
+
+
+class CListing(ctypes.Structure):
+    _fields_ = [("count", c_size_t), ("size", c_size_t)]
 
 
 class Progress(ctypes.Structure):
@@ -68,8 +72,8 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_check": [result, handle, watch],
         "db_import": [result, handle, text, c_int64, handle, watch],
         "db_import_path": [result, handle, text, text, handle, watch],
-        "db_stat": [result, handle, text],
-        "db_list": [result, handle, text, text, c_size_t],
+        "stat": [result, handle, text, flags, c_void_p],
+        "list": [result, handle, text, text, c_size_t, flags, c_void_p, c_size_t, c_void_p],
         "db_open_file": [result, handle, text, out],
         "db_read_file": [result, handle, text, c_void_p, c_size_t, c_void_p],
         "db_create_file_if_entity": [result, handle, text, flags, c_int64, c_int64, out],
@@ -91,9 +95,10 @@ def _prototypes() -> dict[str, list[Any]]:
         "batch_patch": [result, handle, text, handle, c_int64],
         "batch_require": [result, handle, text, c_int64],
         "batch_require_free": [result, handle, text],
-        "batch_stat": [result, handle, text],
         "batch_attributes": [result, handle, text],
-        "batch_list": [result, handle, text],
+        "batch_glob": [result, handle, text],
+        "batch_peek": [result, handle, text, c_void_p, out],
+        "batch_refresh": [result, handle],
         "batch_open_file": [result, handle, text, out],
         "batch_read_file": [result, handle, text, c_void_p, c_size_t, c_void_p],
         "batch_commit": [result, handle, POINTER(c_int64)],
@@ -128,12 +133,12 @@ def _prototypes() -> dict[str, list[Any]]:
         "snapshot_resolve": [result, handle, text, POINTER(c_int64)],
         "snapshot_attributes": [result, handle, c_int64],
         "snapshot_path_attributes": [result, handle, text],
-        "snapshot_stat": [result, handle, text],
-        "snapshot_list": [result, handle, text, text, c_size_t],
         "snapshot_open_file": [result, handle, text, out],
         "snapshot_read_file": [result, handle, text, c_void_p, c_size_t, c_void_p],
         "snapshot_release": [status, handle],
         "stream_write": [result, handle, c_void_p, c_size_t],
+        "stream_write_at": [result, handle, c_void_p, c_size_t, c_int64],
+        "stream_truncate": [result, handle, c_int64],
         "stream_finish": [result, handle],
         "stream_read": [result, handle, c_void_p, c_size_t, POINTER(c_size_t)],
         "stream_read_at": [result, handle, c_void_p, c_size_t, c_int64, POINTER(c_size_t)],

@@ -16,8 +16,8 @@ from ._log import log
 
 _LOCK_TIMEOUT, _LOCK_STEP = 5000, 250  # milliseconds; Ctrl-C is noticed between two steps
 
-# Told the real path of a database that is about to be opened for writing.
-before_writing: list[Callable[[str], None]] = []
+# Told the real path of a database that is about to be opened for writing. Each reports whether fsspec is writing it.
+before_writing: list[Callable[[str], bool]] = []
 
 _reopening = threading.RLock()
 _temporary: weakref.WeakSet[Owner] = weakref.WeakSet()
@@ -95,9 +95,10 @@ class Opening:
 
     def _acquire(self, owner: Owner, file: bytes, options: dict[str, Any]) -> None:
         """Waits for another writer in short steps."""
-        for prepare in [] if options.get("readOnly") else before_writing:
-            prepare(self.real_path)
         timeout = options.get("lockTimeout", _LOCK_TIMEOUT)
+        is_lent = not options.get("readOnly") and any(prepare(self.real_path) for prepare in before_writing)
+        if is_lent and timeout and not options.get("shared"):  # the caller might wait for its own open file
+            options = {**options, "shared": True, "sharedOnly": True}
         in_steps = isinstance(timeout, int) and _LOCK_STEP < timeout <= 24 * 3600 * 1000 and not options.get("readOnly")
         began = time.monotonic()
         while True:

@@ -9,9 +9,10 @@ from typing import IO, Any, BinaryIO, Callable, ContextManager, Iterator, Litera
 
 from ._calls import ELSEWHERE, conditions, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of
 from ._errors import Error, invalid
-from ._file import Opener, open_file
+from ._file import open_file
 from ._library import c
 from ._opening import reopening
+from ._raw import Opener
 from ._stream import Stream
 from ._types import Attributes, Node, Path, Place, Report, Request
 from ._watch import Cancel, OnProblem, OnProgress, Watch
@@ -119,21 +120,17 @@ class View(Opener):
             return cast(Attributes, done(self._function("path_attributes")(self._live(), name)))
 
     def _list(self, path: Path, after: str, limit: int) -> Iterator[Node]:
-        page = self._page(path, after, limit)
+        page = self._page(path, after, min(limit, _PAGE))
         if len(page) < _PAGE or limit == _PAGE:
             yield from page
             return
         with self._at_one_revision() as view:
-            page = page if view is self else view._page(path, after, limit)
+            page = page if view is self else view._page(path, after, min(limit, _PAGE))
             yield from page
             while len(page) == _PAGE and limit > _PAGE:
                 limit -= _PAGE
-                page = view._page(path, page[-1]["name"], limit)
+                page = view._page(path, page[-1]["name"], min(limit, _PAGE))
                 yield from page
-
-    def _page(self, path: Path, after: str, limit: int) -> list[Node]:
-        with tree_path(path) as name:
-            return cast("list[Node]", done(self._function("list")(self._live(), name, text(after, "after"), min(limit, _PAGE))))
 
     def _at_one_revision(self) -> ContextManager[View]:
         return nullcontext(self)
@@ -145,9 +142,9 @@ def is_path(place: Place) -> bool:
 
 def _names_payload(request: object) -> bool:
     """Tells a request of the operation open, which may be DUST text, from a path."""
-    if isinstance(request, str) and "digest" in request:
+    if isinstance(request, str):
         try:
-            request = value_of(parse(request))
+            request = "digest" in request and value_of(parse(request))
         except (Error, UnicodeError):
             return False
         return isinstance(request, dict) and "digest" in request

@@ -13,12 +13,14 @@ from typing import IO, TYPE_CHECKING, Any, Callable, Iterator, Mapping, TypeVar,
 
 from ._calls import Owner, as_bytes, conditions, done, expected, milliseconds, patch_document, text, tree_path
 from ._errors import Error, invalid
-from ._file import Opener, Upload, open_file
+from ._file import open_file
 from ._library import DIRECTORY, EXCLUSIVE, IF_EXISTS, RECURSIVE, c
 from ._opening import Opening
+from ._raw import File, Opener, Upload
 from ._snapshot import Snapshot, View
 from ._stream import PIECE
 from ._types import Attributes, Bytes, Conditions, Node, Path
+from ._view import own, take_room
 from ._waits import Waits, this_thread
 
 if TYPE_CHECKING:
@@ -49,12 +51,13 @@ class Writable(View):
     def snapshot(self) -> Snapshot:
         raise NotImplementedError
 
-    def _refuse_own_turn(self) -> None:
+    def _before_write(self) -> None:
+        own.writes += 1
         if not _turns and not _begun.get():
             return
-        own = [one for one, thread in _turns.copy().items() if thread is this_thread() or one in entered.get()]
-        own += [one for one in _open_ones(_begun.get()) if one not in _turns]
-        if any(one._handle and one._database._opening.real_path == self._opening.real_path for one in own):
+        mine = [one for one, thread in _turns.copy().items() if thread is this_thread() or one in entered.get()]
+        mine += [one for one in _open_ones(_begun.get()) if one not in _turns]
+        if any(one._handle and one._database._opening.real_path == self._opening.real_path for one in mine):
             raise invalid("this write would wait for its caller's exclusive transaction; make it on tx, or after the transaction")
 
 
@@ -132,8 +135,10 @@ class Transaction(Opener):
         if failure:
             raise failure
         try:
-            if not self._is_exclusive:
-                self._database._refuse_own_turn()
+            if self._is_exclusive:
+                own.writes += 1
+            else:
+                self._database._before_write()
             self.revision = self._write(c.batch_commit, None)
         finally:
             self.close()
@@ -207,10 +212,26 @@ class Transaction(Opener):
         self._database._uploads.add(upload)
         return upload
 
-    def _list(self, path: Path, after: str, limit: int) -> Iterator[Node]:
-        with tree_path(path) as name:
-            nodes: list[Node] = done(c.batch_list(self._live(), name))
-        yield from [node for node in nodes if node["name"] > after][:limit]
+    @contextmanager
+    def _peek(self, path: str) -> Iterator[tuple[Node | None, File | None]]:
+        """Lends the node and the content of a file, if there is one. The commit does not check this read."""
+        room, stream = take_room(), c_uint64()
+        try:
+            with tree_path(path) as name:
+                done(c.batch_peek(self._live(), name, room.address, byref(stream)))
+            node = room.node("")
+        finally:
+            room.give_back()
+        with File(stream.value, False, self) as file:
+            yield (node, file) if stream.value else (None, None)
+
+    def _glob(self, pattern: str) -> dict[str, Node]:
+        with tree_path(pattern) as name:
+            return cast("dict[str, Node]", done(c.batch_glob(self._live(), name)))
+
+    def _refresh(self) -> None:
+        with self._edit("/"):
+            done(c.batch_refresh(self._handle))
 
     def attributes(self, path: Path) -> Attributes:
         """Returns all attributes of a file or directory."""
@@ -226,13 +247,17 @@ class Transaction(Opener):
 
     def rename(self, source: Path, target: Path, *, expected_revision: int = 0, exclusive: bool = False) -> None:
         """Moves a node as os.replace does. exclusive requires that the target is free."""
+        self._move(source, target, EXCLUSIVE if exclusive else 0, expected_revision)
+        own.note_removal(source)
+
+    def _move(self, source: Path, target: Path, flags: int, revision: int) -> None:
         with self._edit(source) as name:
-            to = text(os.fspath(target), "target")
-            done(c.batch_move(self._handle, name, to, EXCLUSIVE if exclusive else 0, expected(expected_revision)))
+            done(c.batch_move(self._handle, name, text(os.fspath(target), "target"), flags, expected(revision)))
 
     def _remove(self, path: Path, flags: int, revision: int, entity: int, missing_ok: bool) -> None:
         with self._edit(path) as name:
             done(c.batch_remove_if_entity(self._handle, name, flags | (IF_EXISTS if missing_ok else 0), *conditions(revision, entity)))
+        own.note_removal(path)
 
     def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
         self._remove(path, 0, expected_revision, expected_entity, missing_ok)

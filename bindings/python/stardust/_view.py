@@ -6,28 +6,86 @@ import ctypes
 import io
 import os
 import posixpath
+import struct
 import sys
-from contextlib import ExitStack, nullcontext
+import threading
+from contextlib import ExitStack, contextmanager, nullcontext
 from typing import Any, Callable, ContextManager, Iterator, cast
 
 from ._calls import Owner, done, integer, text, tree_path
 from ._errors import Error, invalid
-from ._library import CVersion, c
+from ._library import IF_EXISTS, NAMES, CListing, CVersion, c
 from ._types import Node, Path, Stat
 
-_SMALL = 128 << 10  # bytes of a file that one call reads
+_ROOM = 256 << 10  # bytes; enough for a page of a listing, and for most files
+_NODE = struct.Struct("=4q12xi64s8x40s")  # stardust_node, without the time's numbers
+_KINDS = None, "file", "directory"
 
 
-class _Room:
-    """What a file is read into."""
+class Room:
+    """What the library writes an answer into."""
 
     def __init__(self, size: int) -> None:
+        self.size = size
         self.bytes: Any = ctypes.create_string_buffer(size)
-        self.version = CVersion()
-        self.arguments = ctypes.addressof(self.bytes), size, ctypes.addressof(self.version)
+        self.address = ctypes.addressof(self.bytes)
+        self.version, self.listing = CVersion(), CListing()
+        self.for_a_file = self.address, size, ctypes.addressof(self.version)
+
+    def give_back(self) -> None:
+        if self.size == _ROOM:
+            _rooms.append(self)
+
+    def node(self, name: str) -> Stat:
+        return _node(name, *_NODE.unpack_from(self.bytes))
 
 
-_rooms: list[_Room] = []  # those that no thread is using
+_rooms: list[Room] = []  # those that no thread is using
+
+
+def take_room() -> Room:
+    try:
+        return _rooms.pop()
+    except IndexError:
+        return Room(_ROOM)
+
+
+def _node(name: str, entity: int, parent: int, revision: int, size: int, kind: int, digest: bytes, modified: bytes) -> Stat:
+    node: Any = {"entity": entity, "parent": parent, "revision": revision, "name": name, "kind": _KINDS[kind], "size": size}
+    if kind == 1:
+        node["digest"] = {"#sha256": digest.decode()}
+    if modified[0]:
+        node["modified"] = modified.rstrip(b"\0").decode()
+    return node  # type: ignore[no-any-return]
+
+
+def from_the_root(path: Path) -> str:
+    return "/" + "/".join(name for name in os.fsdecode(path).split("/") if name not in ("", "."))
+
+
+class _Own(threading.local):
+    """What this thread has done, for the readers of one revision that must know of it."""
+
+    def __init__(self) -> None:
+        self.writes = 0
+        self._removals: dict[int, set[str]] = {}  # one for each walk under way
+
+    def note_removal(self, path: Path) -> None:
+        for removed in list(self._removals.values()):
+            removed.add(from_the_root(path))
+
+    @contextmanager
+    def removals(self) -> Iterator[set[str]]:
+        """Lends the paths that this thread tries to remove meanwhile, in any database."""
+        walks, removed = self._removals, cast("set[str]", set())
+        walks[id(removed)] = removed
+        try:
+            yield removed
+        finally:
+            del walks[id(removed)]
+
+
+own = _Own()
 
 
 class Reader(Owner):
@@ -36,7 +94,7 @@ class Reader(Owner):
     _prefix: str  # of its functions in the library
 
     def _function(self, name: str) -> Callable[..., int]:
-        return cast(Callable[..., int], getattr(c, self._prefix + name))
+        return cast("Callable[..., int]", getattr(c, self._prefix + name))
 
     def _at_one_revision(self) -> ContextManager[Reader]:
         """Lends a reader of the same files that no other writer changes."""
@@ -47,40 +105,47 @@ class Reader(Owner):
 
     def read_version(self, path: Path) -> tuple[bytes, int]:
         """Returns a file's content, and the revision that a write which depends on it should expect."""
-        try:
-            small = _rooms.pop()
-        except IndexError:
-            small = _Room(_SMALL)
         read = getattr(c, self._prefix + "read_file")
-        try:  # tree_path would take as long as the read
+        room = take_room()
+        try:  # tree_path would take a fifth of the time
             name = text(os.fspath(path), "path")
-            room = small
             while True:
-                done(read(self._live(), name, *room.arguments))
+                done(read(self._live(), name, *room.for_a_file))
                 size = room.version.size
-                if size <= len(room.bytes):
+                if size <= room.size:
                     return room.bytes[:size], room.version.revision
-                room = _Room(size)
+                room = Room(size)
         except Error as error:
             error.filename = os.fspath(path)
             raise
         finally:
-            _rooms.append(small)
+            room.give_back()
 
     def read_text(self, path: Path, encoding: str | None = None, errors: str | None = None) -> str:
         return io.TextIOWrapper(io.BytesIO(self.read_bytes(path)), encoding or "utf-8", errors).read()
 
     def stat(self, path: Path) -> Stat:
-        with tree_path(path) as name:
-            return cast(Stat, done(self._function("stat")(self._live(), name)))
+        room = take_room()
+        try:
+            with tree_path(path) as name:
+                done(c.stat(self._live(), name, 0, room.address))
+            last = name.rpartition(b"/")[2].decode()
+            return room.node(last if last not in ("", ".") else posixpath.basename(from_the_root(name.decode())))
+        finally:
+            room.give_back()
 
     def _kind(self, path: Path) -> str | None:
+        room = take_room()
         try:
-            return self.stat(path)["kind"]
-        except (FileNotFoundError, NotADirectoryError) as error:
-            if isinstance(error, Error) and (error.code == "forgotten" or error.report):
-                raise  # nobody knows any more what the revision had, or an earlier edit has failed
+            with tree_path(path) as name:
+                done(c.stat(self._live(), name, IF_EXISTS, room.address))
+            return _KINDS[_NODE.unpack_from(room.bytes)[4]]
+        except NotADirectoryError as error:
+            if isinstance(error, Error) and error.report:
+                raise  # an earlier edit has failed
             return None
+        finally:
+            room.give_back()
 
     def exists(self, path: Path) -> bool:
         return self._kind(path) is not None
@@ -91,20 +156,38 @@ class Reader(Owner):
     def isdir(self, path: Path) -> bool:
         return self._kind(path) == "directory"
 
+    def _fetch(self, path: Path, after: str, limit: int, flags: int) -> tuple[bytes, list[str]]:
+        """Returns the structures and the names of one call of stardust_list."""
+        room = take_room()
+        with tree_path(path) as name:
+            while True:
+                done(c.list(self._live(), name, text(after, "after"), limit, flags, room.address, room.size, ctypes.byref(room.listing)))
+                count, size = room.listing.count, room.listing.size
+                if size <= room.size:
+                    break
+                room = Room(size + size // 8)  # it may be growing
+        structures = 0 if flags else count * _NODE.size
+        fetched = room.bytes[:structures], room.bytes[structures:size].decode().split("\0")[:-1]
+        room.give_back()
+        return fetched
+
+    def _page(self, path: Path, after: str, limit: int) -> list[Node]:
+        structures, names = self._fetch(path, after, limit, 0)
+        return [_node(name, *members) for name, members in zip(names, _NODE.iter_unpack(structures))]
+
     def _list(self, path: Path, after: str, limit: int) -> Iterator[Node]:
-        raise NotImplementedError
+        yield from self._page(path, after, limit)
 
     def scandir(self, path: Path = "/", *, after: str = "", limit: int | None = None) -> Iterator[Node]:
         """Yields a directory's nodes in the order of their names. All are of one revision.
 
         It begins behind the name after, which need not exist, and ends after limit nodes.
         """
-        most = sys.maxsize if limit is None else integer(limit, "limit")
-        if most < 1:
-            raise invalid(f"limit: {limit}; it must be at least 1")
-        yield from self._list(path, after, most)
+        yield from self._list(path, after, _most(limit))
 
     def listdir(self, path: Path = "/", *, after: str = "", limit: int | None = None) -> list[str]:
+        if type(self).scandir is Reader.scandir:
+            return self._fetch(path, after, _most(limit), NAMES)[1]
         whole = not after and limit is None  # a subclass may have a scandir that takes only a path
         nodes = self.scandir(path) if whole else self.scandir(path, after=after, limit=limit)
         return [node["name"] for node in nodes]
@@ -112,14 +195,14 @@ class Reader(Owner):
     def walk(self, top: Path = "/") -> Iterator[tuple[str, list[str], list[str]]]:
         """Yields what os.walk does, from the top down.
 
-        All is of one revision. If the caller adds a name to the directories, as after renaming one, the
-        walk goes on at the latest revision.
+        All is of one revision, without the names that the caller has removed or renamed since. If the caller
+        adds a name to the directories, as after renaming one, the walk goes on at the latest revision.
         """
         with tree_path(top) as name:
             waiting = [name.decode()]
         overridden = type(self).scandir is not Reader.scandir  # a snapshot would bypass it
         view, is_stale = self, True
-        with ExitStack() as held:
+        with ExitStack() as held, own.removals() as removed:
             while waiting:
                 if is_stale and not overridden:
                     held.close()
@@ -129,7 +212,9 @@ class Reader(Owner):
                 files: list[str] = []
                 try:
                     for node in view.scandir(path):
-                        (files if node["kind"] == "file" else directories).append(node["name"])
+                        whole = posixpath.join(from_the_root(path), node["name"]) if removed else ""
+                        if whole not in removed or self.exists(whole):
+                            (files if node["kind"] == "file" else directories).append(node["name"])
                 except FileNotFoundError as error:
                     if view is self or is_stale or getattr(error, "code", "") == "forgotten":
                         raise
@@ -138,3 +223,10 @@ class Reader(Owner):
                 yield path, directories, files
                 is_stale = not listed.issuperset(directories)
                 waiting.extend(posixpath.join(path, directory) for directory in reversed(directories))
+
+
+def _most(limit: int | None) -> int:
+    most = sys.maxsize if limit is None else min(integer(limit, "limit"), sys.maxsize)
+    if most < 1:
+        raise invalid(f"limit: {limit}; it must be at least 1")
+    return most

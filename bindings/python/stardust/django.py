@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import posixpath
+import re
 from contextlib import contextmanager, suppress
 from datetime import datetime, timezone
 from tempfile import SpooledTemporaryFile
@@ -18,16 +19,20 @@ from typing import IO, Any, Iterator, Mapping, cast
 from django.conf import settings  # type: ignore[import]
 from django.core.exceptions import ImproperlyConfigured, SuspiciousFileOperation  # type: ignore[import]
 from django.core.files import File  # type: ignore[import]
-from django.core.files.storage import Storage  # type: ignore[import]
+from django.core.files.storage import Storage, storages  # type: ignore[import]
+from django.http import FileResponse, Http404, HttpResponse, HttpResponseNotAllowed  # type: ignore[import]
+from django.utils.cache import get_conditional_response  # type: ignore[import]
 from django.utils.dateparse import parse_datetime  # type: ignore[import]
 from django.utils.deconstruct import deconstructible  # type: ignore[import]
 from django.utils.encoding import filepath_to_uri  # type: ignore[import]
+from django.utils.http import http_date  # type: ignore[import]
 
 from ._database import Database
 from ._errors import Error
-from ._types import Erased, Path
+from ._types import Erased, Path, Stat
 
 _NAMES_TO_TRY = 100  # a subclass whose get_available_name returns a taken name must not loop for ever
+_BLOCK = 128 << 10  # bytes of a response at a time
 
 
 class StardustFile(File):  # type: ignore[misc]
@@ -54,12 +59,20 @@ class StardustFile(File):  # type: ignore[misc]
 
     @property
     def size(self) -> int:
-        if self.closed:
-            return self._storage.size(self.name)
-        return cast(int, super().size if self.file.readable() else self.file.tell())  # one that is only written cannot seek
+        return self._storage.size(self.name) if self.closed else cast(int, super().size)
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None) -> None:
         self.file.__exit__(kind, error, traceback)  # an exception discards what was written
+
+
+class _Overwriting(Storage):  # type: ignore[misc]
+    """Chooses names as a storage does in which none is taken."""
+
+    def exists(self, name: str) -> bool:
+        return False
+
+    def get_alternative_name(self, file_root: str, file_ext: str) -> str:
+        return file_root + file_ext
 
 
 @deconstructible
@@ -68,12 +81,13 @@ class StardustStorage(Storage):  # type: ignore[misc]
 
     database is the database's file, and location the directory in it that has this storage's files.
     base_url is where they are served; None means MEDIA_URL. retention has the keywords of
-    Database.set_retention: that policy is stored, and applied. Other options are keywords of Database.
+    Database.set_retention: that policy is stored, and applied. With allow_overwrite, save replaces
+    the file of a taken name. Other options are keywords of Database.
     """
 
     def __init__(
         self, database: Path | None = None, *, location: str = "/", base_url: str | None = None,
-        retention: Mapping[str, Any] | None = None, **options: Any,
+        retention: Mapping[str, Any] | None = None, allow_overwrite: bool = False, **options: Any,
     ) -> None:
         if not database:
             raise ImproperlyConfigured('StardustStorage needs the option "database", which is the path of its file')
@@ -81,6 +95,7 @@ class StardustStorage(Storage):  # type: ignore[misc]
         self._options: dict[str, Any] = {"shared": True, "maintain": retention is not None, **options}
         self._retention = retention
         self._base_url = base_url
+        self._allow_overwrite = allow_overwrite
         self.location = posixpath.normpath("/" + os.fspath(location).lstrip("/"))
 
     @property
@@ -122,8 +137,12 @@ class StardustStorage(Storage):  # type: ignore[misc]
     def _open(self, name: Path, mode: str = "rb") -> StardustFile:
         return StardustFile(self, os.fsdecode(name), mode)
 
+    def get_available_name(self, name: str, max_length: int | None = None) -> str:
+        chooser: Any = _Overwriting() if self._allow_overwrite else super()
+        return cast(str, chooser.get_available_name(name, max_length))
+
     def save(self, name: Path | None, content: Any, max_length: int | None = None) -> str:
-        """Stores a new file in one commit, and returns its name. That is another one if the name is taken."""
+        """Stores a file in one commit, and returns its name. Without allow_overwrite, that is another one if the name is taken."""
         if name is None:
             name = content.name
         # The loop is not in _save, which does not know max_length.
@@ -138,7 +157,7 @@ class StardustStorage(Storage):  # type: ignore[misc]
 
     def _save(self, name: str, content: Any) -> str:
         path = self._place(name)
-        with self.database.open(path, "xb") as file:
+        with self.database.open(path, "wb" if self._allow_overwrite else "xb") as file:
             _copy(content, file)
         return posixpath.relpath(path, self.location)
 
@@ -186,6 +205,74 @@ class StardustStorage(Storage):  # type: ignore[misc]
             raise NotImplementedError(f"the database has no time for {name!r}")
         time = cast(datetime, parse_datetime(modified))
         return time.astimezone(timezone.utc) if settings.USE_TZ else time.astimezone().replace(tzinfo=None)
+
+
+def serve(request: Any, path: str, storage: str | StardustStorage = "default") -> Any:
+    """A view of a storage's files, with ranges and ETags. It answers everybody, and browsers run no script of a file.
+
+        urlpatterns = [path("media/<path:path>", login_required(serve))]
+
+    storage is a StardustStorage, or its name in STORAGES.
+    """
+    if request.method not in ("GET", "HEAD"):
+        return HttpResponseNotAllowed(["GET", "HEAD"])
+    files = storages[storage] if isinstance(storage, str) else storage
+    with files.database.snapshot() as fixed:
+        try:
+            place = files._place(path)
+            node, file = fixed.stat(place), fixed.open(place, "rb")
+        except (FileNotFoundError, ValueError, IsADirectoryError, NotADirectoryError, SuspiciousFileOperation) as error:
+            raise Http404("there is no such file") from error
+    etag = f'"{node["digest"]["#sha256"]}"'
+    modified = int(parse_datetime(node["modified"]).timestamp()) if "modified" in node else None
+    response = get_conditional_response(request, etag, modified) or _content(request, node, file, etag)
+    if not response.streaming:
+        file.close()
+    is_pdf = response.get("Content-Type") == "application/pdf"  # which browsers do not show in a sandbox
+    response["Content-Security-Policy"] = "script-src 'none'" if is_pdf else "script-src 'none'; sandbox"
+    response["X-Content-Type-Options"] = "nosniff"
+    response["Accept-Ranges"], response["ETag"] = "bytes", etag
+    if modified is not None:
+        response["Last-Modified"] = http_date(modified)
+    return response
+
+
+def _content(request: Any, node: Stat, file: IO[bytes], etag: str) -> Any:
+    size = node["size"]
+    part = _range(request.headers.get("Range", ""), size) if request.headers.get("If-Range", etag) == etag else None
+    if part is not None and not part:
+        return HttpResponse(status=416, headers={"Content-Range": f"bytes */{size}"})
+    sent = part or range(size)
+    file.seek(sent.start)
+    body = _Body(file, 0 if request.method == "HEAD" else len(sent))
+    response = FileResponse(body, filename=re.sub(r"[\x00-\x1f\x7f]", "_", node["name"]), status=206 if part else 200)
+    response.block_size = _BLOCK
+    response["Content-Length"] = len(sent)
+    if part:
+        response["Content-Range"] = f"bytes {part.start}-{part.stop - 1}/{size}"
+    return response
+
+
+def _range(header: str, size: int) -> range | None:
+    """Returns the bytes that a Range header asks for. RFC 9110 lets a server ignore one, as for several ranges: then it is None."""
+    match = re.fullmatch(r"bytes=([0-9]{0,20})-([0-9]{0,20})", header)
+    first, last = match.groups() if match else ("", "")
+    if first and not (last and int(last) < int(first)):
+        return range(size)[int(first):int(last) + 1 if last else None]
+    return range(max(size - int(last), 0), size) if last and not first and size else None
+
+
+class _Body:
+    """The next bytes of a file."""
+
+    def __init__(self, file: IO[bytes], size: int) -> None:
+        self._file, self._left = file, size
+        self.close = file.close
+
+    def read(self, size: int) -> bytes:
+        data = self._file.read(min(size, self._left))
+        self._left -= len(data)
+        return data
 
 
 @contextmanager

@@ -11,142 +11,43 @@ from __future__ import annotations
 import os
 import posixpath
 import re
-import threading
-import warnings
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime, timezone
 from functools import partial, partialmethod
 from glob import has_magic
-from shutil import copyfileobj
 from typing import Any, Callable, Iterator, Sequence, cast
 
 from fsspec import AbstractFileSystem  # type: ignore[import]
 from fsspec.compression import compr  # type: ignore[import]
 from fsspec.core import get_compression  # type: ignore[import]
-from fsspec.implementations.local import LocalFileSystem  # type: ignore[import]
-from fsspec.transaction import Transaction  # type: ignore[import]
+from fsspec.implementations.local import LocalFileSystem, make_path_posix  # type: ignore[import]
 from fsspec.utils import tokenize  # type: ignore[import]
 
 from ._database import Database
 from ._errors import invalid, read_only
-from ._file import Text, open_file
-from ._fsspec_edits import Edits, normalize, note_write_beside, omit_only_missing
+from ._file import Text, open_file, raw_mode
+from ._fsspec_edits import Edits
 from ._fsspec_output import Output
+from ._fsspec_paths import Found, Matches, above, copies, expand, for_the_library, normalize, pattern_of
+from ._fsspec_transaction import FileSystemTransaction
 from ._lending import Loan, before_exit, borrow
 from ._opening import seconds
-from ._snapshot import Snapshot, View
-from ._transaction import atomically
-from ._types import Node, Path, Revision
+from ._raw import Opener
+from ._snapshot import Snapshot
+from ._transaction import Transaction, atomically
+from ._types import Path, Revision
+from ._view import own
 
-_COPIED = 1 << 20  # bytes at a time
 # What fsspec and its users give to every file system. This one caches no listings.
 _COMMON = {"asynchronous", "loop", "batch_size", "use_listings_cache", "listings_expiry_time", "max_paths", "auto_mkdir"}
 
 
-class _Transaction(Transaction):  # type: ignore[misc]
-    """All writes, removals and moves through a file system, as one commit."""
-
-    def __init__(self, fs: StardustFileSystem, **options: object) -> None:
-        super().__init__(fs, **options)
-        self.lock = threading.RLock()
-        self._depth = 0  # of with blocks
-        self._failure: type[BaseException] | None = None
-        self._edits: Edits | None = None
-        self._ending = ExitStack()  # of their transaction and database
-        self._written: dict[str, Output] = {}  # the last file of each path that is not added yet, and so can be appended to
-
-    def __enter__(self) -> _Transaction:  # noqa: PYI034 (Self needs Python 3.11)
-        if self._depth == 0:
-            self.start()
-        self._depth += 1
-        return self
-
-    def __exit__(self, kind: type[BaseException] | None, error: object, trace: object) -> None:
-        """An inner block is part of the outer one, and cannot be taken back alone."""
-        self._depth -= 1
-        self._failure = self._failure or kind
-        if self._depth > 0:
-            return
-        super().__exit__(self._failure, error, trace)
-        if self._failure and kind is None:
-            raise invalid("nothing was committed, since a block within the transaction has failed")
-
-    def edits(self) -> Edits:
-        if self._edits is None:
-            batch = self._ending.enter_context(self.fs._borrow(write=True)).transaction()
-            self._ending.callback(batch.close)
-            self._edits = Edits(batch)
-            self._ending.callback(self._edits.close)
-        return self._edits
-
-    def open(self, path: str, mode: str) -> Output:
-        with self.lock:
-            last = self._written.get(path)
-            if last and "x" in mode:
-                raise FileExistsError(path)
-            if last and "a" in mode and not last.closed:
-                raise invalid(f"{path}: a transaction can append to its own file only once that is closed")
-            self._written[path] = Output(last.hand_over() if last and "a" in mode else self.edits().write(path, mode), False)
-            return self._written[path]
-
-    def add_closed_files(self) -> None:
-        """Gives them their place before the next edit."""
-        self._written = {path: file for path, file in self._written.items() if not file.closed}
-        for _ in range(len(self.files)):
-            file = self.files.popleft()
-            if file.closed:
-                file.commit()
-            else:
-                self.files.append(file)
-
-    def complete(self, commit: bool = True) -> None:
-        with self.lock:
-            edits, self._edits, self._written = self._edits, None, {}
-            with self._ending:
-                try:
-                    while commit and self.files:
-                        self.files[0].commit()
-                        self.files.popleft()
-                finally:  # fsspec 2025.10.0 would stay in the transaction after a file's error, and store no later write
-                    super().complete(commit=False)
-                if commit and edits:
-                    edits.batch.commit()
-
-
-class _Placing:
-    """A file system for fsspec's put and copy in a transaction, whose edits decide what is at their target.
-
-    A directory that is copied becomes a target which the edits have made, and does not go inside it.
-    """
-
-    def __init__(self, fs: StardustFileSystem, target: str, copies_directory: bool) -> None:
-        self._fs = fs
-        self._target = target
-        self._copies_directory = copies_directory
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._fs, name)
-
-    def _kind(self, path: str) -> str | None:
-        if normalize(path) != self._target:
-            return self._fs._kind(path)
-        with self._fs._in_transaction() as edits:
-            return edits.kind_of_target(self._target)
-
-    def exists(self, path: str) -> bool:
-        return self._kind(path) is not None
-
-    def isdir(self, path: str) -> bool:
-        if self._copies_directory and not self._fs.isdir(path):
-            return False
-        return self._kind(path) == "directory"
-
-
 class _Unshared:
-    """Keeps an attribute out of the __dict__ that a file system shares with the results of _at_one_revision."""
+    """Keeps attributes out of the __dict__ that a file system shares with its twins; see _twin."""
 
-    __slots__ = ("_snapshot",)
-    _snapshot: View | None  # what such a result reads
+    __slots__ = ("_listed", "_snapshot")
+    _snapshot: Opener | None  # what a twin reads: a snapshot, or a batch
+    _listed: Found  # what its copy has found
 
 
 class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
@@ -159,7 +60,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
 
     protocol = "stardust"
     root_marker = "/"
-    transaction_type = _Transaction
+    transaction_type = FileSystemTransaction
     cachable = False  # a relative path or time means something else later
 
     def __init__(
@@ -168,7 +69,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         write_timeout: float | None = None, keep_open: float = 0,
         fo: Path | None = None, target_protocol: str | None = None, target_options: object = None, **common: object,
     ) -> None:
-        self._snapshot = None
+        self._snapshot, self._listed = None, {}
         super().__init__()
         unknown = sorted(set(common) - _COMMON)
         if unknown:
@@ -209,40 +110,25 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         if write and self._revision is not None:
             raise read_only("a file system with as_of cannot be written to")
         if isinstance(self._database, Database):
-            loan = Loan(self._database)
-        else:
-            loan = borrow(self._database, write, self._options, self._lock_timeout, self._keep_open)
-        if write and not self._intrans:
-            note_write_beside(loan.database)
-        return loan
+            return Loan(self._database)
+        return borrow(self._database, write, self._options, self._lock_timeout, self._keep_open)
 
-    @contextmanager
-    def _in_transaction(self) -> Iterator[Edits]:
-        with self.transaction.lock:
-            self.transaction.add_closed_files()
-            yield self.transaction.edits()
-
-    def _edit(self, change: Callable[[Edits], None]) -> None:
+    def _edit(self, change: Callable[[Edits], None], reads: bool = True) -> None:
         """Makes a change in the open transaction, or else in one of its own."""
         if self._intrans:
-            with self._in_transaction() as edits, edits.as_a_whole():
+            with self.transaction.editing(reads) as edits, edits.as_a_whole():
                 return change(edits)
         if not self._has_file():
             raise FileNotFoundError(self._database)  # and none is made
-
-        def attempt(batch: Any) -> None:
-            with self._at_one_revision() as before:
-                change(Edits(batch, before))
-
         with self._borrow(write=True) as db:
             db._writable_beside()
-            atomically(db, attempt, None)
+            atomically(db, lambda batch: change(Edits(batch, self._twin(batch), is_single=True)), None)
 
     def _has_file(self) -> bool:
         return not isinstance(self._database, str) or os.path.exists(self._database)
 
     @contextmanager
-    def _view(self) -> Iterator[View]:
+    def _view(self) -> Iterator[Opener]:
         if self._snapshot:
             yield self._snapshot
             return
@@ -253,28 +139,43 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
                 with _past(db, self._revision) as past:
                     yield past
 
+    def _twin(self, view: Any) -> StardustFileSystem:
+        """Returns a file system that reads a snapshot or a batch. What a subclass sets on it stays."""
+        twin: StardustFileSystem = object.__new__(type(self))
+        twin.__dict__ = self.__dict__
+        twin._snapshot, twin._listed = view, {}
+        return twin
+
     @contextmanager
     def _at_one_revision(self) -> Iterator[StardustFileSystem]:
-        """Lends a twin of this file system whose reads no writer changes. What a subclass sets on it stays."""
+        """Lends a twin whose reads no other writer changes."""
         if self._snapshot or not self._has_file():
             yield self
             return
         with self._view() as view, view._at_one_revision() as snapshot:
-            fixed: StardustFileSystem = object.__new__(type(self))
-            fixed.__dict__ = self.__dict__
-            fixed._snapshot = snapshot
-            yield fixed
+            yield self._twin(snapshot)
+
+    @contextmanager
+    def _as_source(self) -> Iterator[StardustFileSystem]:
+        """Is _at_one_revision for a copy, which is an edit and so sees those before it."""
+        if not self._intrans:
+            with self._at_one_revision() as fixed:
+                yield fixed
+            return
+        with self.transaction.editing() as edits:
+            yield self if isinstance(self._snapshot, Transaction) else self._twin(edits.batch)
+
+    def _kind_of_target(self, path: str) -> str | None:
+        if not self._intrans:
+            return self._kind(path)
+        with self.transaction.editing(reads=False) as edits, suppress(NotADirectoryError):
+            return cast("str | None", edits.glance(path))
+        return None
 
     def _read_many(self, name: str, *arguments: Any, **options: Any) -> Any:
         """Calls a method of fsspec's own that makes several reads."""
         with self._at_one_revision() as fixed:
             return getattr(AbstractFileSystem, name)(fixed, *arguments, **options)
-
-    def _placing(self, target: Any, source: Any = None, sources: AbstractFileSystem | None = None) -> StardustFileSystem | _Placing:
-        """Returns the file system for a copy to a target, from a source in sources."""
-        if not self._intrans or not isinstance(target, (str, os.PathLike)):
-            return self
-        return _Placing(self, normalize(target), sources is not None and isinstance(source, str) and sources.isdir(source))
 
     @contextmanager
     def _kept_open(self) -> Iterator[None]:
@@ -285,31 +186,60 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
                 loans.enter_context(self._borrow(write=False))
             yield
 
-    glob = partialmethod(_read_many, "glob")
     du = partialmethod(_read_many, "du")
-    expand_path = partialmethod(_read_many, "expand_path")
-    get = partialmethod(_read_many, "get")
     get_file = partialmethod(_read_many, "get_file")
+
+    def glob(self, path: str, maxdepth: int | None = None, **options: Any) -> Any:
+        if isinstance(self._snapshot, Transaction) and has_magic(path):  # which then depends on the matches alone
+            nodes = self._snapshot._glob(for_the_library(normalize(path)))
+            return Matches({name: _details(name, node) for name, node in nodes.items()}).glob(path, maxdepth, **options)
+        return self._read_many("glob", path, maxdepth, **options)
+
+    def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None, **_: object) -> list[str]:
+        with self._at_one_revision() as fixed:
+            return list(expand(fixed, path, recursive, maxdepth))
+
+    def get(self, rpath: Any, lpath: Any, recursive: bool = False, *more: Any, **options: Any) -> None:
+        with self._at_one_revision() as fixed:
+            if isinstance(rpath, str) and isinstance(lpath, str) and has_magic(rpath) and not pattern_of(fixed, rpath):
+                _, rpath, lpath = copies(fixed, rpath, make_path_posix(lpath), os.path.isdir, recursive, options.get("maxdepth"))
+            AbstractFileSystem.get(fixed, rpath, lpath, recursive, *more, **options)
 
     def pipe(self, path: Any, value: Any = None, **options: Any) -> None:
         with self._kept_open():
             super().pipe(path, value, **options)
 
-    def put(self, lpath: Any, rpath: Any, *more: Any, **options: Any) -> None:
+    def put(
+        self, lpath: Any, rpath: Any, recursive: bool = False, callback: Any = None, maxdepth: int | None = None, **options: Any,
+    ) -> None:
+        source = make_path_posix(lpath) if isinstance(lpath, str) else lpath
         with self._kept_open():
-            AbstractFileSystem.put(self._placing(rpath, lpath, LocalFileSystem()), lpath, rpath, *more, **options)
+            _, sources, targets = copies(LocalFileSystem(), source, rpath, self._is_target_directory, recursive, maxdepth)
+            super().put(sources, normalize(targets), **options, **({"callback": callback} if callback else {}))
 
-    def put_file(self, lpath: Any, rpath: Any, *more: Any, **options: Any) -> None:
-        AbstractFileSystem.put_file(self._placing(rpath), lpath, rpath, *more, **options)
+    def put_file(self, lpath: Any, rpath: Any, *more: Any, mode: str = "overwrite", **options: Any) -> None:
+        if mode == "create" and self._kind_of_target(rpath):
+            raise FileExistsError(rpath)
+        super().put_file(lpath, rpath, *more, **options)
+
+    def _is_target_directory(self, path: str) -> bool:
+        return self._kind_of_target(path) == "directory"
 
     def copy(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, *more: Any, **options: Any) -> None:
-        with ExitStack() as held:
-            if self._intrans:
-                edits = held.enter_context(self._in_transaction())
-                held.enter_context(edits.copying(path1, recursive, maxdepth))
-            held.enter_context(self._kept_open())
-            fixed = self if _copies_own_target(path1, path2) else held.enter_context(self._at_one_revision())
-            AbstractFileSystem.copy(fixed._placing(path2, path1, fixed), path1, path2, recursive, maxdepth, *more, **options)
+        with self._kept_open(), self._as_source() as fixed:
+            listed, sources, targets = copies(fixed, path1, path2, fixed._is_target_directory, recursive, maxdepth)
+            reads_own_target = not listed and not set(normalize(sources)).isdisjoint(normalize(targets))
+            copier = self if reads_own_target or not fixed._snapshot else fixed._twin(fixed._snapshot)
+            copier._listed = {} if copier is self else listed
+            AbstractFileSystem.copy(copier, sources, targets, recursive, maxdepth, *more, **options)
+
+    def cp_file(self, path1: str, path2: str, **_: object) -> None:
+        with self._kept_open(), self._as_source() as fixed:  # which keeps the content
+            source = self._listed.get(path1) or fixed.info(path1)
+            if source["type"] == "directory":
+                self.makedirs(path2, exist_ok=True)
+            else:
+                self._edit(lambda edits: edits.copy(source["sha256"], normalize(path2)))
 
     def cat(self, path: Any, recursive: bool = False, on_error: str = "raise", **options: Any) -> Any:
         if isinstance(path, str) and not has_magic(path) and not recursive:
@@ -326,13 +256,9 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         path = self._strip_protocol(path)
         with self._view() as view:
             try:
-                stat = view.stat(path)
+                return _details(path, view.stat(path))
             except NotADirectoryError as error:  # fsspec's callers know only one way of not being there
                 raise FileNotFoundError(path) from error
-        details = _details(path, stat)
-        if "modified" in stat:
-            details["mtime"] = _seconds(stat["modified"])
-        return details
 
     def exists(self, path: str, **_: object) -> bool:
         return self._kind(path) is not None
@@ -360,13 +286,25 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
             top = itself["name"]
             if itself["type"] == "file":
                 found = [itself]
+            elif detail and not isinstance(view, Transaction):  # only a stat has the time
+                paths = [posixpath.join(top, name) for name in view.listdir(top)]
+                found = [_details(one, view.stat(one)) for one in paths]
             else:
                 found = [_details(posixpath.join(top, node["name"]), node) for node in view.scandir(top)]
         return found if detail else [one["name"] for one in found]
 
     def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = None, **options: Any) -> Any:
-        with self._at_one_revision() as fixed:
-            yield from AbstractFileSystem.walk(fixed, path, maxdepth, topdown, on_error or omit_only_missing, **options)
+        """Reads one revision, without what the caller has removed since."""
+        def is_gone(path: str) -> bool:
+            return not removed.isdisjoint([path, *above(path)]) and not self.exists(path)
+
+        with self._at_one_revision() as fixed, own.removals() as removed:
+            for top, directories, files in AbstractFileSystem.walk(fixed, path, maxdepth, topdown, on_error or _omit_missing, **options):
+                for names in (directories, files) if removed else ():
+                    for name in [name for name in names if is_gone(posixpath.join(top, name))]:
+                        names.remove(name) if isinstance(names, list) else names.pop(name)
+                if not removed or not is_gone(top):
+                    yield top, directories, files
 
     def find(self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **options: Any) -> Any:
         try:
@@ -381,25 +319,24 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         self, path: str, mode: str = "rb", block_size: int | None = None, cache_options: object = None,
         compression: str | None = None, **options: Any,
     ) -> Any:
-        if "b" not in mode and mode.strip("t") != "r":
+        how = raw_mode(mode)
+        if "b" not in mode and how != "rb":
             of_text = {name: options.pop(name, None) for name in ("encoding", "errors", "newline")}
-            binary = self.open(path, mode.replace("t", "") + "b", block_size, cache_options, compression, **options)
+            binary = self.open(path, how, block_size, cache_options, compression, **options)
             return Text(binary, write_through=True, **of_text)
         if "r" in mode or "+" in mode or compression is None:
             return super().open(path, mode, block_size, cache_options, compression, **options)
         # fsspec would return the compressor, whose close does not close the file beneath it.
         codec = get_compression(self._strip_protocol(path), compression)
-        file = super().open(path, mode, block_size, cache_options, None, **options)
+        file = super().open(path, mode, block_size, cache_options, None, **options, behind_output=True)
         file.compress(compr[codec])
         return file
 
-    def _open(self, path: str, mode: str = "rb", autocommit: bool = True, **_: object) -> Any:
+    def _open(self, path: str, mode: str = "rb", autocommit: bool = True, behind_output: bool = False, **_: object) -> Any:
         path = self._strip_protocol(path)
-        writes = "r" not in mode or "+" in mode
-        if "+" in mode and not autocommit:
-            raise invalid("a transaction takes no mode with +")
+        writes = raw_mode(mode) != "rb"
         if writes and not autocommit and self._intrans:
-            return self.transaction.open(path, mode)
+            return self.transaction.open(path, mode, behind_output)
         loan = self._borrow(writes)
         db, ended = loan.database, before_exit.watch(loan)
         try:
@@ -408,20 +345,16 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         except BaseException:
             ended()
             raise
-        if "+" in mode:
-            return file
-        if writes:
-            return Output(file, autocommit)
-        file.size = file.raw.size()  # fsspec's callers expect it
-        return file
+        if not writes:
+            file.size = file.raw.size()  # fsspec's callers expect it
+        return Output(file, mode, autocommit) if writes and (behind_output or not autocommit) else file
 
     def _make_directory(self, path: str, parents: bool, exist_ok: bool) -> None:
         if not self._intrans:
             with self._borrow(write=True) as db:
                 db.mkdir(self._strip_protocol(path), parents=parents, exist_ok=exist_ok)
             return
-        with self._in_transaction() as edits:
-            edits.make_directory(self._strip_protocol(path), parents, exist_ok)
+        self._edit(lambda edits: edits.make_directory(self._strip_protocol(path), parents, exist_ok), reads=False)
 
     def mkdir(self, path: str, create_parents: bool = True, **_: object) -> None:
         self._make_directory(path, create_parents, exist_ok=False)
@@ -440,38 +373,27 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         self._edit(lambda edits: edits.rm(path, recursive, maxdepth))
 
     def touch(self, path: str, truncate: bool = True, **options: Any) -> None:
-        if self._intrans and not truncate:
-            with self._in_transaction() as edits:
-                truncate = not edits.exists(path)
-            if not truncate:
-                raise NotImplementedError("the time of a file cannot be set")
-        super().touch(path, truncate, **options)
+        try:
+            self.open(path, "wb" if truncate else "xb", **options).close()
+        except (FileExistsError, IsADirectoryError):
+            if truncate:
+                raise
+            raise NotImplementedError("the time of a file cannot be set") from None
 
     def pipe_file(self, path: str, value: Any, mode: str = "overwrite", **options: Any) -> None:
         """Stores a file. With the mode create, its commit requires that the name is free."""
         with self.open(path, "xb" if mode == "create" else "wb", **options) as file:
             file.write(value)
 
-    def cp_file(self, path1: str, path2: str, **_: object) -> None:
-        if self._intrans:
-            with self._in_transaction() as edits:
-                if edits.has_replaced(self._strip_protocol(path1)):
-                    warnings.warn(f"{path1} is copied as it was before the transaction", stacklevel=2)
-        with self._at_one_revision() as fixed:
-            if fixed.info(path1)["type"] == "directory":
-                self.makedirs(path2, exist_ok=True)
-                return
-            with self.open(path2, "wb") as target, fixed.open(path1, "rb") as source:
-                copyfileobj(source, target, _COPIED)
-
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **_: object) -> None:
-        """Renames files, and with recursive also directories, in one commit. They keep their attributes and history."""
+        """Renames a node in one commit, or several. Directories among those need recursive."""
         self._edit(lambda edits: edits.mv(path1, path2, recursive, maxdepth))
 
 
-def _copies_own_target(sources: Any, targets: Any) -> bool:
-    """Reports whether a copy of two lists reads what it writes, which no single revision has."""
-    return isinstance(sources, list) and isinstance(targets, list) and not set(normalize(sources)).isdisjoint(normalize(targets))
+def _omit_missing(error: OSError) -> None:
+    """fsspec's walk would also leave out, without a word, a directory that is damaged."""
+    if not isinstance(error, FileNotFoundError):
+        raise error
 
 
 def _past(db: Database, revision: int) -> Snapshot:
@@ -482,10 +404,12 @@ def _past(db: Database, revision: int) -> Snapshot:
         raise invalid(f"as_of: {error}") from error
 
 
-def _details(path: str, node: Node) -> dict[str, Any]:
+def _details(path: str, node: Any) -> dict[str, Any]:
     details = {"name": path, "type": node["kind"], "size": node["size"], "revision": node["revision"]}
     if "digest" in node:
         details["sha256"] = node["digest"]["#sha256"]
+    if "modified" in node:
+        details["mtime"] = _seconds(node["modified"])
     return details
 
 

@@ -1,0 +1,101 @@
+"""Which paths an argument of fsspec means. A name that exists is no pattern."""
+
+from __future__ import annotations
+
+import glob
+import posixpath
+import re
+from typing import Any, Callable, Dict, Optional
+
+from fsspec import AbstractFileSystem  # type: ignore[import]
+from fsspec.utils import other_paths  # type: ignore[import]
+
+Found = Dict[str, Optional[Dict[str, Any]]]  # paths, with their details if a listing has given them
+
+
+class _Protocol(AbstractFileSystem):  # type: ignore[misc]
+    protocol = "stardust"
+    root_marker = "/"
+    cachable = False
+
+
+def normalize(path: Any) -> Any:
+    """Returns a path, or each of a list, from the root and without the protocol."""
+    if isinstance(path, list):
+        return [normalize(one) for one in path]
+    names = _Protocol._strip_protocol(path).split("/")
+    return "/" + "/".join(name for name in names if name not in ("", "."))
+
+
+def above(path: str) -> list[str]:
+    """Returns the directories that a path lies in, without the root."""
+    return [path[:end] for end in range(1, len(path)) if path[end] == "/"]
+
+
+def pattern_of(fs: AbstractFileSystem, path: Any) -> str | None:
+    """Returns a path as a pattern, in which the beginning that exists stands for itself. It returns None if that is all."""
+    whole = top = str(fs._strip_protocol(path))
+    while glob.has_magic(top) and not fs.exists(top):
+        top = posixpath.dirname(top)
+    return None if top == whole else glob.escape(top) + whole[len(top):]
+
+
+def expand(fs: AbstractFileSystem, paths: Any, recursive: bool = False, maxdepth: int | None = None) -> Found:
+    """Is fsspec's expand_path."""
+    if maxdepth is not None and maxdepth < 1:
+        raise ValueError("maxdepth must be at least 1")
+    found: Found = {}
+    for path in [paths] if isinstance(paths, str) or hasattr(paths, "__fspath__") else paths:
+        pattern = pattern_of(fs, path)
+        tops = fs.glob(pattern, maxdepth=maxdepth, detail=True) if pattern else {fs._strip_protocol(path): None}
+        depth = maxdepth - 1 if pattern and maxdepth else maxdepth
+        for top, details in tops.items():
+            if details or not recursive:
+                found[top] = details
+            if recursive and depth != 0 and (details is None or details["type"] == "directory"):
+                found.update(fs.find(top, maxdepth=depth, withdirs=True, detail=True))
+    if not found:
+        raise FileNotFoundError(paths)
+    return dict(sorted(found.items()))
+
+
+def copies(
+    fs: AbstractFileSystem, source: Any, target: Any, is_directory: Callable[[str], bool], recursive: bool, maxdepth: int | None,
+) -> tuple[Found, list[str], list[str]]:
+    """Returns what a copy from a file system finds, its sources and their targets. These are the rules of fsspec's own."""
+    if isinstance(source, list) and isinstance(target, list):
+        return {}, source, target
+    found = expand(fs, source, recursive, maxdepth)
+    sources, is_one, goes_inside = list(found), isinstance(source, str), False
+    if is_one and (not recursive or maxdepth is not None):
+        sources = [path for path, details in found.items() if not (details["type"] == "directory" if details else fs.isdir(path))]
+    if is_one and pattern_of(fs, source):
+        goes_inside = len(sources) == 1
+    elif is_one and isinstance(target, str) and not source.endswith("/"):
+        goes_inside = target.endswith("/") or is_directory(target)
+    return found, sources, sources and other_paths(sources, target, exists=goes_inside, flatten=not is_one)
+
+
+def for_the_library(pattern: str) -> str:
+    """Returns a pattern of fsspec as stardust_batch_glob spells it."""
+    def translate(match: re.Match[str]) -> str:
+        if match[2] is None:
+            return "\\" + match[0]
+        members = re.sub(r"(?s)(.)(?:-(.))?", lambda one: "\\" + one[1] + ("-\\" + one[2] if one[2] else ""), match[2])
+        return f"[{'^' if match[1] else ''}{members}]"
+
+    return re.sub(r"\[(?:(!)|(?!!))([^/][^]/]*)]|[\[\\]", translate, pattern)
+
+
+class Matches(_Protocol):
+    """Has only what the library has matched, so that fsspec's own glob can decide about it."""
+
+    _strip_protocol = staticmethod(normalize)
+
+    def __init__(self, found: Found) -> None:
+        super().__init__()
+        self._found = found
+
+    def find(self, path: str, maxdepth: int | None = None, **_: object) -> Found:
+        depth = path.rstrip("/").count("/")
+        return {name: details for name, details in self._found.items() if maxdepth is None or name.count("/") - depth <= maxdepth}

@@ -1,0 +1,250 @@
+"""The raw files beneath those that are opened by path."""
+
+from __future__ import annotations
+
+import ctypes
+import io
+import os
+import warnings
+from collections import UserString
+from ctypes import byref, c_size_t
+from functools import cached_property
+from typing import Any, Callable
+
+from ._calls import done, integer, new_handle, tree_path
+from ._errors import DataDroppedWarning, invalid, read_only
+from ._library import c
+from ._stream import PIECE, Stream
+from ._types import Conditions, Path
+from ._view import Reader, take_room
+
+
+class Name(UserString):
+    """A file's path in the database. It prints and compares as a str, but is none.
+
+    pandas, tarfile and others take a file whose name is a str for the local file of that name.
+    """
+
+
+class File(Stream):
+    """A file that is read. One thread at a time uses it."""
+
+    path: Path = ""
+    after_close: Callable[[], None] | None = None
+    _position = 0
+
+    @cached_property
+    def name(self) -> Name:
+        return Name(os.fsdecode(self.path))
+
+    def close(self) -> None:
+        if self.closed:
+            return
+        after_close, self.after_close = self.after_close, None
+        super().close()
+        if after_close:
+            after_close()
+
+    def tell(self) -> int:
+        self._live()
+        return self._position
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        self._position = super().seek(offset, whence)
+        return self._position
+
+    def readinto(self, buffer: Any) -> int:
+        length = memoryview(buffer).nbytes
+        return self._read((ctypes.c_char * length).from_buffer(buffer), length)
+
+    def _read(self, buffer: object, length: int) -> int:
+        count = c_size_t()
+        try:
+            done(c.stream_read(self._live(), buffer, length, byref(count)))
+        finally:
+            self._position += count.value
+        return count.value
+
+    def readall(self) -> bytes:
+        room = take_room()
+        content: bytes = room.bytes[:self._read(room.address, room.size)]
+        room.give_back()
+        if len(content) < room.size:
+            return content
+        self.seek(-len(content), os.SEEK_CUR)  # joining the two parts would copy all of it
+        return self.read()
+
+
+class Upload(File):
+    """A file that is written, and can seek as a local one does. Its close stores it.
+
+    The old content of one that is updated or appended to stays where it is, until a call changes it.
+    """
+
+    _source: Opener
+    opened_at = ("", 0)  # the program's file and line
+    _expects: Conditions = 0, 0
+    _old: File | None = None
+    _kept = 0  # bytes of the old content that the stream lacks
+    _size = 0
+    _is_whole = False  # the stream is no append, whatever the mode
+    _is_written = _worth_a_warning = True
+
+    def begin(self, mode: str, old: File | None, expects: Conditions) -> None:
+        """Gives it a binary mode, as a local file spells it, and the content that it has so far."""
+        self.mode, self._old, self._expects = mode, old, expects
+        self._kept = self._size = old.size() if old else super().size()
+        self._position = self._size if mode[0] == "a" else 0
+        self._is_written = mode[0] != "r"
+        self._worth_a_warning = mode not in ("rb+", "ab+")  # which may only be read
+
+    def size(self) -> int:
+        self._live()
+        return self._size
+
+    def readable(self) -> bool:
+        return "+" in self.mode
+
+    def seekable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        if whence not in (os.SEEK_SET, os.SEEK_CUR, os.SEEK_END):
+            raise invalid(f"whence: {whence} is none of SEEK_SET, SEEK_CUR and SEEK_END")
+        self._position = _offset(offset + (0, self.tell(), self._size)[whence])
+        return self._position
+
+    def _read(self, buffer: object, length: int) -> int:
+        if not self.readable():
+            raise io.UnsupportedOperation("read")
+        data = self.read_at(length, self._position)
+        ctypes.memmove(buffer, data, len(data))  # type: ignore[arg-type]
+        self._position += len(data)
+        return len(data)
+
+    def read_at(self, length: int, offset: int) -> bytes:
+        end = min(offset + length, self._size)
+        data = b""
+        if offset < min(end, self._kept):
+            self._old = self._old or self._source._open_file(self.path)
+            wanted = min(end, self._kept) - offset
+            data = self._old.read_at(wanted, offset).ljust(wanted, b"\0")  # the file that is appended to may have shrunk
+        start = max(offset, self._kept)
+        return data + super().read_at(end - start, start - self._kept) if start < end else data
+
+    def write(self, data: Any) -> int:
+        count = memoryview(data).nbytes
+        self._is_written = self._worth_a_warning = True
+        if self.mode[0] == "a":
+            self._position = self._size
+        elif self._kept:
+            self.take_in(self._kept)
+        if self._position == self._size:
+            super().write(data)
+        else:
+            self._write_at(bytes(data), self._position)
+        self._position += count
+        self._size = max(self._size, self._position if count else 0)
+        return count
+
+    def _write_at(self, data: bytes, offset: int) -> None:
+        for start in range(0, len(data), PIECE):
+            piece = data[start:start + PIECE]
+            self._write(c.stream_write_at, self._live(), piece, len(piece), _offset(offset + start))
+
+    def truncate(self, size: int | None = None) -> int:
+        size = _offset(self.tell() if size is None else size)
+        if size == self._size:
+            return size
+        self._is_written = self._worth_a_warning = True
+        if self.mode[0] == "a" and not self._is_whole:
+            self._become_whole(min(size, self._size))
+        elif self._kept:
+            self.take_in(min(size, self._kept))
+        if size != self._size:
+            self._write(c.stream_truncate, self._live(), size)
+        self._size = size
+        return size
+
+    def take_in(self, size: int) -> None:
+        """Writes the beginning of the old content to the stream, which is empty and no append, and drops the rest."""
+        self._copy(self, size)
+        self._kept, self._size, self._is_whole, self._is_written = 0, size, True, True
+
+    def _become_whole(self, size: int) -> None:
+        """Replaces the stream of an append by that of a whole file."""
+        with tree_path(self.path) as name:
+            whole = self._source._create_file(name, 0, self._expects)
+        try:
+            self._copy(whole, size)
+            self._held, whole._held, self._waits = whole._held, self._held, whole._waits
+        finally:
+            whole.discard()
+        self._kept, self._size, self._is_whole = 0, size, True
+
+    def _copy(self, to: Stream, size: int) -> None:
+        try:
+            for offset in range(0, size, PIECE):
+                Stream.write(to, self.read_at(min(PIECE, size - offset), offset))
+        except BaseException:
+            self.discard()  # or a close would store the part
+            raise
+
+    def close(self) -> None:
+        try:
+            if self._held[0] and self._is_written:  # one of the parent of a fork raises
+                self._source._before_write()
+                self.finish()
+        finally:
+            self.discard()
+
+    def discard(self) -> None:
+        if self._old:
+            self._old.close()
+        super().close()
+
+    def warn_if_open(self, why: str = "was not closed", advice: str = "close it, or use a with statement") -> None:
+        """Says, once, that the file will not be stored."""
+        if self._handle and self._worth_a_warning:
+            self._worth_a_warning = False
+            message = f"{str(self.name)!r} {why}, so what was written to it is dropped; {advice}"
+            warnings.warn_explicit(message, DataDroppedWarning, *self.opened_at)
+
+    def drop(self) -> None:
+        try:
+            self.warn_if_open()
+        finally:
+            self.discard()
+
+    def __del__(self) -> None:
+        self.drop()
+
+
+def _offset(value: int) -> int:
+    if value < 0:
+        raise invalid(f"the offset {value} is before the start of the file")
+    return integer(value, "offset")
+
+
+class Opener(Reader):
+    """Opens raw files. One that can be written to overrides _create_file."""
+
+    def _open_file(self, path: Path) -> File:
+        with tree_path(path) as name:
+            file = File(new_handle(self._function("open_file"), self._live(), name), False, self)
+        file.path = path
+        return file
+
+    def _create_file(self, name: bytes, flags: int, expects: Conditions) -> Upload:
+        raise read_only("a snapshot cannot be written to")
+
+    def _before_write(self) -> None:
+        """Raises if a commit, such as the end of a file, would wait for its caller's exclusive transaction."""
+
+    def _write_in_pieces(self, name: bytes, data: bytes, flags: int, expects: Conditions) -> Any:
+        upload = self._create_file(name, flags, expects)
+        try:
+            Stream.write(upload, data)
+            return upload.finish()
+        finally:
+            upload.discard()
