@@ -7,7 +7,9 @@
 //	exports.txt    what its packages export, one fact a line
 //	program.txt    its commands, flags, JSON members, routes and metrics, likewise
 //	examples/      its runnable examples, unless another record has them all
+//	test_*.py      programs that work with it, written when a later release had broken them
 //	stored.tar.gz  databases, buckets and a mirror's directory that it wrote
 //
-// Every recorded fact must still be true, except those in testdata/collisions.txt.
+// Every recorded fact must still be true, except those in testdata/collisions.txt. The releases' tests of
+// Python and Node come from git, and must still pass, except those in testdata/exceptions.txt.
 package compat
