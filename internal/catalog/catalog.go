@@ -52,6 +52,7 @@ type Catalog struct {
 	writer  *pool
 	packer  *packer
 	digests digestFilter
+	log     logWatch
 	cache   cache
 	oldest  bool // the tables were of version 1 when they were opened
 }
@@ -221,6 +222,7 @@ func (c *Catalog) Write(ctx context.Context, fn func(*Tx) error) error {
 		return err
 	}
 	defer c.writer.giveBack(got)
+	c.log.bound(ctx, got)
 	return c.transact(got, fn)
 }
 

@@ -7,17 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"time"
 
 	"github.com/ncruces/go-sqlite3"
-
-	"github.com/stardustdb/stardust/internal/clock"
-)
-
-// settleTimeout bounds each of the two waits of Settle for reads under way.
-const (
-	settleTimeout = 500 * time.Millisecond
-	settlePoll    = 10 * time.Millisecond
 )
 
 // vacuumPart is the fraction of the pages that must be free for Vacuum to rewrite the
@@ -122,54 +113,4 @@ func (c *Catalog) NoteErased(ctx context.Context, mark string) error {
 		}
 		return t.SetSetting(settingForgot, "")
 	})
-}
-
-// Settle brings all that was committed into the main database, so that nothing is in
-// its log, and calls fn while nobody can write. It reports false, without having
-// called fn, when a reader keeps the log.
-func (c *Catalog) Settle(ctx context.Context, fn func() error) (done bool, err error) {
-	ended, err := c.awaitOldReads(ctx)
-	if err != nil || !ended {
-		return false, err
-	}
-	got, err := c.writer.borrow(ctx)
-	if err != nil {
-		return false, err
-	}
-	defer c.writer.giveBack(got)
-	if err := got.sq.BusyTimeout(settleTimeout); err != nil {
-		return false, translate(err)
-	}
-	defer func() { err = errors.Join(err, translate(got.sq.BusyTimeout(busyTimeout))) }()
-	_, _, err = got.sq.WALCheckpoint("main", sqlite3.CHECKPOINT_TRUNCATE)
-	if errors.Is(err, sqlite3.BUSY) {
-		return false, nil
-	}
-	if err != nil {
-		return false, translate(err)
-	}
-	return true, fn()
-}
-
-// awaitOldReads reports whether the reads end in time that began before the last commit. Writes go on
-// meanwhile, so a long read, or a reader that is stopped, does not make them wait.
-func (c *Catalog) awaitOldReads(ctx context.Context) (ended bool, _ error) {
-	first := 0 // the frames that the log had at the beginning
-	for range settleTimeout / settlePoll {
-		got, err := c.writer.borrow(ctx)
-		if err != nil {
-			return false, err
-		}
-		frames, copied, err := got.sq.WALCheckpoint("main", sqlite3.CHECKPOINT_PASSIVE)
-		c.writer.giveBack(got)
-		first = cmp.Or(first, frames)
-		if err != nil || copied >= first || frames < first { // Settle reports an error; a shorter log has begun anew
-			return true, nil
-		}
-		err = clock.Sleep(ctx, settlePoll)
-		if err != nil {
-			return false, err
-		}
-	}
-	return false, nil
 }
