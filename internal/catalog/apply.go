@@ -192,6 +192,9 @@ func (t *Tx) touch(id, entity int64) error {
 
 func (t *Tx) keepVersion(n *Node, until int64, removed bool) error {
 	t.noteChange(n)
+	t.conn.written.mu.Lock()
+	t.conn.written.add(n, until)
+	t.conn.written.mu.Unlock()
 	v := Version{*n, until, removed}
 	flag := int64(0)
 	if removed {

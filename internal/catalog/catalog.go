@@ -54,6 +54,8 @@ type Catalog struct {
 	digests digestFilter
 	log     logWatch
 	cache   cache
+	written endings
+	logged  endings
 	oldest  bool // the tables were of version 1 when they were opened
 }
 
@@ -64,6 +66,7 @@ func Open(dsn string, options Options) (*Catalog, error) {
 		options.Readers = 4
 	}
 	c := &Catalog{dsn: dsn, options: options, packer: newPacker()}
+	c.written.restart(Live)
 	c.readers = newPool(options.Readers, func() (*conn, error) { return c.connect(true) })
 	c.writer = newPool(1, func() (*conn, error) { return c.connect(false) })
 	if err := c.prepare(); err != nil {
@@ -77,6 +80,10 @@ func (c *Catalog) prepare() error {
 	var version, tables int64
 	err := c.Read(context.Background(), Live, func(v *View) (err error) {
 		version, tables, err = schemaOf(v.conn)
+		last, unknown := v.LastRevision()
+		if !c.options.ReadOnly && (unknown == nil || tables == 0) { // all later commits are this catalog's
+			c.written.restart(last)
+		}
 		return err
 	})
 	switch {
@@ -150,8 +157,10 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 		return nil, errors.Join(translate(err), sq.Close())
 	}
 	made := &conn{sq: sq, stmts: make(map[string]*sqlite3.Stmt), packer: c.packer, damage: c.options.Damage, placed: c.options.Placed}
+	made.written, made.logged = &c.written, new(endings) // the writer's log may yet be rolled back
 	pragmas := c.options.Pragmas
 	if readOnly {
+		made.logged = &c.logged
 		pragmas = append(slices.Clip(pragmas), `PRAGMA query_only = ON`)
 	}
 	for _, pragma := range pragmas {

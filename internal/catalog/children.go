@@ -11,16 +11,15 @@ import (
 // A directory's children at a revision are the present nodes that are no newer, and the versions that
 // were current then. No index finds those versions among all that the directory has had.
 //
-// But each of them was ended by a later transaction, whose record names its entity. So a view of a
-// recent revision finds them from the log, and merges them into the present nodes. Other views scan
-// the directory's versions, as do those of a directory that has few.
+// But each of them was ended by a later transaction. The writer remembers what its own have ended, and
+// other processes learn that from the log (endings.go). A view then merges those versions into the present
+// nodes. It scans the directory's versions if they are fewer than the records that it would have to read.
 
 const (
 	// fewVersions is how many versions take about as long to scan as a short log to read.
 	fewVersions = 16
-	// A revision is recent if the log after it has no more entities, and no more stored bytes.
-	recentEntities = 256
-	recentBytes    = 32 << 10
+	// mostRecords bounds the records that one listing reads at a time. The next listing goes on from there.
+	mostRecords = 1024
 )
 
 // Children calls fn with the children of a directory whose names sort after
@@ -29,22 +28,26 @@ func (v *View) Children(parent int64, after string, fn func(*Node) bool) error {
 	if v.at == Live {
 		return v.mergeChildren(parent, after, nil, fn)
 	}
-	many, err := v.conn.number(`SELECT 1 FROM version WHERE parent = ? AND name > ? LIMIT 1 OFFSET ?`,
-		parent, []byte(after), int64(fewVersions))
-	if err != nil {
-		return err
+	for versions := int64(fewVersions); versions <= mostRecords; versions *= 4 {
+		has, err := v.conn.number(`SELECT 1 FROM version WHERE parent = ? AND name > ? LIMIT 1 OFFSET ?`, parent, []byte(after), versions)
+		if err != nil {
+			return err
+		}
+		if has == 0 {
+			break
+		}
+		ended, known, err := v.endedChildren(parent, after, versions)
+		if errors.Is(err, ErrCorrupt) { // damage elsewhere must not hide this directory
+			break
+		}
+		if err != nil {
+			return err
+		}
+		if known {
+			return v.mergeChildren(parent, after, ended, fn)
+		}
 	}
-	if many == 0 {
-		return v.scanChildren(parent, after, fn)
-	}
-	ended, recent, err := v.endedChildren(parent, after)
-	switch {
-	case err == nil && recent:
-		return v.mergeChildren(parent, after, ended, fn)
-	case err == nil || errors.Is(err, ErrCorrupt): // damage elsewhere must not hide this directory
-		return v.scanChildren(parent, after, fn)
-	}
-	return err
+	return v.scanChildren(parent, after, fn)
 }
 
 // HasChildren reports whether a directory has any child.
@@ -97,14 +100,14 @@ func (v *View) scanChildren(parent int64, after string, fn func(*Node) bool) err
 		}, parent, []byte(after), v.at)
 }
 
-// endedChildren returns the view's children whose versions have ended since, in name order, if its
-// revision is recent.
-func (v *View) endedChildren(parent int64, after string) (ended []Node, recent bool, err error) {
-	entities, recent, err := v.changedSince()
-	if err != nil || !recent {
+// endedChildren returns the view's children whose versions have ended since, in name order, if that
+// is known after it has read so many records.
+func (v *View) endedChildren(parent int64, after string, records int64) (ended []Node, known bool, err error) {
+	entities, known, err := v.endedIn(parent, records)
+	if err != nil || !known {
 		return nil, false, err
 	}
-	for entity := range entities {
+	for _, entity := range entities {
 		n, found, err := v.endedNode(entity)
 		if err != nil {
 			return nil, false, err
@@ -117,30 +120,22 @@ func (v *View) endedChildren(parent int64, after string) (ended []Node, recent b
 	return ended, true, nil
 }
 
-// changedSince returns the entities that the transactions after the view's revision name, if that is recent.
-func (v *View) changedSince() (entities map[int64]bool, recent bool, err error) {
-	// The lengths come first, so that no large record is read.
-	var records, size int64
-	err = v.conn.query(`SELECT length(record) FROM log WHERE id > ?`, func(s *sqlite3.Stmt) (bool, error) {
-		records++
-		size += s.ColumnInt64(0)
-		return records <= recentEntities && size <= recentBytes, nil
-	}, v.at)
-	if err != nil || records > recentEntities || size > recentBytes {
-		return nil, false, err
+// endedIn is endings.after for the view's revision.
+func (v *View) endedIn(parent, records int64) (entities []int64, known bool, err error) {
+	written, logged := v.conn.written, v.conn.logged
+	written.mu.Lock()
+	entities, known = written.after(v.at, parent)
+	written.mu.Unlock()
+	if known {
+		return entities, true, nil
 	}
-	if records == 0 {
-		return nil, true, nil
+	last, err := v.At(Live).LastRevision()
+	if err != nil || last <= v.at {
+		return nil, true, err
 	}
-	entities = make(map[int64]bool)
-	err = v.At(Live).Transactions(v.at+1, func(t *Transaction) bool {
-		for i := range t.Facts {
-			entity := t.Facts[i].Entity
-			if entity <= v.at { // a greater one was made later
-				entities[entity] = true
-			}
-		}
-		return len(entities) <= recentEntities
-	})
-	return entities, len(entities) <= recentEntities, err
+	logged.mu.Lock()
+	defer logged.mu.Unlock()
+	all, err := logged.follow(v, records)
+	entities, known = logged.after(v.at, parent)
+	return entities, all && known, err
 }

@@ -23,13 +23,13 @@ func collect(t *testing.T, most int, list func(func(*Node) bool) error) (nodes [
 }
 
 // checkAgainstScan compares a listing with a scan of the versions, in pages of several sizes. It also
-// lists by the log where Children would not, and reports whether the revision is recent enough for that.
+// lists by the endings where Children would not, and reports whether they are known.
 func checkAgainstScan(t *testing.T, v *View, parent int64, after string) bool {
 	t.Helper()
 	if v.at == Live {
 		return false
 	}
-	ended, recent, err := v.endedChildren(parent, after)
+	ended, recent, err := v.endedChildren(parent, after, 256)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,14 +49,14 @@ func TestEveryRevisionListsWhatAScanFinds(t *testing.T) {
 		parent int64
 		name   string
 	}
-	for seed := range uint64(2) {
+	for seed := range uint64(3) {
 		random := rand.New(rand.NewPCG(seed, 57))
 		c := openTest(t)
 		apply(t, c, 2, node(1, Root, "dir")...)
 		content := []Fact{Digest(0, AttributeDigest, publish(t, c, 1)), Digest(0, AttributeDigest, publish(t, c, 2))}
 		files := make(map[place]int64)
 		next := int64(3)
-		for range recentEntities + 40 {
+		for range 400 {
 			from := place{random.Int64N(2), fmt.Sprint(random.IntN(8))}
 			to := place{random.Int64N(2), fmt.Sprint(random.IntN(8))}
 			entity := files[from]
@@ -87,6 +87,7 @@ func TestEveryRevisionListsWhatAScanFinds(t *testing.T) {
 			next++
 		}
 		ways := make(map[bool]bool)
+		c.written.from = []int64{0, next - 50, Live}[seed] // as if it was opened then, or by a reader
 		for at := next - 1; at > 0; at -= 1 + random.Int64N(8) {
 			read(t, c, at, func(v *View) error {
 				after := []string{"", "", "3"}[random.IntN(3)]
@@ -94,8 +95,8 @@ func TestEveryRevisionListsWhatAScanFinds(t *testing.T) {
 				return nil
 			})
 		}
-		if len(ways) != 2 {
-			t.Errorf("seed %d: the revisions were all recent, or all old", seed)
+		if !ways[true] || ways[false] != (seed > 0) {
+			t.Errorf("seed %d: whether the endings were known: %v", seed, ways)
 		}
 	}
 }
@@ -160,8 +161,53 @@ func TestARecentListingCostsItsEntries(t *testing.T) {
 	}
 }
 
+func TestWritesElsewhereCostAListingNothing(t *testing.T) {
+	fresh, first := withHistory(t, 0)
+	usual := steps(t, fresh, first, 10)
+	c, at := withHistory(t, 1100)
+	apply(t, c, at+2, Raw(2, "count", []byte("1")))
+	elsewhere := at + 3
+	write(t, c, func(tx *Tx) error {
+		err := tx.Apply(&Transaction{ID: elsewhere + 1, Facts: node(elsewhere, 1, "elsewhere")})
+		for id := elsewhere + 2; id < elsewhere+2000 && err == nil; id++ {
+			err = tx.Apply(&Transaction{ID: id, Facts: []Fact{Raw(elsewhere, "count", fmt.Append(nil, id))}})
+		}
+		return err
+	})
+	if got := steps(t, c, at, 10); got > 2*usual {
+		t.Errorf("%d steps in the writer, and %d without history", got, usual)
+	}
+	c.written.restart(Live) // as in another process, whose first two listings read those commits
+	steps(t, c, at, 10)
+	steps(t, c, at, 10)
+	if got := steps(t, c, at, 10); got > 3*usual {
+		t.Errorf("%d steps in a reader, and %d without history", got, usual)
+	}
+}
+
+func TestEndingsAreBoundedAndSayWhatTheyHaveLost(t *testing.T) {
+	var e endings
+	e.restart(0)
+	for i := range int64(2 * mostDirectoryEndings) {
+		e.add(&Node{Entity: i, Parent: 1}, i+1)
+	}
+	_, busy := e.after(5, 1)
+	_, quiet := e.after(5, 2)
+	late, _ := e.after(2*mostDirectoryEndings-3, 1)
+	if busy || !quiet || len(late) != 3 {
+		t.Errorf("known of the busy directory: %v, of another: %v; the last three are %v", busy, quiet, late)
+	}
+	for i := range int64(mostEndings) {
+		e.add(&Node{Entity: i, Parent: 10 + i}, 1000+i)
+	}
+	if _, known := e.after(999, 10); known || len(e.in) >= mostEndings {
+		t.Errorf("known: %v, with %d directories", known, len(e.in))
+	}
+}
+
 func TestADamagedLogHidesNoDirectory(t *testing.T) {
 	c, last := withHistory(t, 20)
+	c.written.restart(Live)
 	write(t, c, func(tx *Tx) error { return tx.conn.exec(`UPDATE log SET crc = crc + 1 WHERE id = ?`, last) })
 	steps(t, c, last-1, 11)
 }

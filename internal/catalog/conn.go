@@ -15,6 +15,8 @@ type conn struct {
 	sq     *sqlite3.Conn
 	stmts  map[string]*sqlite3.Stmt
 	packer *packer // the catalog's
+	// written has the endings of the catalog's own commits, and logged those that were read from the log.
+	written, logged *endings
 	// damage says which page was found damaged last, or is nil.
 	damage func() error
 	// placed says whether the file is still at its path, or is nil.
