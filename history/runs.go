@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"time"
 
@@ -78,6 +79,9 @@ func (e *Entry) add(ctx context.Context, db *stardust.DB, limit int) error {
 		room = max(room, 1)
 	}
 	more, err := ChangesOf(ctx, db, &e.Transaction, &ChangesOptions{Limit: max(room, 0)})
+	if _, gone := db.AsOf(e.Transaction.ID); errors.Is(gone, stardust.StatusNotFound) {
+		e.Transaction.Forgotten = true // since it was read, so the changes may be only what remains
+	}
 	for action, n := range e.Changes.Counts {
 		more.Counts[action] += n
 	}

@@ -49,8 +49,21 @@ func TestOvertakenLogSaysWhatWasForgotten(t *testing.T) {
 				if code != ui.ExitOK || !strings.Contains(out.String(), " /b\n") || !strings.Contains(out.String(), " /c  (removed by revision 6)") {
 					t.Errorf("exit code %d, %q", code, &out)
 				}
-			} else if said := e.Err.(*strings.Builder).String(); code != ui.ExitFailed || !strings.Contains(said, "was forgotten") {
-				t.Errorf("exit code %d, %q", code, said)
+				return
+			}
+			// The first entry was read before the forget. What follows it is marked, or is what a later log shows.
+			var later strings.Builder
+			e, _ = testEnv()
+			e.Out = bufio.NewWriterSize(&later, 1)
+			command(e, "log")
+			entries := strings.Split(out.String(), "revision ")
+			if code != ui.ExitOK || len(entries) < 4 {
+				t.Fatalf("exit code %d, %q", code, &out)
+			}
+			for _, entry := range entries[2:] {
+				if !strings.Contains(entry, "(forgotten)") && !strings.Contains(later.String(), "revision "+entry) {
+					t.Errorf("revision %s is not marked, and a later log has\n%s", entry, &later)
+				}
 			}
 		})
 	}
