@@ -282,15 +282,16 @@ func (w *rescueWorld) mustBeBack(job int64, pictures []picture, before, after pa
 }
 
 // mustAddOnlyWhatExisted checks each note and destination in the revision of each job that has come back. It must be as it
-// was before the repair. If a lost job wrote to it, it may also be as the cache has it, but only as a whole. Where the cache
-// has forgotten that job's import, nothing tells its directory. Then this holds for each path by itself.
+// was before the repair. If a lost job wrote to it, it may also be as the cache has it, but only as a whole. Where that
+// job's import does not come back with it, a repair touches only the paths that it changed.
+// Then this holds for each path by itself.
 func (w *rescueWorld) mustAddOnlyWhatExisted(cached map[int64][]picture, before, after past) {
-	lost, remembered := map[string]bool{}, map[string]bool{}
+	lost, returned := map[string]bool{}, map[string]bool{}
 	for job := range w.job + 1 {
 		top := cmp.Or(w.imports[job], fmt.Sprint("/note", job))
 		lost[top] = lost[top] || !w.had[job]
 		for _, tree := range cached[job] {
-			remembered[tree[top+"/night"]] = true
+			returned[tree[top+"/night"]] = after.jobs[job] != nil && before.jobs[job] == nil
 		}
 	}
 	for job, revisions := range after.jobs {
@@ -308,7 +309,7 @@ func (w *rescueWorld) mustAddOnlyWhatExisted(cached map[int64][]picture, before,
 			}
 			part := got.only(within)
 			existed := slices.ContainsFunc(trees, func(tree picture) bool { return maps.Equal(tree.only(within), part) })
-			if !existed && (part[top+"/night"] == "" || remembered[part[top+"/night"]] || !part.isMadeOf(trees)) {
+			if !existed && (part[top+"/night"] == "" || returned[part[top+"/night"]] || !part.isMadeOf(trees)) {
 				w.Fatalf("job %d came back with a %s that never existed, or that no lost job wrote:\n%v", job, top, part)
 			}
 		}
