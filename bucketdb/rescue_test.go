@@ -207,23 +207,25 @@ func (w *rescueWorld) rollBack() {
 	w.timeline = w.copies[i].clone()
 }
 
-// inCache returns, by job, the pictures that a host's replicas have.
-func (w *rescueWorld) inCache(host int) map[int64][]picture {
-	all := make(map[int64][]picture)
+// inCache returns, by job, the pictures that a host's replicas have, and then those of all their revisions.
+func (w *rescueWorld) inCache(host int) (all map[int64][]picture, revisions []picture) {
+	all = make(map[int64][]picture)
 	for _, dir := range w.caches[host].replicas() {
 		must(w, withContent(w.Context(), w.store, replicaIn(dir), func(db *stardust.DB) error {
 			p := w.pastOf(db)
-			for job, revisions := range p.jobs {
-				all[job] = append(all[job], p.revisions[revisions[0]])
+			for job, ends := range p.jobs {
+				all[job] = append(all[job], p.revisions[ends[0]])
 			}
+			revisions = slices.AppendSeq(revisions, maps.Values(p.revisions))
 			return nil
 		}))
 	}
-	return all
+	return all, revisions
 }
 
 func (w *rescueWorld) repair(host int) {
-	before, cached := w.pastOfBucket(), w.inCache(host)
+	before := w.pastOfBucket()
+	cached, inCache := w.inCache(host)
 	report, err := w.caches[host].Resend(w.Context(), w.store)
 	w.Logf("host %d repairs: %+v, %v", host, report, err)
 	if !isCode(err, stardust.CodeForgotten) {
@@ -250,7 +252,7 @@ func (w *rescueWorld) repair(host int) {
 			w.Fatalf("revision %d has %v, which was purged", revision, secrets)
 		}
 	}
-	w.mustAddOnlyWhatExisted(cached, before, after)
+	w.mustAddOnlyWhatExisted(cached, inCache, before, after)
 	// What lacks content stays in the cache, for a later repair.
 	waiting := err != nil || len(w.caches[host].setAside(copyPrefix)) > 0
 	for job, pictures := range cached {
@@ -285,7 +287,7 @@ func (w *rescueWorld) mustBeBack(job int64, pictures []picture, before, after pa
 // was before the repair. If a lost job wrote to it, it may also be as the cache has it, but only as a whole. Where that
 // job's import does not come back with it, a repair touches only the paths that it changed.
 // Then this holds for each path by itself.
-func (w *rescueWorld) mustAddOnlyWhatExisted(cached map[int64][]picture, before, after past) {
+func (w *rescueWorld) mustAddOnlyWhatExisted(cached map[int64][]picture, inCache []picture, before, after past) {
 	lost, returned := map[string]bool{}, map[string]bool{}
 	for job := range w.job + 1 {
 		top := cmp.Or(w.imports[job], fmt.Sprint("/note", job))
@@ -302,7 +304,7 @@ func (w *rescueWorld) mustAddOnlyWhatExisted(cached map[int64][]picture, before,
 		for top, isLost := range lost {
 			trees := []picture{before.latest}
 			if isLost {
-				trees = append(trees, slices.Concat(slices.Collect(maps.Values(cached))...)...)
+				trees = append(trees, inCache...)
 			}
 			within := func(path string) bool {
 				return strings.HasPrefix(path+"/", top+"/") && !slices.Contains(w.secrets, path)

@@ -5,7 +5,6 @@ import sys
 import time
 
 import fsspec
-
 import stardust
 
 
