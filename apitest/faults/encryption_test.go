@@ -90,13 +90,13 @@ func TestKeysComeAndGo(t *testing.T) {
 	if err = errors.Join(err, failed); err != nil {
 		t.Fatal(err)
 	}
-	if want := (stardust.Key{2, "passphrase", "for the safe"}); second != want {
+	if want := (stardust.Key{Number: 2, Kind: "passphrase", Label: "for the safe"}); second != want {
 		t.Errorf("the second key is %+v", second)
 	}
-	if want := (stardust.Key{3, "age", identity.Recipient().String()[:32]}); third != want {
+	if want := (stardust.Key{Number: 3, Kind: "age", Label: identity.Recipient().String()[:32]}); third != want {
 		t.Errorf("the third key is %+v", third)
 	}
-	if keys, err := s.db.Keys(); err != nil || fmt.Sprint(keys) != fmt.Sprint([]stardust.Key{{1, "passphrase", ""}, second, third}) {
+	if keys, err := s.db.Keys(); err != nil || fmt.Sprint(keys) != fmt.Sprint([]stardust.Key{{Number: 1, Kind: "passphrase"}, second, third}) {
 		t.Errorf("keys %v, %v", keys, err)
 	}
 	if err := errors.Join(s.db.RemoveKey(1), s.close()); err != nil {

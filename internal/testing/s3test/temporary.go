@@ -20,7 +20,7 @@ func StartIssuer(t *testing.T) *Issuer {
 	i := new(Issuer)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, `{"AccessKeyId":%q,"SecretAccessKey":%q,"Token":"%09d","Expiration":%q}`,
-			AccessKey, SecretKey, i.issued.Add(1), time.Now().Add(24*time.Hour).Format(time.RFC3339))
+			AccessKey, SecretKey, i.issued.Add(1), time.Now().Add(24*time.Hour).Format(time.RFC3339)) //nolint:forbidigo // the SDK compares it with the real clock
 	}))
 	t.Cleanup(server.Close)
 	for name, value := range map[string]string{
