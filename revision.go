@@ -27,15 +27,23 @@ type Snapshot struct {
 // It returns StatusClosed when the database is closed, and
 // StatusEvaluationFailed when stored metadata is damaged.
 func (db *DB) Snapshot() (*Snapshot, error) {
-	var last int64
-	err := db.view(context.Background(), catalog.Live, false, func(v *catalog.View) (err error) {
-		last, err = v.LastRevision()
-		return err
-	})
+	last, err := db.lastRevision(context.Background())
 	if err != nil {
 		return nil, withOp("snapshot", err)
 	}
 	return &Snapshot{db, last}, nil
+}
+
+func (db *DB) lastRevision(ctx context.Context) (last int64, err error) {
+	if err := db.enter(); err != nil {
+		return 0, err
+	}
+	defer db.calls.Done()
+	err = db.engine().Catalog.Look(ctx, catalog.Live, func(l *catalog.Lookup) (err error) {
+		last, err = l.LastRevision()
+		return err
+	})
+	return last, err
 }
 
 // AsOf returns a view of the tree as the transaction with this id left it. Revision 0

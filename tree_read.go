@@ -146,13 +146,10 @@ func (v Tree) pages(parent int64, after string, describe func(*catalog.View, []c
 
 // pin returns the same operations at a fixed revision. Unlike [Tree.Pin], it does not keep that from a forget.
 func (v Tree) pin() (Tree, error) {
-	if v.at != catalog.Live {
-		return v, v.enabled()
+	err := v.enabled()
+	if err == nil && v.at == catalog.Live {
+		v.at, err = v.db.lastRevision(v.context())
 	}
-	err := v.readOne(func(view *catalog.View) (err error) {
-		v.at, err = view.LastRevision()
-		return err
-	})
 	return v, err
 }
 

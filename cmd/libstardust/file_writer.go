@@ -5,8 +5,11 @@ package main
 import (
 	"cmp"
 	"crypto/rand"
+	"errors"
 	"io"
+	"io/fs"
 	"math"
+	"os"
 	"sync"
 	"sync/atomic"
 
@@ -95,8 +98,13 @@ func (w *fileWriter) beginRewrite() (err error) {
 		_ = w.base.PutUpload(name, w.upload, nil) // the next call returns its error
 		w.written, err = w.base.OpenFile(name)
 	}
-	if err == nil {
-		w.rewrite, err = rewrite.New(w.place.of.dir, seal.NewKey().Files(), w.written, w.Size())
+	if err != nil {
+		return err
+	}
+	cipher := seal.NewKey().Files()
+	w.rewrite, err = rewrite.New(w.place.of.dir, cipher, w.written, w.Size())
+	if errors.Is(err, fs.ErrPermission) { // a guest need not be allowed to make files there
+		w.rewrite, err = rewrite.New(os.TempDir(), cipher, w.written, w.Size())
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 // this Tx; what contradicts the tables is an error.
 func (t *Tx) Apply(tr *Transaction) error {
 	defer t.account(t.conn.sq.TotalChanges())
+	t.changed.add(key{kind: ofLast})
 	record, err := t.keepRecord(AppendRecord(nil, tr))
 	if err != nil {
 		return err

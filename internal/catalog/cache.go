@@ -9,7 +9,7 @@ import (
 //
 // The one rule of invalidation: a row is used only if no commit since it was read can have changed it.
 //
-//   - A commit of this catalog drops the nodes that it changes. If it does anything but apply
+//   - A commit of this catalog drops the nodes that it changes, and the latest revision. If it does anything but apply
 //     transactions and add content, it drops everything. SQLite counts the changed rows, so no new kind
 //     of write can be overlooked. It drops them before it becomes visible, and keeps them out until then.
 //   - Any commit of another process drops everything. It shows as a change of [Options.Stamp].
@@ -51,6 +51,7 @@ const (
 	ofDigest                  // its bytes, as the name
 	ofSummary                 // an entity and a revision
 	ofRevision                // one that is readable
+	ofLast                    // the latest revision, which every transaction changes
 )
 
 func childKey(parent int64, name string) key { return key{kind: ofChild, a: parent, name: name} }
@@ -61,6 +62,7 @@ type cachedRow struct {
 	node    Node
 	content Content
 	summary Summary
+	last    int64
 }
 
 func (r *cachedRow) cost() int64 { return rowCost + int64(len(r.node.Name)) }
@@ -83,7 +85,11 @@ func (c *changed) any() bool { return c.all || len(c.keys) > 0 }
 
 // noteChange is told of a node's row before it is changed or removed.
 func (t *Tx) noteChange(n *Node) {
-	c := &t.changed
+	t.changed.add(childKey(n.Parent, n.Name))
+	t.changed.add(nodeKey(n.Entity))
+}
+
+func (c *changed) add(k key) {
 	if len(c.keys) >= mostChanged {
 		c.all = true
 		return
@@ -91,8 +97,7 @@ func (t *Tx) noteChange(n *Node) {
 	if c.keys == nil {
 		c.keys = make(map[key]bool)
 	}
-	c.keys[childKey(n.Parent, n.Name)] = true
-	c.keys[nodeKey(n.Entity)] = true
+	c.keys[k] = true
 }
 
 // account declares the changes of rows since a count of SQLite's harmless, but for those told to noteChange.

@@ -173,6 +173,18 @@ func (l *Lookup) Content(d digest.Digest) (*Content, error) {
 	return &r.content, nil
 }
 
+// LastRevision is [View.LastRevision] of the latest state.
+func (l *Lookup) LastRevision() (int64, error) {
+	r, err := l.row(key{kind: ofLast}, func(v *View, r *cachedRow) (_ bool, err error) {
+		r.last, err = v.At(Live).LastRevision()
+		return true, err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return r.last, nil
+}
+
 // Summary returns that of a node which this lookup has found. Unless it is cached, read makes it.
 func (l *Lookup) Summary(entity, revision int64, read func(*View) (Summary, error)) (Summary, error) {
 	r, err := l.row(key{kind: ofSummary, a: entity, b: revision}, func(v *View, r *cachedRow) (_ bool, err error) {

@@ -52,7 +52,7 @@ def expand(fs: AbstractFileSystem, paths: Any, recursive: bool = False, maxdepth
         for top, details in tops.items():
             if details or not recursive:
                 found[top] = details
-            if recursive and depth != 0 and (details is None or details["type"] == "directory"):
+            if recursive and depth != 0 and (details is None or details["type"] != "file"):
                 found.update(fs.find(top, maxdepth=depth, withdirs=True, detail=True))
     if not found:
         raise FileNotFoundError(paths)

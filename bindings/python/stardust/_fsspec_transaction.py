@@ -69,7 +69,10 @@ class FileSystemTransaction(Transaction):  # type: ignore[misc]
 
     def open(self, path: str, mode: str, behind_output: bool) -> Written:
         with self._lock:
-            self.files = deque(file for file in self.files if not file.closed)
+            for _ in range(len(self.files)):  # in place, since fsspec adds to it without the lock
+                file = self.files.popleft()
+                if not file.closed:
+                    self.files.append(file)
             last = self._appends.get(path)
             if last and not last.closed:
                 raise invalid(f"{path}: the transaction is appending to it; close that file first")

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-import ctypes
 import io
 import os
 import warnings
 from collections import UserString
-from ctypes import byref, c_size_t
 from functools import cached_property
 from typing import Any, Callable
 
-from ._calls import done, integer, new_handle, tree_path
+from ._calls import Owner, done, integer, new_handle, tree_path
 from ._errors import DataDroppedWarning, invalid, read_only
 from ._library import c
 from ._stream import PIECE, Stream
 from ._types import Conditions, Path
-from ._view import Reader, take_room
+from ._view import Reader
 
 
 class Name(UserString):
@@ -27,11 +25,10 @@ class Name(UserString):
 
 
 class File(Stream):
-    """A file that is read. One thread at a time uses it."""
+    """A file that is read."""
 
     path: Path = ""
     after_close: Callable[[], None] | None = None
-    _position = 0
 
     @cached_property
     def name(self) -> Name:
@@ -45,34 +42,44 @@ class File(Stream):
         if after_close:
             after_close()
 
-    def tell(self) -> int:
-        self._live()
-        return self._position
+
+class SmallFile(Owner, io.BytesIO):
+    """A file that was read whole when it was opened. Its handle is the snapshot that keeps its revision."""
+
+    mode = "rb"
+    after_close: Callable[[], None] | None = None
+
+    def __init__(self, content: bytes, path: Path, snapshot: int, source: Owner) -> None:
+        io.BytesIO.__init__(self, content)
+        self._held, self._size, self.path = (snapshot, c.forks), len(content), path
+        self._source: Owner | None = source  # which would close when nothing refers to it
+
+    @property
+    def name(self) -> Name:
+        return Name(os.fsdecode(self.path))
+
+    def size(self) -> int:
+        return self._size
+
+    def writable(self) -> bool:
+        return False
+
+    def truncate(self, size: int | None = None) -> int:
+        raise io.UnsupportedOperation("truncate")
 
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
-        self._position = super().seek(offset, whence)
-        return self._position
+        return super().seek(_position(offset, whence, self.tell(), self._size))
 
-    def readinto(self, buffer: Any) -> int:
-        length = memoryview(buffer).nbytes
-        return self._read((ctypes.c_char * length).from_buffer(buffer), length)
+    def _end(self, handle: int) -> None:
+        c.snapshot_release(handle)
 
-    def _read(self, buffer: object, length: int) -> int:
-        count = c_size_t()
-        try:
-            done(c.stream_read(self._live(), buffer, length, byref(count)))
-        finally:
-            self._position += count.value
-        return count.value
-
-    def readall(self) -> bytes:
-        room = take_room()
-        content: bytes = room.bytes[:self._read(room.address, room.size)]
-        room.give_back()
-        if len(content) < room.size:
-            return content
-        self.seek(-len(content), os.SEEK_CUR)  # joining the two parts would copy all of it
-        return self.read()
+    def close(self) -> None:
+        if not self.closed:
+            Owner.close(self)
+            io.BytesIO.close(self)
+            self._source = None
+            if self.after_close:
+                self.after_close()
 
 
 class Upload(File):
@@ -86,7 +93,7 @@ class Upload(File):
     _expects: Conditions = 0, 0
     _old: File | None = None
     _kept = 0  # bytes of the old content that the stream lacks
-    _size = 0
+    _size = _position = 0
     _is_whole = False  # the stream is no append, whatever the mode
     _is_written = _worth_a_warning = True
 
@@ -109,16 +116,18 @@ class Upload(File):
         return True
 
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
-        if whence not in (os.SEEK_SET, os.SEEK_CUR, os.SEEK_END):
-            raise invalid(f"whence: {whence} is none of SEEK_SET, SEEK_CUR and SEEK_END")
-        self._position = _offset(offset + (0, self.tell(), self._size)[whence])
+        self._position = _position(offset, whence, self.tell(), self._size)
         return self._position
 
-    def _read(self, buffer: object, length: int) -> int:
+    def tell(self) -> int:
+        self._live()
+        return self._position
+
+    def readinto(self, buffer: Any) -> int:
         if not self.readable():
             raise io.UnsupportedOperation("read")
-        data = self.read_at(length, self._position)
-        ctypes.memmove(buffer, data, len(data))  # type: ignore[arg-type]
+        data = self.read_at(memoryview(buffer).nbytes, self._position)
+        memoryview(buffer).cast("B")[:len(data)] = data
         self._position += len(data)
         return len(data)
 
@@ -130,7 +139,11 @@ class Upload(File):
             wanted = min(end, self._kept) - offset
             data = self._old.read_at(wanted, offset).ljust(wanted, b"\0")  # the file that is appended to may have shrunk
         start = max(offset, self._kept)
-        return data + super().read_at(end - start, start - self._kept) if start < end else data
+        if start >= end:
+            return data
+        if self.mode[0] != "a" or self._is_whole:  # the first read may wait for a holder, and is no job
+            self._write(c.stream_truncate, self._live(), self._size)
+        return data + super().read_at(end - start, start - self._kept)
 
     def write(self, data: Any) -> int:
         count = memoryview(data).nbytes
@@ -220,6 +233,12 @@ class Upload(File):
         self.drop()
 
 
+def _position(offset: int, whence: int, position: int, size: int) -> int:
+    if whence not in (os.SEEK_SET, os.SEEK_CUR, os.SEEK_END):
+        raise invalid(f"whence: {whence} is none of SEEK_SET, SEEK_CUR and SEEK_END")
+    return _offset(offset + (0, position, size)[whence])
+
+
 def _offset(value: int) -> int:
     if value < 0:
         raise invalid(f"the offset {value} is before the start of the file")
@@ -234,6 +253,9 @@ class Opener(Reader):
             file = File(new_handle(self._function("open_file"), self._live(), name), False, self)
         file.path = path
         return file
+
+    def _open_to_read(self, path: Path) -> File | SmallFile:
+        return self._open_file(path)
 
     def _create_file(self, name: bytes, flags: int, expects: Conditions) -> Upload:
         raise read_only("a snapshot cannot be written to")

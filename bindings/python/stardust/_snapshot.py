@@ -109,7 +109,7 @@ class View(Opener):
         """
         if mode is None and _names_payload(request):
             return self._payload(request)
-        expects = conditions(expected_revision, expected_entity)
+        expects = (0, 0) if expected_revision == expected_entity == 0 else conditions(expected_revision, expected_entity)
         return open_file(self, request, "r" if mode is None else mode, buffering, encoding, errors, newline, None, expects)
 
     def attributes(self, path: Place) -> Attributes:

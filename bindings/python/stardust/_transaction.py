@@ -95,7 +95,11 @@ class Transaction(Opener):
         each, self._waits.timeout = self._waits.timeout, None
         wait = each if timeout is None else timeout
         limit = 0 if wait is None else max(milliseconds(wait), _SHORTEST_WAIT)
-        self._handle = self._waits.begin(c.db_batch_exclusive, 0, limit, None, undo=c.batch_release)
+        try:
+            self._handle = self._waits.begin(c.db_batch_exclusive, 0, limit, None, undo=c.batch_release)
+        except BaseException:  # an interrupt may have lost the handle
+            self._waits.cancel()
+            raise
         self._waits.timeout = each
         begun: list[Transaction] = [*_open_ones(_begun.get()), self]
         _begun.set(tuple(weakref.ref(one) for one in begun))

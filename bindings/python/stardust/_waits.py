@@ -32,7 +32,7 @@ def this_thread() -> object:
 def _step(job: c_uint64) -> bool:
     """Waits a little for a job, and reports whether its result has taken its place."""
     gevent = sys.modules.get("gevent")
-    if not gevent or gevent.getcurrent() is gevent.get_hub():  # the hub cannot sleep
+    if not gevent or sys.is_finalizing() or gevent.getcurrent() is gevent.get_hub():  # the hub cannot sleep
         return bool(c.result_wait(byref(job), _STEP))
     gevent.sleep(_GREEN_STEP)
     return bool(c.result_wait(byref(job), 0))
@@ -87,11 +87,15 @@ class Waits:
         while not _step(job):
             if self.timeout is not None and time.monotonic() - began >= self.timeout:
                 self.timed_out = True
-                self._cancel.now()
+                self.cancel()
+
+    def cancel(self) -> None:
+        """Ends all calls, and the turn that one may have got."""
+        self._cancel.now()
 
     def _give_up(self, job: c_uint64, interrupt: BaseException, undo: Undo | None) -> None:
         """Ends a job. The interrupt, too, must say if the write may have been made."""
-        self._cancel.now()
+        self.cancel()
         while not c.result_wait(byref(job), _STEP):
             pass
         try:
