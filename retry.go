@@ -45,10 +45,15 @@ func (v Tree) NewRetry() *Retry {
 // failure is the error that has ended the last try, and nil for the first. If there is no next try, Next
 // returns what [Tree.Atomically] would.
 func (r *Retry) Next(failure error) (*Batch, error) {
+	if r.last != nil { // first, since no other error may hide an unknown outcome
+		if err := r.endTry(failure); err != nil {
+			return nil, err
+		}
+	}
 	b := r.tree.NewBatch(nil)
 	b.try = new(try)
 	if r.last != nil && b.Err() == nil {
-		if err := r.prepare(b, failure); err != nil {
+		if err := r.prepare(b); err != nil {
 			_ = b.Close() // always nil
 			return nil, err
 		}
@@ -60,8 +65,8 @@ func (r *Retry) Next(failure error) (*Batch, error) {
 	return b, nil
 }
 
-// prepare makes a batch the try that follows a failure, or returns the transaction's error.
-func (r *Retry) prepare(b *Batch, failure error) error {
+// endTry returns the transaction's error, unless another try can get past a failure.
+func (r *Retry) endTry(failure error) error {
 	last := r.last
 	_ = last.Close() // always nil
 	e, known := errors.AsType[*Error](failure)
@@ -72,7 +77,12 @@ func (r *Retry) prepare(b *Batch, failure error) error {
 		r.conflict = failure
 		r.conflicts++
 	}
-	*b.try = r.follow(last.try)
+	return nil
+}
+
+// prepare makes a batch the next try, or returns the transaction's error.
+func (r *Retry) prepare(b *Batch) error {
+	*b.try = r.follow(r.last.try)
 	if b.try.rehearsal {
 		return nil
 	}

@@ -60,6 +60,9 @@ func TestAWaitForAStoppedHolderEndsAtItsDeadline(t *testing.T) {
 		{"a small put", true, func(ctx context.Context) error {
 			return errorOf(db.Tree().WithContext(ctx).WriteFile("/small", nil, nil))
 		}},
+		{"a transaction", true, func(ctx context.Context) error {
+			return errorOf(db.Tree().WithContext(ctx).Atomically(func(b *stardust.Batch) error { return b.Mkdir("/d", nil) }))
+		}},
 		{"a tag", false, func(ctx context.Context) error { return db.SetTag(ctx, "tag", 0) }},
 		{"a compaction", false, func(ctx context.Context) error { return errorOf(db.Compact(ctx, nil)) }},
 		{"a large put", false, func(ctx context.Context) error {
