@@ -7,7 +7,6 @@ import sys
 import threading
 import warnings
 import weakref
-from ctypes import byref, c_uint64
 from datetime import date, datetime, timedelta, timezone
 from typing import Any, Callable, Mapping, Sequence, TypeVar, cast
 
@@ -33,17 +32,16 @@ from ._calls import (
 from ._errors import Error, invalid
 from ._library import DIRECTORY, EXCLUSIVE, RECURSIVE, c
 from ._opening import Handle, Opening, close_database, reopening, seconds
-from ._raw import File, SmallFile, Upload
+from ._raw import File, SmallFile, Upload, open_small
 from ._snapshot import Snapshot, is_path
 from ._stream import PIECE, Stream
 from ._transaction import Transaction, Writable, atomically, entered
 from ._types import Attributes, Bytes, Conditions, Erased, Key, News, Node, Path, Place, Report, Request, Revision, Tag, Version
-from ._view import own, take_room
+from ._view import own
 from ._waits import Waits
 from ._watch import Cancel, OnProblem, OnProgress
 
 _WRITES = "create", "update", "move", "remove"  # operations of the objects plugin
-_SMALL = 32 << 10  # bytes of a file that is read whole when it is opened
 _NO_PART = "this write would not be part of the open transaction; make it on tx of: with db.transaction() as tx"
 
 _T = TypeVar("_T")
@@ -169,20 +167,7 @@ class Database(Writable):
         return self.snapshot()
 
     def _open_to_read(self, path: Path) -> File | SmallFile:
-        """A stream would take twice as long as this, for a small file."""
-        room, snapshot = take_room(), c_uint64()
-        try:
-            with tree_path(path) as name:
-                done(c.db_snapshot(self._live(), byref(snapshot)))
-                done(c.snapshot_read_file(snapshot, name, room.address, _SMALL, room.for_a_file[2]))
-            if room.version.size <= _SMALL:
-                file, snapshot.value = SmallFile(room.bytes[:room.version.size], path, snapshot.value, self), 0
-                return file
-        finally:
-            room.give_back()
-            if snapshot:
-                c.snapshot_release(snapshot)
-        return self._open_file(path)
+        return open_small(self, path) or self._open_file(path)
 
     def _waits(self, handle: int) -> Waits:
         return Waits(handle, self._opening.write_timeout)

@@ -6,6 +6,7 @@ import io
 import os
 import warnings
 from collections import UserString
+from ctypes import byref, c_uint64
 from functools import cached_property
 from typing import Any, Callable
 
@@ -14,7 +15,9 @@ from ._errors import DataDroppedWarning, invalid, read_only
 from ._library import c
 from ._stream import PIECE, Stream
 from ._types import Conditions, Path
-from ._view import Reader
+from ._view import Reader, take_room
+
+_SMALL = 32 << 10  # bytes of a file that is read whole when it is opened
 
 
 class Name(UserString):
@@ -80,6 +83,23 @@ class SmallFile(Owner, io.BytesIO):
             self._source = None
             if self.after_close:
                 self.after_close()
+
+
+def open_small(database: Reader, path: Path) -> SmallFile | None:
+    """Returns None for a large file. A stream would take twice as long."""
+    room, snapshot = take_room(), c_uint64()
+    try:
+        with tree_path(path) as name:
+            done(c.db_snapshot(database._live(), byref(snapshot)))
+            done(c.snapshot_read_file(snapshot, name, room.address, _SMALL, byref(room.version)))
+        if room.version.size > _SMALL:
+            return None
+        file, snapshot.value = SmallFile(room.bytes[:room.version.size], path, snapshot.value, database), 0
+        return file
+    finally:
+        room.give_back()
+        if snapshot:
+            c.snapshot_release(snapshot)
 
 
 class Upload(File):

@@ -160,7 +160,8 @@ func exceptionsOf(t *testing.T, release, dir string) map[string]exceptions {
 			continue
 		}
 		source, err := os.ReadFile(filepath.Join(dir, file))
-		if !strings.Contains(string(source), withoutClass(test)) {
+		function, _, _ := strings.Cut(withoutClass(test), "[") // before one of its cases
+		if !strings.Contains(string(source), function) {
 			t.Fatalf("testdata/exceptions.txt names no test in %q: %v", line, err)
 		}
 		e := all[file]
