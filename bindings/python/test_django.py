@@ -28,6 +28,7 @@ from PIL import Image
 
 import stardust
 from stardust.django import StardustStorage, serve
+from stardust.fsspec import StardustFileSystem
 
 settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}, MEDIA_URL="/media/", USE_TZ=True)
 django.setup()
@@ -152,6 +153,22 @@ def test_allow_overwrite_keeps_the_name(tmp_path):
     assert (read(storage, "d/long.txt"), storage.exists("d/long.txt")) == (b"new", True)
     with pytest.raises(SuspiciousFileOperation):
         storage.save("../a", ContentFile(b""))
+
+
+def test_no_door_waits_for_its_caller_s_exclusive_transaction(storage, tmp_path):
+    files = StardustFileSystem(tmp_path / "data" / "db")
+    other = StardustStorage(tmp_path / "data" / "db")
+    name = storage.save("a", ContentFile(b""))
+    writes = [
+        lambda: other.save("b", ContentFile(b"")), lambda: storage.delete(name), lambda: files.pipe("b", b""),
+        lambda: files.rm("media/a"), lambda: files.cp("media/a", "b"), lambda: files.mkdir("b"),
+    ]
+    with storage.database.transaction(exclusive=True):
+        for write in writes:
+            with pytest.raises(ValueError, match="exclusive"):
+                write()
+        assert files.find("/") == ["/media/a"]
+    other.database.close()
 
 
 def served(name, method="get", **headers):
