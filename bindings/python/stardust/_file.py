@@ -142,7 +142,7 @@ def open_file(
     elif any(expects):
         raise invalid("expected_revision is for a file that is written")
     else:
-        binary = io.BufferedReader(view._open_to_read(path), size)
+        binary = io.BufferedReader(cast(io.RawIOBase, view._open_to_read(path)), size)
     binary.raw.after_close = after_close
     if not is_text:
         return cast("IO[bytes]", binary)

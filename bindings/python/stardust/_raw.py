@@ -46,7 +46,7 @@ class File(Stream):
             after_close()
 
 
-class SmallFile(Owner, io.BytesIO):
+class SmallFile(Owner, io.BytesIO):  # type: ignore[misc]
     """A file that was read whole when it was opened. Its handle is the snapshot that keeps its revision."""
 
     mode = "rb"
@@ -58,7 +58,7 @@ class SmallFile(Owner, io.BytesIO):
         self._source: Owner | None = source  # which would close when nothing refers to it
 
     @property
-    def name(self) -> Name:
+    def name(self) -> Name:  # type: ignore[override]
         return Name(os.fsdecode(self.path))
 
     def size(self) -> int:
