@@ -272,6 +272,7 @@ func (db *DB) Replica() *replica.DB {
 		Catalog: e.Catalog, Heap: e.Heap, Payloads: e.Payloads, Queue: e.Queue,
 		Depart: e.DepartForOthers, PinAll: e.PinAll, Path: e.Container.Path(),
 		Placed: e.Container.Placed, Pushes: e.Container,
+		Listen: func() (func(context.Context), error) { return db.listen(container.RankAny) },
 		Begin: func(ctx context.Context) (context.Context, func(error) error, error) {
 			inner, end, err := db.task(ctx)
 			if err != nil {

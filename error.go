@@ -63,6 +63,9 @@ const (
 	// CodeWritesHeld: the database holds writes (see DB.HoldWrites), or an exclusive batch has kept
 	// the write waiting for 30 seconds.
 	CodeWritesHeld = status.CodeWritesHeld
+	// CodeNoHolder, with StatusUnavailable: the file belongs to "stardust replicate --live", which does
+	// not run, or has not reached its bucket yet. Nothing was written.
+	CodeNoHolder = status.CodeNoHolder
 	// CodeReadOnly: the database was opened read-only, or the view is a
 	// snapshot of the past.
 	CodeReadOnly = "read_only"

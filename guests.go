@@ -28,9 +28,9 @@ func (db *DB) AcceptGuests() (stop func(context.Context), err error) {
 	if db.engine().IsGuest() || db.options.Shared {
 		return func(context.Context) {}, nil
 	}
-	if attached, err := db.engine().Queue.Attached(context.Background()); err != nil || attached {
+	if db.engine().Queue.HasUpstream() || db.engine().Catalog.IsLive() {
 		db.options.Logger.Info("a database with an upstream accepts no guests", "path", db.engine().Container.Path())
-		return func(context.Context) {}, withOp(op, err)
+		return func(context.Context) {}, nil
 	}
 	stop, err = db.listen(container.RankAny)
 	return stop, withOp(op, err)
@@ -71,7 +71,13 @@ func openAsGuest(ctx context.Context, patience time.Duration, path string, o Opt
 	if err != nil {
 		return nil, err
 	}
+	return db.join(ctx, patience)
+}
+
+// join makes a database that is open for reading a guest. It closes it after an error.
+func (db *DB) join(ctx context.Context, patience time.Duration) (*DB, error) {
 	db.options.ReadOnly = false
+	o, path := &db.options, db.opened.Container.Path()
 	answer, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
 	defer cancel()
 	if err := db.opened.Join(answer, o.rank(), db.findHolder); err != nil {

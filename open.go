@@ -55,7 +55,11 @@ func Open(path string, options *Options) (*DB, error) {
 		o.Logger.Warn(`":memory:" is the name of an ordinary file, which stays; for a database that leaves nothing behind, use the option temporary`)
 	}
 	open := openDatabase
-	if !o.ReadOnly && (o.Shared || o.SharedOnly || o.joins()) {
+	switch {
+	case o.ReadOnly:
+	case o.Shared:
+		open = openShared
+	case o.SharedOnly || o.joins():
 		open = openOrJoin
 	}
 	db, err := open(path, o)

@@ -82,24 +82,37 @@ func (db *DB) storeRules(ctx context.Context, change func(*catalog.View) (retain
 	if err := db.writable(); err != nil {
 		return err
 	}
-	_, err := db.commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		rules, err := change(&p.Tx().View)
-		if err != nil {
+	if db.engine().Catalog.IsLive() { // a service stores its policy at each start, also in an outage
+		differs := true
+		err := db.view(ctx, catalog.Live, true, func(v *catalog.View) (err error) {
+			_, differs, err = changedRules(v, change)
 			return err
+		})
+		if err == nil && !differs {
+			return nil
 		}
-		var value []byte
-		if !rules.Empty() {
-			if value, err = json.Marshal(rules); err != nil {
-				return err
-			}
-		}
-		old, err := p.Tx().Note(tree.AttributePolicy)
-		if err == nil && !bytes.Equal(old.Value, value) {
+	}
+	_, err := db.commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
+		value, differs, err := changedRules(&p.Tx().View, change)
+		if err == nil && differs {
 			p.Note(tree.AttributePolicy, value)
 		}
 		return err
 	}})
 	return err
+}
+
+// changedRules returns the rules that a function makes of a state, as they are stored, and whether the state has others.
+func changedRules(v *catalog.View, change func(*catalog.View) (retain.Rules, error)) (value []byte, differs bool, err error) {
+	rules, err := change(v)
+	if err == nil && !rules.Empty() {
+		value, err = json.Marshal(rules)
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	old, err := v.Note(tree.AttributePolicy)
+	return value, !bytes.Equal(old.Value, value), err
 }
 
 // Retention returns the stored general policy as options for [DB.Forget], or nil if there is none.

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/holder"
+	"github.com/stardustdb/stardust/internal/status"
 	"github.com/stardustdb/stardust/internal/system"
 )
 
@@ -49,11 +51,26 @@ func (o *Options) admits() container.Rank {
 	return container.RankShared
 }
 
+// openShared is openOrJoin with Shared. It opens a live file as a guest, even if no holder admits it yet.
+func openShared(path string, o Options) (*DB, error) {
+	o.LockTimeout = cmp.Or(o.LockTimeout, sharedLockTimeout)
+	db, refusal := openOrJoin(path, o)
+	if !errors.Is(refusal, container.ErrLocked) && !status.HasCause(refusal, CodeNoHolder) {
+		return db, refusal
+	}
+	o.ReadOnly = true
+	db, err := openDatabase(path, o)
+	if err != nil {
+		return nil, refusal
+	}
+	if !db.opened.Catalog.IsLive() {
+		return nil, cmp.Or(db.Close(), refusal)
+	}
+	return db.join(context.Background(), time.Second)
+}
+
 // openOrJoin opens a file as a guest if its writer admits it, and else as that writer.
 func openOrJoin(path string, o Options) (db *DB, err error) {
-	if o.Shared {
-		o.LockTimeout = cmp.Or(o.LockTimeout, sharedLockTimeout)
-	}
 	timeout := o.LockTimeout
 	// The wait begins after the first try. That may derive a key for seconds, and lose the file to another process.
 	if timeout > 0 {
@@ -111,6 +128,12 @@ func hold(path string, o Options, last bool) (*DB, error) {
 	if err != nil || !o.Shared && (!o.SharedOnly || system.Windows) {
 		return db, err
 	}
+	if db.opened.Catalog.IsLive() {
+		if o.Shared {
+			return nil, cmp.Or(db.Close(), commit.NoHolder())
+		}
+		return db, nil // a command, which has no bucket for guests
+	}
 	_, err = db.listen(o.admits())
 	if errors.Is(err, container.ErrNoGuests) || err != nil && !o.Shared {
 		o.Logger.Warn("other programs cannot write while this one runs", "path", path, "error", err)
@@ -133,6 +156,9 @@ func (db *DB) findHolder(admitted container.Rank, dial func(context.Context) err
 	if db.Encrypted() {
 		o.Encryption = &Encryption{Like: db}
 	}
+	if db.opened.Catalog.IsLive() {
+		return awaitLiveHolder(db.ctx, o.LockTimeout, dial)
+	}
 	return whileLocked(db.ctx, max(o.LockTimeout, takeoverTimeout), func(last bool) error {
 		if err := dial(db.ctx); err == nil || db.held != nil {
 			return err
@@ -149,4 +175,18 @@ func (db *DB) findHolder(admitted container.Rank, dial func(context.Context) err
 		db.latest.Store(held.opened)
 		return dial(db.ctx)
 	})
+}
+
+// awaitLiveHolder is findHolder for a live file, of which no guest takes over.
+func awaitLiveHolder(ctx context.Context, timeout time.Duration, dial func(context.Context) error) error {
+	err := whileLocked(ctx, timeout, func(bool) error {
+		if dial(ctx) != nil {
+			return container.ErrLocked
+		}
+		return nil
+	})
+	if errors.Is(err, container.ErrLocked) {
+		return commit.NoHolder()
+	}
+	return err
 }

@@ -60,14 +60,12 @@ func (r *race) settle(n int64, err error) error {
 	return err
 }
 
-// claim writes a claim for twice as long as the last attempt took. If that fails, the group just
-// tries again.
-func (l *live) claim(apply commit.ApplyFunc) {
-	l.race.claims++
+// claim writes a claim for a time. If that fails, the group goes on without.
+func (l *live) claim(apply commit.ApplyFunc, wait time.Duration) {
 	for range claimTries {
 		ctx := silence.WithLimit(context.Background(), l.options.Timeout)
 		b := l.writer.Next()
-		b.Claim(2 * l.race.took)
+		b.Claim(wait)
 		err := l.appendEmpty(ctx, b)
 		ctx.Stop()
 		if !errors.Is(err, bucket.ErrTaken) || l.Follow(apply) != nil {

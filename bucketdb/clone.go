@@ -90,6 +90,9 @@ func (p *puller) makeFile(path string, source *container.Sealing, fill func(part
 	}
 	p.db, p.cloning = rowsOfFile(db), true
 	err = fill(partial)
+	if err == nil && p.options.live {
+		err = db.Replica().MakeLive(context.Background())
+	}
 	empty := p.local == (replica.Position{})
 	if closed := db.Close(); err == nil {
 		err = closed

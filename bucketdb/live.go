@@ -68,6 +68,7 @@ type LiveOptions struct {
 
 	sizes  []int64 // of bundles, for tests
 	cached bool    // as in PullOptions
+	steady bool    // the polls slow down only while they fail
 }
 
 // push returns the options for pushes.
@@ -138,6 +139,7 @@ func goLive(ctx context.Context, inner *stardust.DB, store objectstore.Store, o 
 	db.live.reclaim = reclaimer(inner)
 	if err := db.live.attach(ctx, store); err != nil {
 		db.live.content.Close()
+		_ = inner.Replica().Attach(context.WithoutCancel(ctx), nil) // it fails only if no write can be made
 		return nil, err
 	}
 	if err := syncKeys(ctx, inner, store, o.Problem); err != nil {
@@ -244,6 +246,7 @@ type live struct {
 	content *lazy.Fetcher
 	witness witness
 
+	polls   atomic.Int64                   // counts those that succeeded
 	wrote   atomic.Bool                    // whether it has appended any
 	shared  atomic.Pointer[batchlog.Batch] // the last batch that the file has, for any goroutine
 	freed   atomic.Bool                    // others' forgets have freed space in the file
@@ -258,6 +261,7 @@ type live struct {
 
 	races    int64       // for a batch that it has won or lost
 	active   time.Time   // when it last saw the log grow
+	followed time.Time   // when it last saw another writer's batch
 	doubtful *doubtError // that the file is yet to take, or nil
 }
 
@@ -271,6 +275,9 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 	for restarts.Allow(l.number()) {
 		pull := newPuller(l.file, l.pull)
 		pulled := advise(pull.run(ctx, store), pullRights)
+		if pull.report.Forgot {
+			l.freed.Store(true)
+		}
 		if err := l.mayBegin(ctx, pulled); err != nil {
 			return err
 		}
@@ -345,8 +352,11 @@ func (l *live) poll(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			l.bucket.Tell(fmt.Errorf("look for what others wrote: %w", err))
 		}
+		if err == nil {
+			l.polls.Add(1)
+		}
 		idle++
-		if came {
+		if came || err == nil && l.options.steady {
 			idle = 0
 		}
 	}

@@ -146,6 +146,8 @@ type PullOptions struct {
 	near database
 	// forDirectory lets root give a new file to the owner of its directory.
 	forDirectory bool
+	// live marks a new file as live.
+	live bool
 	// cached refuses a file that has more than the log, before anything changes it.
 	cached bool
 	// For tests: sizes of bundles, and how many batches, or bytes of a state's chunks, are

@@ -28,6 +28,11 @@ type ReplicateOptions struct {
 	// Follow says how the file is pushed. Its Place is recorded in the file, also as the origin of a
 	// restored one. A StopTimeout of zero means 20 seconds.
 	Follow FollowOptions
+	// Live holds the file as a live database, as [Open] does, and lets whoever may write the file write to the
+	// bucket. Each write is there before it returns, and several machines may run at once. Content is fetched
+	// when it is read. The service must open the file with Shared, Guest or ReadOnly. Of Follow, Every is then
+	// the pause between polls, and Status.Since says since when they have failed. It does not work on Windows.
+	Live bool
 	// Open has the keys and limits with which the file is opened; nil means none.
 	Open *stardust.Options
 	// Progress is that of the clone or pull at the start.
@@ -70,6 +75,9 @@ func Replicate(ctx context.Context, path string, connect ConnectFunc, service fu
 	r.options.Follow = r.options.Follow.normalize()
 	if r.options.Follow.StopTimeout <= 0 {
 		r.options.Follow.StopTimeout = 20 * time.Second
+	}
+	if r.options.Live {
+		return r.runLive(ctx, service)
 	}
 	r.presence.now = r.options.Follow.Now
 	r.options.Follow.presence = &r.presence
@@ -247,6 +255,9 @@ func (r *replication) openAt(path string, readOnly bool) (*stardust.DB, error) {
 	options := *cmp.Or(r.options.Open, new(stardust.Options))
 	options.ReadOnly, options.MustExist = readOnly, true
 	options.Shared, options.SharedOnly, options.Guest = false, false, false
+	if r.options.Live {
+		options.LockTimeout, options.Maintain = max(options.LockTimeout, liveLockTimeout), false
+	}
 	return stardust.Open(path, &options)
 }
 

@@ -26,7 +26,7 @@ import (
 //
 //  1. A file is made only by a clone, which names it once it is complete. At a first start the bucket's
 //     database begins first. So neither a failure nor a kill leaves a file that the next start would trust.
-//  2. Only a file that has had a node starts without an answer of the bucket.
+//  2. Only a file that has had a node starts without an answer of the bucket. With Live, only a live one does.
 //  3. A file that is known to be behind does not start until it has caught up.
 
 // Start says how [Replicate] has made the file ready. It is zero if the file was found up to date, or ahead.
@@ -92,18 +92,21 @@ func (r *replication) restoreOrUpdate(ctx context.Context, start *Start) error {
 	if err := cmp.Or(errBlank, errKeep); err != nil {
 		return errors.Join(err, db.Close())
 	}
-	behind, err := r.compare(ctx, db, !blank && keep != lazy.Unfilled, start)
+	live := db.Replica().IsLive()
+	blank = blank && !live
+	unfilled := !r.options.Live && (live || keep == lazy.Unfilled)
+	behind, err := r.compare(ctx, db, !blank && !unfilled && live == r.options.Live, start)
 	if closed := db.Close(); closed != nil {
 		return cmp.Or(err, closed)
 	}
 	switch {
 	case blank && (behind || err != nil && !isOutage(err)):
 		return r.replaceBlank(ctx, err, start)
-	case err != nil, !behind && keep != lazy.Unfilled:
+	case err != nil, !behind && !unfilled:
 		return err
 	}
-	options := r.pullOptions()
-	if keep == lazy.Unfilled {
+	options := r.pullOptions(keep)
+	if unfilled {
 		options.Keep = KeepAll
 	}
 	start.Pulled, err = r.pull(ctx, options)
@@ -123,7 +126,7 @@ func (r *replication) restore(ctx context.Context, store objectstore.Store, star
 	if err := makeDirectory(filepath.Dir(r.path)); err != nil {
 		return &stardust.Error{Status: stardust.StatusIO, Op: "clone", Err: err}
 	}
-	start.Cloned, err = Clone(ctx, store, r.path, r.pullOptions())
+	start.Cloned, err = Clone(ctx, store, r.path, r.pullOptions(lazy.All))
 	if errors.Is(err, stardust.StatusConflict) && exists(r.path) {
 		*start = Start{}
 		return fmt.Errorf("%w: %w", errMadeMeanwhile, err)
@@ -266,6 +269,18 @@ func (r *replication) settle() error {
 	return db.Close()
 }
 
-func (r *replication) pullOptions() *PullOptions {
-	return &PullOptions{URL: r.options.Follow.Place, Progress: r.options.Progress, Problem: r.options.Follow.Problem, forDirectory: true}
+// pullOptions returns those for a file that keeps so much of its content.
+func (r *replication) pullOptions(kept lazy.Keep) *PullOptions {
+	return &PullOptions{
+		URL: r.options.Follow.Place, Keep: r.keepAfter(kept), Progress: r.options.Progress, Problem: r.options.Follow.Problem,
+		forDirectory: true, live: r.options.Live,
+	}
+}
+
+// keepAfter returns how much such a file is to keep. A start without Live fills one that Live has made partial.
+func (r *replication) keepAfter(kept lazy.Keep) Keep {
+	if r.options.Live && kept == lazy.All {
+		return Keep(lazy.Unfilled)
+	}
+	return Keep(kept)
 }

@@ -50,12 +50,27 @@ func (t *turns) before(w bucketformat.Nonce) int { return max(0, slices.Index(t.
 // Turn implements commit.Upstream: it waits while others should go first, and follows
 // what they write meanwhile.
 func (l *live) Turn(apply commit.ApplyFunc) {
-	l.awaitTurn(apply)
+	if !l.holdsClaim() {
+		l.awaitTurn(apply)
+	}
 	if l.race.lost >= lossesBeforeClaim && l.race.took > l.slot() {
-		l.claim(apply)
+		l.race.claims++
+		l.claim(apply, 2*l.race.took)
 	}
 	l.race.began = time.Now() //nolint:forbidigo // how long it takes, whatever the time is
 }
+
+// Reserve implements commit.Upstream. A transaction reads before it writes, so it would lose every race against a
+// busy writer. It claims the next batch if another writer has just been active.
+func (l *live) Reserve(apply commit.ApplyFunc) {
+	if l.Follow(apply) == nil && time.Since(l.followed) <= reservedSlots*l.slot() && !l.holdsClaim() {
+		l.awaitTurn(apply)
+		l.claim(apply, reservedSlots*l.slot())
+	}
+}
+
+// reservedSlots is for how many slots other writers wait for a transaction.
+const reservedSlots = 5
 
 // slot is how long a writer waits for the one whose turn it is.
 func (l *live) slot() time.Duration { return max(leastTurn, 2*l.trip) }

@@ -266,6 +266,7 @@ func (f *livePuller) applyOne(ctx context.Context, next *batchlog.Batch) error {
 	}
 	f.live.reached(next)
 	f.live.sawLogGrow()
+	f.live.followed = f.live.active
 	return nil
 }
 

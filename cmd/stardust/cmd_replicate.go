@@ -19,8 +19,8 @@ func newReplicateCommand(e *env) *cobra.Command {
 This is meant as the entry point of a container.
 
 A missing FILE is restored from URL, and so is one that has never had a file or
-directory in it. If the bucket is empty too, this is the first
-start, and FILE begins empty. Wrong keys or an outage never give an empty FILE.
+directory in it. If the bucket is empty too, this is the first start, and FILE begins
+empty. Wrong keys or an outage never give an empty FILE.
 
 If the bucket has newer commits, FILE gets them first. If each has commits that the
 other lacks, FILE is left as it is, and COMMAND does not start. During an outage of
@@ -31,9 +31,14 @@ are pushed. The exit code is COMMAND's, or 1 if that push did not succeed within
 --stop-timeout. If another machine pushes to URL, COMMAND is stopped, and FILE's own
 commits are replayed after the other's, and pushed.
 
+With --live, each write is in the bucket before it returns, and any number of machines
+may run at once. COMMAND starts without the content, which is fetched when it is read.
+It must open FILE with the option shared. Whoever may write FILE then writes to URL.
+
 With --gc-every it also frees the space of what FILE has forgotten, as stardust gc does.`,
 		Example: `  stardust replicate /data/app.stardust s3://backups/app -- gunicorn app:application
-  stardust replicate app.stardust s3://backups/app --gc-every 1h --metrics :9101 -- node server.js`,
+  stardust replicate app.stardust s3://backups/app --gc-every 1h --metrics :9101 -- node server.js
+  stardust replicate --live /data/app.stardust s3://apps/app -- gunicorn app:application`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 2 || len(args) < 3 {
 				return ui.Usagef("it takes %s", cmd.Use)
@@ -59,6 +64,7 @@ With --gc-every it also frees the space of what FILE has forgotten, as stardust 
 		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
 	r.pace.addFlags(cmd, "")
+	cmd.Flags().BoolVar(&r.live, "live", false, "store each write in the bucket before it returns, so that several machines can run")
 	cmd.Flags().DurationVar(&r.gcEvery, "gc-every", 0, "run gc at the start, and then with pauses of this length")
 	cmd.Flags().DurationVar(&r.gcKeep, "gc-keep", 24*time.Hour, "with --gc-every, spare what was forgotten less than this long ago")
 	cmd.Flags().DurationVar(&r.gcTombstones, "gc-keep-tombstones", 0, "with --gc-every, delete tombstones after this long; see gc --help for when that is safe")

@@ -30,6 +30,7 @@ type replicating struct {
 	file            string
 	to              open.Place
 	pace            following
+	live            bool
 	gcEvery, gcKeep time.Duration
 	gcTombstones    time.Duration // as bucketdb.GCOptions.KeepTombstones has it
 }
@@ -79,7 +80,7 @@ func (r *replicating) run(ctx context.Context, args []string) error {
 // options returns those of the flags, with callbacks that keep the log. The caller calls end.
 func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions, end func(), err error) {
 	e := r.env
-	options := &bucketdb.ReplicateOptions{Open: e.Options(true), GCEvery: r.gcEvery, Collected: r.collected, Replayed: r.replayed}
+	options := &bucketdb.ReplicateOptions{Live: r.live, Open: e.Options(true), GCEvery: r.gcEvery, Collected: r.collected, Replayed: r.replayed}
 	if err := e.GiveKeys(ctx, options.Open); err != nil {
 		return nil, nil, err
 	}
@@ -87,7 +88,11 @@ func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions
 	if err != nil {
 		return nil, nil, err
 	}
-	follow, stopWatching, err := r.pace.watch(ctx, e, r.to, e.Warn)
+	sayLag := e.Warn
+	if r.live { // nothing waits for a push, and a poll that fails is logged as a problem
+		sayLag = func(string, ...any) {}
+	}
+	follow, stopWatching, err := r.pace.watch(ctx, e, r.to, sayLag)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
@@ -56,7 +57,8 @@ type Catalog struct {
 	cache   cache
 	written endings
 	logged  endings
-	oldest  bool // the tables were of version 1 when they were opened
+	live    atomic.Bool // see live.go
+	oldest  bool        // the tables were of version 1 when they were opened
 }
 
 // Open opens the tables behind a SQLite URI, and makes them when the database
@@ -79,6 +81,11 @@ func Open(dsn string, options Options) (*Catalog, error) {
 func (c *Catalog) prepare() error {
 	var version, tables int64
 	err := c.Read(context.Background(), Live, func(v *View) (err error) {
+		live, err := v.isLive()
+		if err != nil {
+			return err
+		}
+		c.live.Store(live)
 		version, tables, err = schemaOf(v.conn)
 		last, unknown := v.LastRevision()
 		if !c.options.ReadOnly && (unknown == nil || tables == 0) { // all later commits are this catalog's
@@ -154,6 +161,9 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	// Otherwise the planner looks at bound values, and compiles a statement again whenever one is
 	// 0 or 1: at every look-up in the root.
 	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_QPSG, true); err != nil {
+		return nil, errors.Join(translate(err), sq.Close())
+	}
+	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_TRIGGER, false); err != nil { // see live.go
 		return nil, errors.Join(translate(err), sq.Close())
 	}
 	made := &conn{sq: sq, stmts: make(map[string]*sqlite3.Stmt), packer: c.packer, damage: c.options.Damage, placed: c.options.Placed}
@@ -239,7 +249,7 @@ func (c *Catalog) Write(ctx context.Context, fn func(*Tx) error) error {
 // version 1 are raised only along with a change.
 func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	c.digests.refill(conn)
-	t := &Tx{View: View{conn, Live}, digests: &c.digests}
+	t := &Tx{View: View{conn, Live}, digests: &c.digests, live: &c.live}
 	if err := t.beginTotals(); err != nil {
 		return err
 	}

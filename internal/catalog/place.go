@@ -117,7 +117,7 @@ func (t *Tx) MakeWhole() error {
 	if err := t.conn.exec(`DELETE FROM setting WHERE name = ?`, []byte(SettingKeep)); err != nil {
 		return err
 	}
-	if err := t.conn.execAll(`DROP TABLE place`); err != nil {
+	if err := cmp.Or(t.conn.execAll(`DROP TABLE place`), t.endLive()); err != nil {
 		return err
 	}
 	if version, err := t.version(); err != nil || version != partialVersion {

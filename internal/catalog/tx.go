@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"cmp"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/digest"
 )
@@ -10,7 +11,8 @@ import (
 // and is valid only within the call that received it.
 type Tx struct {
 	View
-	tables int64 // their version, zero while not looked up
+	live   *atomic.Bool // the catalog's
+	tables int64        // their version, zero while not looked up
 	// raisedFrom and raisedTo are the versions before and after this Tx, if it raised them.
 	raisedFrom, raisedTo int64
 	// last is the newest transaction, or an id after it; zero while that is not known.

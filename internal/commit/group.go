@@ -118,7 +118,7 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 			r.revision, r.err = 0, nil
 			p := &Plan{tx: tx, next: next}
 			bytes, changes := tx.AddedBytes(), tx.Changes()
-			if err := p.run(&r.Write); err != nil {
+			if err := q.plan(p, &r.Write); err != nil {
 				if !tree.Refused(err) || tx.Changes() != changes { // only a rollback takes back what it wrote
 					return err
 				}

@@ -2,6 +2,7 @@ package commit
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -23,6 +24,7 @@ type Proposal struct {
 	Chunks      bool      // see Write
 	Local       bool
 	Frees       bool
+	At          catalog.Position // before it; only in a live file
 }
 
 // IsIn reports whether the log has a transaction with the id, time and facts of a proposal that has a
@@ -87,6 +89,9 @@ func (q *Queue) propose(r *request) (*Proposal, error) {
 	proposal := &Proposal{Chunks: r.Chunks, Local: r.Local, Frees: r.Frees}
 	return proposal, q.catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
 		last, err := v.LastRevision()
+		if err == nil && q.catalog.IsLive() {
+			proposal.At, err = v.Position()
+		}
 		if err != nil {
 			return err
 		}
@@ -109,6 +114,12 @@ func (p *Plan) Adopt(proposal *Proposal) error {
 	}
 	if proposal.First != p.next {
 		return ErrLate
+	}
+	if p.tx.IsLive() { // another machine's forget takes no id
+		at, err := p.tx.Position()
+		if err != nil || at.Forgets != proposal.At.Forgets {
+			return cmp.Or(err, ErrLate)
+		}
 	}
 	p.next, p.facts, p.time = proposal.Next, proposal.Facts, proposal.Time
 	return nil

@@ -42,6 +42,7 @@ type Queue struct {
 	// upstream decides about commits, when there is one; only the committing
 	// goroutine uses it.
 	upstream Upstream
+	attached atomic.Bool // there is one
 	// ahead has the writes that go before the next group, for the same goroutine.
 	ahead []aheadWrite
 	// holder commits in place of this queue; nil unless it is a guest's.
@@ -70,6 +71,8 @@ type Write struct {
 	// Frees says that the write is a step towards free space, such as a removal. On a full disk it
 	// gets the room that is kept for that; see [Queue.WithRoom].
 	Frees bool
+	// Pulled says that the rows which Plan adds are the bucket's.
+	Pulled bool
 }
 
 // request is a write in the queue, and what became of it.

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/status"
 )
 
 // ApplyFunc commits one plan of what others wrote upstream, in a transaction of its own.
@@ -29,6 +30,9 @@ type Upstream interface {
 	// have their turns, too, and more writes can share a group. apply is as in Follow.
 	// Turn affects only timing, not correctness.
 	Turn(apply ApplyFunc)
+	// Reserve is called when a [Turn] begins. It follows, and asks other writers to wait for the
+	// turn's commit. It too affects only timing.
+	Reserve(apply ApplyFunc)
 	// NotTaken returns the error for writes that were not appended because other
 	// writers got there first and Follow failed.
 	NotTaken(err error) error
@@ -64,13 +68,60 @@ func (e *UpstreamError) Error() string { return e.Err.Error() }
 func (e *UpstreamError) Unwrap() error { return e.Err }
 
 // Attach makes commits go to an upstream from now on. The tables must be in sync with
-// it.
+// it. Nil ends that.
 func (q *Queue) Attach(ctx context.Context, u Upstream) error {
-	return q.alone(ctx, func() error { q.upstream = u; return nil })
+	return q.alone(ctx, func() error {
+		q.upstream = u
+		q.attached.Store(u != nil)
+		return nil
+	})
 }
 
 // Follow fetches the upstream's new commits. It returns ErrHeld while writes are held.
 func (q *Queue) Follow(ctx context.Context) error { return q.alone(ctx, q.follow) }
+
+// Reserve calls that of the upstream, if there is one.
+func (q *Queue) Reserve(ctx context.Context) {
+	if !q.HasUpstream() {
+		return
+	}
+	_ = q.alone(ctx, func() error { // the turn's commit reports a failure
+		if q.upstream != nil {
+			q.upstream.Reserve(q.applyOthers)
+		}
+		return nil
+	})
+}
+
+// NoHolder returns the error of a write to a live file that cannot reach the bucket through its holder.
+func NoHolder() error {
+	return &status.Error{
+		Status: status.Unavailable, Code: status.CodeNoHolder,
+		Message: "nothing was written: only stardust replicate --live can write to this file, and that does not run or has not reached its bucket",
+	}
+}
+
+// plan runs a write's plan. Without an upstream, a live file takes only what concerns no other machine.
+func (q *Queue) plan(p *Plan, w *Write) error {
+	if q.upstream != nil || w.Pulled || !q.catalog.IsLive() {
+		return p.run(w)
+	}
+	if !w.Local {
+		return NoHolder()
+	}
+	before, err := p.tx.Position()
+	if err != nil {
+		return err
+	}
+	if err := p.run(w); err != nil {
+		return err
+	}
+	after, err := p.tx.Position()
+	if err == nil && (after != before || len(p.facts) > 0) {
+		return NoHolder()
+	}
+	return err
+}
 
 // Aside commits a change that is local to this file, such as a chunk's offset. It is in
 // no transaction, and the upstream has no part in it. If chunks is set, appended chunks
@@ -155,8 +206,8 @@ func (q *Queue) apply(group []*request) error {
 	return WithRetry(q.upstream, write, q.applyOthers)
 }
 
-// HasUpstream reports whether commits go to an upstream. Only a plan may call it.
-func (q *Queue) HasUpstream() bool { return q.upstream != nil }
+// HasUpstream reports whether commits go to an upstream.
+func (q *Queue) HasUpstream() bool { return q.attached.Load() }
 
 // aheadWrite is a write that nobody waits for.
 type aheadWrite struct {
@@ -221,10 +272,4 @@ func (q *Queue) appendUpstream(tx *catalog.Tx, before catalog.Position, judged b
 		return false, &UpstreamError{Err: err}
 	}
 	return after != before, nil
-}
-
-// Attached reports whether commits go to an upstream.
-func (q *Queue) Attached(ctx context.Context) (attached bool, err error) {
-	_, err = q.commit(&request{ctx: ctx, always: true, alone: func() error { attached = q.upstream != nil; return nil }})
-	return attached, err
 }

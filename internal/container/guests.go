@@ -208,6 +208,19 @@ func (c *Container) Proved(challenge []byte) bool {
 	return found
 }
 
+// ProveReading is Prove for a process that may only read the file.
+func (c *Container) ProveReading(challenge []byte) (end func(), err error) {
+	at := c.proofByte(challenge)
+	return func() { c.locks.Release(at) }, c.locks.Set(at, false)
+}
+
+// ProvedReading is Proved for such a process. A lock of more than one byte may be a guess.
+func (c *Container) ProvedReading(challenge []byte) bool {
+	at := c.proofByte(challenge)
+	locked, found, err := c.locks.Conflict(system.Range{First: at - 1, Last: at + 1}, true)
+	return err == nil && found && locked == system.Range{First: at, Last: at}
+}
+
 func (c *Container) proofByte(challenge []byte) int64 {
 	var key []byte
 	if c.keys != nil {

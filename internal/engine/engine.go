@@ -43,8 +43,9 @@ type Engine struct {
 	options  Options
 	checking chan struct{} // holds a token while a check is under way
 
-	guest       *guest  // nil unless another process holds the file
-	predecessor *Engine // nil unless it has taken over from a guest of this process, and shares the next two with that
+	guest       *guest       // nil unless another process holds the file
+	content     *heldContent // nil unless the file is live, and open for reading
+	predecessor *Engine      // nil unless it has taken over from a guest of this process, and shares the next two with that
 	inUse       *inUse
 	needs       *needs
 	forgets     atomic.Int64 // counts the commits of forgets
@@ -71,6 +72,10 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		Pace: Pace{StepRows: stepRows}, options: o, checking: make(chan struct{}, 1), inUse: new(inUse), needs: new(needs),
 	}
 	e.Payloads.SetPins(func(row int64, change int) { c.CountPin(container.PinOpen, row, change) })
+	if o.ReadOnly && tables.IsLive() {
+		e.content = newHeldContent(c)
+		e.Payloads.SetUpstream(e.content)
+	}
 	if err := e.start(context.Background()); err != nil {
 		return nil, errors.Join(err, e.Close())
 	}
@@ -123,6 +128,9 @@ func (e *Engine) Close() error {
 	}
 	if e.guest != nil {
 		e.guest.link.close()
+	}
+	if e.content != nil {
+		e.content.link.close()
 	}
 	e.stopListing()
 	e.Heap.Close() // it may be reading the tables

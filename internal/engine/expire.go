@@ -41,12 +41,7 @@ type Expiry struct {
 // Expire is a forget by the stored rules that nobody watches, and a quick compaction if that freed
 // anything. Of the options it takes Zone, Grace, Patient and Unnamed. The result is valid after an error too.
 func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (x Expiry, err error) {
-	live := false // a holder with an upstream has no guests
-	if e.guest == nil {
-		if live, err = e.Queue.Attached(ctx); err != nil {
-			return x, err
-		}
-	}
+	live := e.Catalog.IsLive() || e.Queue.HasUpstream()
 	o.Unnamed = o.Unnamed && !live // other writers' uploads may be waiting for their names
 	o.Stored, o.unattended = true, true
 	err = x.forget(ctx, e, o)

@@ -196,11 +196,7 @@ type stepper struct {
 
 func (s *stepper) run(ctx context.Context) error {
 	e := s.engine
-	live, err := e.Queue.Attached(ctx)
-	if err != nil {
-		return err
-	}
-	err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error { return s.plan(v, live) })
+	err := e.Catalog.Read(ctx, catalog.Live, s.plan)
 	if err != nil {
 		return err
 	}
@@ -224,7 +220,7 @@ func (s *stepper) run(ctx context.Context) error {
 }
 
 // plan finds the rows. It spares no payload, since each step asks what is in use by then.
-func (s *stepper) plan(v *catalog.View, live bool) error {
+func (s *stepper) plan(v *catalog.View) error {
 	e, d := s.engine, s.decision
 	mark, err := v.ForgetMark()
 	if err != nil {
@@ -260,7 +256,7 @@ func (s *stepper) plan(v *catalog.View, live bool) error {
 	}
 	rows := e.Pace.StepRows
 	// In a bucket, one batch can be undone as one. In a partial file, each commit writes all places anew.
-	if live || partial {
+	if e.Queue.HasUpstream() || partial {
 		rows = math.MaxInt
 	}
 	s.steps, err = v.Plan(gone, rows, func(revision int64) bool {

@@ -37,11 +37,15 @@ type guest struct {
 
 // Join lets a read-only engine write through the process that holds its file, if that admits a rank. If either of
 // the two has Options.Shared, find is called when that process has ended; it must return once the engine is to be
-// closed. Call Join before anything else. Its errors wrap holder.ErrNoHolder.
+// closed. Call Join before anything else. Its errors wrap holder.ErrNoHolder. With Shared, it joins a
+// live file even if that has no holder.
 func (e *Engine) Join(ctx context.Context, rank container.Rank, find FindHolder) error {
 	g := &guest{engine: e, sending: make(chan struct{}, guestChunks)}
 	g.link.dial = g.dial
 	first, err := g.dial(ctx, rank)
+	if err != nil && e.options.Shared && e.Catalog.IsLive() {
+		first, err = noPeer(), nil
+	}
 	if err != nil {
 		return err
 	}
@@ -61,7 +65,7 @@ func (e *Engine) Join(ctx context.Context, rank container.Rank, find FindHolder)
 // dial connects to the present holder, and greets it.
 func (g *guest) dial(ctx context.Context, rank container.Rank) (*peer, error) {
 	e := g.engine
-	conn, err := holder.Dial[message](ctx, e.Container, rank, messageVersion)
+	conn, err := holder.Dial[message](ctx, e.Container, rank, e.version())
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +199,7 @@ func (g *guest) takeTurn(ctx context.Context, to *peer, request *message, write 
 	call.Send(&message{Op: opTurn, Write: write})
 	m, err = receive(ctx, call)
 	switch {
-	case g.link.lost(err):
+	case g.canLookUp(err):
 		return g.outcome(ctx, proposal, stamped)
 	case err != nil:
 		return 0, ofSentWrite(err)

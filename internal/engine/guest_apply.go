@@ -38,14 +38,15 @@ func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err erro
 			m.Change.Drafts = append(m.Change.Drafts, editDraft{i, d.Number()})
 		}
 	}
-	if g.copies != nil {
+	receipted := g.copies != nil && !g.engine.Catalog.IsLive()
+	if receipted {
 		m.Change.Receipt = g.receipts.take()
 	}
 	err = g.link.use(ctx, func(to *peer) (err error) {
 		r, err = g.applyAt(ctx, to, m)
 		return err
 	})
-	if g.copies != nil && !isUnknown(err) {
+	if receipted && !isUnknown(err) {
 		g.receipts.giveBack(m.Change.Receipt)
 	}
 	return r, err
@@ -71,7 +72,7 @@ func (g *guest) applyAt(ctx context.Context, to *peer, m *message) (commit.Resul
 	if err == nil {
 		return *answer.Result, nil
 	}
-	if !g.link.lost(err) {
+	if !g.canLookUp(err) {
 		return commit.Result{}, ofSentWrite(err)
 	}
 	if _, err := g.link.connect(ctx); err != nil {

@@ -58,6 +58,9 @@ type search struct {
 // lost reports whether an error says that the holder has ended, and another may follow.
 func (l *link) lost(err error) bool { return l.find != nil && errors.Is(err, holder.ErrEnded) }
 
+// canLookUp reports whether a write has lost its holder, and the file will show what became of it.
+func (g *guest) canLookUp(err error) bool { return g.link.lost(err) && !g.engine.Catalog.IsLive() }
+
 // Orphaned reports whether the engine is a guest that can write no more, because it ends with its holder.
 func (e *Engine) Orphaned() bool {
 	if e.guest == nil || e.guest.link.find != nil {
@@ -150,7 +153,9 @@ func (l *link) tell(m *message) {
 	l.mu.Lock()
 	to := l.holder
 	l.mu.Unlock()
-	to.Tell(m)
+	if !to.Ended() {
+		to.Tell(m)
+	}
 }
 
 // ask makes a call that may be repeated, and that only holders know which take edits.

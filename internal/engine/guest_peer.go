@@ -23,6 +23,9 @@ type peer struct {
 	hello *message // its answer
 }
 
+// noPeer returns a connection that has ended.
+func noPeer() *peer { return &peer{holder.Ended[message](), new(message)} }
+
 // call begins a call, which the caller closes. After an error nothing was sent.
 func (p *peer) call(ctx context.Context, m *message) (*holder.Call[message], error) {
 	call, err := p.Call(ctx, m)

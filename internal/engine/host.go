@@ -21,7 +21,11 @@ import (
 // AcceptGuests writes for other processes, from a rank on, until the server is shut down. That must be
 // before the engine is closed. explain gives an error its status.
 func (e *Engine) AcceptGuests(admits container.Rank, explain func(error) error) (*holder.Server, error) {
-	return holder.Listen(e.Container, admits, messageVersion, func(excuse func()) (holder.Handler[message], func()) {
+	var readers holder.Handler[message]
+	if e.Catalog.IsLive() {
+		readers = (&visit{engine: e, explain: explain}).fetch
+	}
+	return holder.Listen(e.Container, admits, e.version(), readers, func(excuse func()) (holder.Handler[message], func()) {
 		v := &visit{engine: e, explain: explain, excuse: excuse, served: e.Serve(), drafts: make(map[uint64]*guestDraft)}
 		return v.handle, v.end
 	})

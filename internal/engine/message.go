@@ -39,6 +39,9 @@ const (
 	// opForget has Decision, and is answered with Forgot. Only a holder that says TakesDecisions knows it.
 	opForget
 	opAlive // sent within an opTurn that has NewTurn
+	// The readers of a live file send these, with Chunks, on a connection of their own.
+	opFetch  // answered with Data
+	opExpect // not answered
 )
 
 // message is what a guest and its holder send each other.
@@ -48,6 +51,7 @@ type message struct {
 	Digest     digest.Digest
 	Data       []byte
 	Outline    *payload.Outline
+	Chunks     []catalog.ChunkRef
 	Number     int64
 	Quick      bool
 	Unattended bool

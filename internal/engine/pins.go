@@ -167,7 +167,7 @@ func (e *Engine) pins(v *catalog.View, now time.Time, detaching *detaching) ([]r
 		return nil, err
 	}
 	for _, b := range bookmarks {
-		if !detaching.takes(b) {
+		if !detaching.takes(b) && !e.Catalog.IsLive() { // a live file never has commits to replay
 			pins = append(pins, retain.Pin{First: b.Revision, Last: b.Revision, Reason: reasonShared})
 		}
 	}

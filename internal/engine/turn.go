@@ -46,8 +46,8 @@ func (e *Engine) TakeTurn(ctx context.Context, patience time.Duration) (Turn, er
 // ownTurn takes a turn in this engine's queue.
 func (e *Engine) ownTurn(ctx context.Context, patience time.Duration) (*commit.Turn, error) {
 	t, err := e.Queue.TakeTurn(ctx, patience)
-	if err == nil && patience == 0 {
-		_ = e.Queue.Follow(ctx) // it runs once, so it reads an upstream's latest state; the commit reports a failure
+	if err == nil {
+		e.Queue.Reserve(ctx)
 	}
 	return t, err
 }

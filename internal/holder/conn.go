@@ -62,6 +62,14 @@ func newConn[M any](conn net.Conn) *Conn[M] {
 	return c
 }
 
+// Ended returns a connection that has ended.
+func Ended[M any]() *Conn[M] {
+	conn, _ := net.Pipe()
+	c := newConn[M](conn)
+	close(c.ended)
+	return c
+}
+
 // Close ends all calls.
 func (c *Conn[M]) Close() {
 	_ = c.conn.Close() // what is unsent gets no answer any more

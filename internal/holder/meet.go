@@ -25,6 +25,8 @@ type File interface {
 	Announced(rank container.Rank) (address int64, admits container.Rank, found bool)
 	Prove(challenge []byte) (end func(), err error)
 	Proved(challenge []byte) bool
+	ProveReading(challenge []byte) (end func(), err error)
+	ProvedReading(challenge []byte) bool
 	SocketPath() string
 	AskForSocket() (end func(), err error)
 	SocketAsked() bool
@@ -58,6 +60,7 @@ type meeting struct {
 const (
 	asGuest  = "guest"
 	asHolder = "holder"
+	asReader = "reader" // may read the file, and has its key
 )
 
 // limit ends the connection unless stop is called in time.
@@ -66,33 +69,40 @@ func (m meeting) limit() (stop func() bool) {
 }
 
 // enter is the guest's side.
-func (m meeting) enter() error {
-	if err := m.answer(asGuest); err != nil {
+func (m meeting) enter(role string) error {
+	if err := m.answer(role); err != nil {
 		return err
 	}
-	return m.ask(asHolder)
+	_, err := m.ask(asHolder)
+	return err
 }
 
 func (m meeting) challenge(role string, nonce [16]byte) []byte {
 	return fmt.Appendf(nil, "%s %d %x %x", role, m.version, m.address, nonce)
 }
 
-// ask has the other side prove itself.
-func (m meeting) ask(role string) error {
+// ask has the other side prove itself, and returns the first of some roles that it has.
+func (m meeting) ask(roles ...string) (string, error) {
 	defer m.limit()()
 	var nonce [16]byte
 	_, _ = rand.Read(nonce[:]) // it never fails
 	if _, err := m.conn.Write(nonce[:]); err != nil {
-		return err
+		return "", err
 	}
 	if _, err := io.ReadFull(m.conn, make([]byte, 1)); err != nil {
-		return err
+		return "", err
 	}
-	if !m.file.Proved(m.challenge(role, nonce)) {
-		return fmt.Errorf("the %s gave no proof", role)
+	for _, role := range roles {
+		proved := m.file.Proved
+		if role == asReader {
+			proved = m.file.ProvedReading
+		}
+		if proved(m.challenge(role, nonce)) {
+			_, err := m.conn.Write([]byte{0})
+			return role, err
+		}
 	}
-	_, err := m.conn.Write([]byte{0})
-	return err
+	return "", fmt.Errorf("the %s gave no proof", roles[0])
 }
 
 // answer proves this side.
@@ -102,7 +112,11 @@ func (m meeting) answer(role string) error {
 	if _, err := io.ReadFull(m.conn, nonce[:]); err != nil {
 		return err
 	}
-	end, err := m.file.Prove(m.challenge(role, nonce))
+	prove := m.file.Prove
+	if role == asReader {
+		prove = m.file.ProveReading
+	}
+	end, err := prove(m.challenge(role, nonce))
 	if err != nil {
 		return err
 	}
@@ -117,6 +131,15 @@ func (m meeting) answer(role string) error {
 // Dial connects to the file's holder, if that admits a rank and has the same version of the messages.
 // Every error wraps ErrNoHolder.
 func Dial[M any](ctx context.Context, file File, rank container.Rank, version int) (*Conn[M], error) {
+	return dialAs[M](ctx, asGuest, file, rank, version)
+}
+
+// DialToRead is Dial for a process that need not be allowed to write the file.
+func DialToRead[M any](ctx context.Context, file File, version int) (*Conn[M], error) {
+	return dialAs[M](ctx, asReader, file, container.RankAny, version)
+}
+
+func dialAs[M any](ctx context.Context, role string, file File, rank container.Rank, version int) (*Conn[M], error) {
 	address, admits, found := file.Announced(rank)
 	if !found {
 		return nil, ErrNoHolder
@@ -127,7 +150,7 @@ func Dial[M any](ctx context.Context, file File, rank container.Rank, version in
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // the meeting reports it
 	defer stop()
-	if err := (meeting{conn, file, address, version}).enter(); err != nil {
+	if err := (meeting{conn, file, address, version}).enter(role); err != nil {
 		return nil, errors.Join(ErrNoHolder, err, conn.Close())
 	}
 	c := newConn[M](conn)

@@ -39,7 +39,7 @@ func TestBothSidesMustProveThemselves(t *testing.T) {
 		"another version": {writer, reader, 2, false},
 	} {
 		var welcomed atomic.Bool
-		server, err := Listen(c.holder, container.RankAny, 1, func(func()) (Handler[string], func()) {
+		server, err := Listen(c.holder, container.RankAny, 1, nil, func(func()) (Handler[string], func()) {
 			welcomed.Store(true)
 			return func(_ context.Context, call *Call[string], first *string) { call.Send(new(*first + "!")) }, func() {}
 		})

@@ -31,18 +31,24 @@ type Server struct {
 // last. After a call of excuse, [Server.Shutdown] does not wait for this guest.
 type Welcome[M any] func(excuse func()) (_ Handler[M], leave func())
 
-// Listen accepts the guests of a file that this process writes, from a rank on.
-func Listen[M any](file File, admits container.Rank, version int, welcome Welcome[M]) (*Server, error) {
+// Listen accepts the guests of a file that this process writes, from a rank on. readers, unless it is nil, answers
+// the calls of those who come by [DialToRead]. Shutdown does not wait for them.
+func Listen[M any](file File, admits container.Rank, version int, readers Handler[M], welcome Welcome[M]) (*Server, error) {
 	first, address, withdraw, err := listen(file, admits)
 	if err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	s := &Server{withdraw: withdraw, stop: stop}
+	roles := []string{asGuest}
+	if readers != nil {
+		roles = append(roles, asReader)
+	}
 	serve := func(conn net.Conn) {
 		m := meeting{conn, file, address, version}
 		// A stranger gets no proof, and cannot delay a shutdown.
-		if m.ask(asGuest) != nil || !s.arrive() {
+		role, err := m.ask(roles...)
+		if err != nil || !s.arrive() {
 			return
 		}
 		depart := sync.OnceFunc(s.depart)
@@ -50,7 +56,12 @@ func Listen[M any](file File, admits container.Rank, version int, welcome Welcom
 		if m.answer(asHolder) != nil {
 			return
 		}
-		handle, leave := welcome(depart)
+		handle, leave := readers, func() {}
+		if role == asReader {
+			depart()
+		} else {
+			handle, leave = welcome(depart)
+		}
 		defer leave()
 		c := newConn[M](conn)
 		defer c.Close()

@@ -80,6 +80,13 @@ func (s *Store) expect(ctx context.Context, at span) {
 	r.Expect(ctx, chunks)
 }
 
+// Expect passes another process's announcement on to the upstream.
+func (s *Store) Expect(ctx context.Context, chunks []catalog.ChunkRef) {
+	if r := s.upstream.Load(); r != nil {
+		r.Expect(ctx, chunks)
+	}
+}
+
 // Offer puts the verified bytes of a chunk into the cache, if there is unused room.
 func (s *Store) Offer(chunk int64, data []byte) {
 	b := s.memory.getAhead(int64(len(data)))

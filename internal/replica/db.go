@@ -30,6 +30,8 @@ type Parts struct {
 	Placed func() error
 	// Pushes is the file's list of the places that it was pushed to.
 	Pushes PushList
+	// Listen accepts guests until stop is called.
+	Listen func() (stop func(context.Context), err error)
 	// ReadOnly is the error of a write when Queue is nil.
 	ReadOnly error
 }

@@ -97,7 +97,7 @@ func (t *Draft) Apply(ctx context.Context, after, to Position, rows *Pages) erro
 		if t.commit != nil {
 			err = t.commit(plan)
 		} else {
-			_, err = q.Commit(ctx, commit.Write{Chunks: true, Local: true, Plan: plan})
+			_, err = q.Commit(ctx, commit.Write{Chunks: true, Local: true, Pulled: true, Plan: plan})
 		}
 		t.applied = err == nil
 		return err

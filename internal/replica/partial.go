@@ -30,6 +30,17 @@ func (d *DB) SetKeep(ctx context.Context, keep string) error {
 	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.MakePartial(keep) })
 }
 
+// MakeLive has a partial file refuse every commit that no upstream takes. MakeWhole ends that.
+func (d *DB) MakeLive(ctx context.Context) error {
+	return d.aside(ctx, false, (*catalog.Tx).MakeLive)
+}
+
+// IsLive reports whether it does.
+func (d *DB) IsLive() bool { return d.parts.Catalog.IsLive() }
+
+// AcceptGuests lets other processes write and fetch through the holder of a live file, until stop is called.
+func (d *DB) AcceptGuests() (stop func(context.Context), err error) { return d.parts.Listen() }
+
 // MakeWhole turns a partial file that lacks nothing into an ordinary one.
 func (d *DB) MakeWhole(ctx context.Context) error {
 	return d.aside(ctx, false, (*catalog.Tx).MakeWhole)

@@ -62,6 +62,7 @@ const (
 	CodeNotLocal    = "not_local"
 	CodeWritesHeld  = "writes_held"
 	CodeInUse       = "in_use"
+	CodeNoHolder    = "no_holder"
 
 	CodeEmptySource     = "empty_source"
 	CodeOtherHost       = "other_host"

@@ -51,7 +51,7 @@ const (
 	All   Keep = -1
 	Read  Keep = -2
 	Packs Keep = -3
-	// Unfilled is Read for a file that is soon to have all content.
+	// Unfilled is Read for a file that the next start of a service, unless that is live, gives all content.
 	Unfilled Keep = -4
 )
 

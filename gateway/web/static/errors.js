@@ -20,6 +20,7 @@ const sentences = {
   no_space: () => 'The server has no space left.',
   not_local: () => 'The content is in a bucket that cannot be reached now.',
   writes_held: () => 'The database takes no changes just now. Try again in a moment.',
+  no_holder: () => 'The database takes no changes just now. Try again in a moment.',
   busy: () => 'The server is busy. Try again in a moment.',
   out_of_memory: () => 'The server is busy. Try again in a moment.',
   not_found: name => `${name || 'It'} is not there. It may have been moved or deleted.`,

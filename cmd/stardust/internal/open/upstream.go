@@ -152,6 +152,9 @@ func (o *Opener) noReplica(file string) error {
 // contacted until then, or until something is to be evicted.
 func (o *Opener) fetchFor(ctx context.Context, db *Database) error {
 	url := o.Upstream
+	if db.Replica().IsLive() && container.AcceptsGuests(db.File, container.RankAny) {
+		return nil // its holder fetches
+	}
 	if url == "" {
 		keep, err := bucketdb.Kept(ctx, db.DB)
 		if err != nil || keep == bucketdb.KeepAll {

@@ -1,0 +1,316 @@
+package bucketdb
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// liveMachine is a deployment with Live, whose workers the test opens.
+type liveMachine struct {
+	*deployment
+	end func() error
+}
+
+func newLiveMachine(t *testing.T, store objectstore.Store) *liveMachine {
+	need.NotOnWindows(t, need.NoGuests)
+	m := &liveMachine{deployment: newDeployment(t, store)}
+	m.options.Live, m.options.Follow.Every = true, 5*time.Millisecond
+	return m
+}
+
+// hold returns once the service could start. That runs until end is called, or it is stopped.
+func (m *liveMachine) hold() *liveMachine {
+	m.t.Helper()
+	connect := func(context.Context, *stardust.DB, bool) (objectstore.Store, func() error, error) {
+		return m.store, func() error { return nil }, nil
+	}
+	ctx, stop := context.WithCancel(m.t.Context())
+	up, ended := make(chan struct{}), make(chan error, 1)
+	go func() {
+		ended <- Replicate(ctx, m.path, connect, func(ctx context.Context) error {
+			close(up)
+			<-ctx.Done()
+			return nil
+		}, &m.options)
+	}()
+	end := sync.OnceValue(func() error {
+		stop()
+		return <-ended
+	})
+	select {
+	case <-up:
+	case err := <-ended:
+		m.t.Fatal(err)
+	}
+	m.end = end
+	m.t.Cleanup(func() { _ = end() })
+	return m
+}
+
+func (m *liveMachine) open(options stardust.Options) *stardust.DB {
+	m.t.Helper()
+	db, _, err := stardust.OpenTree(m.path, &options)
+	kit.Must(m.t, err)
+	m.t.Cleanup(func() { _ = db.Close() })
+	return db
+}
+
+func (m *liveMachine) worker() *stardust.DB {
+	m.t.Helper()
+	return m.open(stardust.Options{Shared: true, LockTimeout: 100 * time.Millisecond})
+}
+
+func write(db *stardust.DB, name string) error {
+	_, err := db.Tree().WriteFile(name, []byte(name), nil)
+	return err
+}
+
+func awaitFile(t *testing.T, db *stardust.DB, name string) {
+	t.Helper()
+	kit.Eventually(t, name, func() bool {
+		_, err := db.Tree().Stat(name)
+		return err == nil
+	})
+}
+
+func TestALiveServiceStartsWithoutContentAndItsHolderFetches(t *testing.T) {
+	store, large := newStore(), noise.Bytes(1, 9<<20)
+	first := newLiveMachine(t, store).hold().worker()
+	put(t, first, "large", large)
+	put(t, first, "other", large[:1<<20])
+	if got := content(t, mustClone(t, store), "large"); !bytes.Equal(got, large) {
+		t.Error("a write has returned, and is not in the bucket")
+	}
+	billed := newBill(store)
+	next := newLiveMachine(t, billed).hold()
+	if items, _ := billed.settle(); items["get packs"] > 0 {
+		t.Errorf("the start has read content: %v", items)
+	}
+	kit.Must(t, os.Chmod(next.path, 0o444))
+	if got := content(t, next.open(stardust.Options{ReadOnly: true}), "other"); !bytes.Equal(got, large[:1<<20]) {
+		t.Error("a process that may not write got other bytes")
+	}
+	kit.Must(t, os.Chmod(next.path, 0o644))
+	if got := content(t, next.worker(), "large"); !bytes.Equal(got, large) {
+		t.Error("a worker got other bytes")
+	}
+}
+
+func TestAWorkerNeverTakesOverALiveFile(t *testing.T) {
+	store := newStore()
+	put(t, newLiveMachine(t, store).hold().worker(), "far", noise.Bytes(1, 1<<20))
+	m := newLiveMachine(t, store).hold()
+	policy := &stardust.ForgetOptions{KeepLast: 100}
+	outliving := m.worker()
+	kit.Must(t, write(outliving, "near"), outliving.SetRetention(t.Context(), policy), m.end())
+	early, alone := m.worker(), m.open(stardust.Options{})
+	for name, db := range map[string]*stardust.DB{"outliving": outliving, "early": early, "not shared": alone} {
+		mustHaveCode(t, name+" write", write(db, "lost"), stardust.CodeNoHolder)
+		_, err := db.Tree().Publish(bytes.NewReader([]byte("lost")))
+		mustHaveCode(t, name+" upload", err, stardust.CodeNoHolder)
+		mustHaveCode(t, name+" removal", db.Tree().Delete("unseen", &stardust.DeleteOptions{IfExists: true}), stardust.CodeNoHolder)
+		_, err = db.Erase(t.Context(), "near", nil)
+		mustHaveCode(t, name+" erase", err, stardust.CodeNoHolder)
+		_, err = db.Tree().ReadFile("far")
+		mustHaveCode(t, name+" read", err, stardust.CodeNotLocal)
+		if got := content(t, db, "near"); string(got) != "near" {
+			t.Errorf("%s reads %q", name, got)
+		}
+		kit.Must(t, db.SetRetention(t.Context(), policy))
+	}
+	kit.Must(t, alone.Close())
+	m.hold()
+	kit.Must(t, write(outliving, "outliving"), write(early, "early"))
+	content(t, early, "far")
+	newDeployment(t, store).mustServe("near", "outliving", "early")
+}
+
+func TestAWriteWhoseLiveHolderEndsIsNotSentAgain(t *testing.T) {
+	var armed atomic.Bool
+	reached, proceed := make(chan struct{}), make(chan struct{})
+	store := newStore()
+	m := newLiveMachine(t, beforeEachCall(store, func(op string, _ objectstore.Path) error {
+		if op == "put" && armed.Swap(false) {
+			close(reached)
+			<-proceed
+		}
+		return nil
+	})).hold()
+	db := m.worker()
+	kit.Must(t, write(db, "first"))
+	armed.Store(true)
+	var work sync.WaitGroup
+	work.Go(func() {
+		<-reached
+		kit.Must(t, m.end())
+	})
+	mustHaveCode(t, "the write", write(db, "unknown"), CodeUnknownOutcome)
+	close(proceed)
+	work.Wait()
+	newDeployment(t, store).mustServe("first", "unknown")
+}
+
+func TestALiveServiceStartsInAnOutageAndWritesAfterIt(t *testing.T) {
+	store := newStore()
+	var down atomic.Bool
+	m := newLiveMachine(t, beforeEachCall(store, func(string, objectstore.Path) error {
+		if down.Load() {
+			return errors.New("no route")
+		}
+		return nil
+	})).hold()
+	db := m.worker()
+	kit.Must(t, write(db, "before"))
+	down.Store(true)
+	if err := write(db, "during"); !errors.Is(err, stardust.StatusIO) {
+		t.Errorf("a write in an outage: %v", err)
+	}
+	kit.Must(t, m.end(), write(newLiveMachine(t, store).hold().worker(), "elsewhere"))
+	if m.hold().start.Offline == nil {
+		t.Errorf("it started as %+v", m.start)
+	}
+	mustHaveCode(t, "a write", write(db, "lost"), stardust.CodeNoHolder)
+	content(t, m.worker(), "before")
+	down.Store(false)
+	awaitFile(t, db, "elsewhere")
+	kit.Eventually(t, "a write", func() bool { return write(db, "after") == nil })
+	newDeployment(t, store).mustServe("before", "elsewhere", "after")
+}
+
+func TestALiveServiceWritesNothingToABucketThatWentBack(t *testing.T) {
+	store := newStore()
+	m := newLiveMachine(t, store)
+	var told atomic.Bool
+	m.options.Follow.Problem = func(err error) { told.Store(errors.Is(err, ErrDamaged)) }
+	db := m.hold().worker()
+	kit.Must(t, write(db, "old"))
+	restore := backUp(t, store)
+	kit.Must(t, write(db, "a"), write(db, "b"))
+	restore()
+	kit.Eventually(t, "a warning", told.Load)
+	mustHaveCode(t, "a write", write(db, "c"), CodeNotWritten)
+	if err := m.end(); !errors.Is(err, ErrNotPushed) {
+		t.Errorf("it ended with %v", err)
+	}
+	m.hold()
+	newDeployment(t, store).mustServe("old", "a", "b")
+}
+
+func TestAFileChangesBetweenPlainAndLive(t *testing.T) {
+	store := newStore()
+	m := newLiveMachine(t, store)
+	m.options.Live = false
+	m.write("pushed")
+	unpushed := openDB(t, m.path)
+	kit.Must(t, write(unpushed, "unpushed"), unpushed.Close())
+	m.options.Live = true
+	db := m.hold().worker()
+	put(t, newLiveMachine(t, store).hold().worker(), "large", noise.Bytes(1, 1<<20))
+	kit.Must(t, write(db, "live"), db.Close(), m.end())
+	m.options.Live = false
+	m.write("plain")
+	mustEqual(t, mustClone(t, store), openDB(t, m.path))
+	newDeployment(t, store).mustServe("pushed", "unpushed", "live", "plain")
+}
+
+func increment(b *stardust.Batch) error {
+	text, err := b.ReadFile("counter")
+	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
+		return err
+	}
+	n, _ := strconv.Atoi(string(text))
+	return b.WriteFile("counter", []byte(strconv.Itoa(n+1)), nil)
+}
+
+func TestATransactionGetsThroughBesideMachinesThatNeverPause(t *testing.T) {
+	store := delayed(newStore(), func() time.Duration { return 2 * time.Millisecond })
+	ctx, stop := context.WithCancel(t.Context())
+	var busy sync.WaitGroup
+	var counted atomic.Int64
+	for range 2 {
+		db := newLiveMachine(t, store).hold().worker()
+		busy.Go(func() {
+			for ctx.Err() == nil {
+				if _, err := db.Tree().Atomically(increment); err != nil {
+					t.Error(err)
+					return
+				}
+				counted.Add(1)
+			}
+		})
+	}
+	db := newLiveMachine(t, store).hold().worker()
+	const slow = 10
+	for range slow {
+		_, err := db.Tree().Atomically(func(b *stardust.Batch) error {
+			defer wait(30 * time.Millisecond)
+			return increment(b)
+		})
+		if err != nil {
+			t.Error(err)
+			break
+		}
+	}
+	stop()
+	busy.Wait()
+	if got, want := string(content(t, mustClone(t, store), "counter")), fmt.Sprint(counted.Load()+slow); got != want {
+		t.Errorf("the counter is %s, want %s", got, want)
+	}
+}
+
+func TestPolicyEraseAndGCWorkOnSeveralLiveMachines(t *testing.T) {
+	store, secret := newStore(), noise.Bytes(1, 200<<10)
+	var machines []*liveMachine
+	var workers []*stardust.DB
+	for range 2 {
+		m := newLiveMachine(t, store)
+		m.options.GCEvery, m.options.GC = 20*time.Millisecond, &GCOptions{Grace: -1, KeepTombstones: -1}
+		db := m.hold().open(stardust.Options{Shared: true, Maintain: true})
+		kit.Must(t, db.SetRetention(t.Context(), &stardust.ForgetOptions{KeepWithin: time.Millisecond}))
+		put(t, db, "webcam", noise.Bytes(2, 100<<10))
+		machines, workers = append(machines, m), append(workers, db)
+	}
+	put(t, workers[0], "secret", secret)
+	awaitFile(t, workers[1], "secret")
+	content(t, workers[1], "secret")
+	var work sync.WaitGroup
+	for i, db := range workers {
+		work.Go(func() {
+			for n := range 10 {
+				_, err := db.Tree().WriteFile("webcam", noise.Bytes(uint64(10+10*i+n), 100<<10), nil)
+				if err = errors.Join(err, write(db, fmt.Sprint(i, "-", n))); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	_, err := workers[0].Erase(t.Context(), "secret", nil)
+	work.Wait()
+	kit.Must(t, err)
+	kit.Eventually(t, "a bucket with one picture", func() bool {
+		return bytesIn(t, store, "packs/") < 150<<10
+	})
+	for _, m := range machines {
+		kit.Eventually(t, "a file without the secret", func() bool {
+			file, err := os.ReadFile(m.path)
+			return err == nil && !bytes.Contains(file, secret[:64])
+		})
+		kit.Must(t, m.end())
+	}
+	mustBeSound(t, store)
+	newDeployment(t, store).mustServe("0-0", "0-9", "1-0", "1-9")
+}
