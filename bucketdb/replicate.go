@@ -43,7 +43,7 @@ type ReplicateOptions struct {
 	// file stays only if a conflict is LeftOut.
 	Replayed func(*ReplayReport)
 	// GCEvery is the pause between two runs of [GC]; zero means that none runs. The first follows the
-	// first push, so that a service which restarts often has them too.
+	// first push, so that a service which restarts often has them too. With Live it comes within a minute.
 	GCEvery time.Duration
 	// GC has the options of those runs, which always Merge.
 	GC *GCOptions
@@ -129,7 +129,7 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 	f.push = func(ctx context.Context, options *PushOptions) (*Report, error) {
 		report, err := r.push(ctx, db, options, following.Err() != nil)
 		if err == nil && r.options.GCEvery > 0 {
-			collecting.Do(func() { work.Go(func() { r.collect(following, db) }) })
+			collecting.Do(func() { work.Go(func() { r.collect(following, db, 0) }) })
 		}
 		return report, err
 	}
@@ -199,11 +199,11 @@ func (r *replication) dropStore() {
 	}
 }
 
-// collect runs GC now and then, until ctx ends.
-func (r *replication) collect(ctx context.Context, db *stardust.DB) {
+// collect runs GC after a first pause and then at intervals, until ctx ends.
+func (r *replication) collect(ctx context.Context, db *stardust.DB, first time.Duration) {
 	options := *cmp.Or(r.options.GC, new(GCOptions))
 	options.Merge = true
-	for pause := time.Duration(0); clock.Sleep(ctx, pause) == nil; pause = r.options.GCEvery {
+	for pause := first; clock.Sleep(ctx, pause) == nil; pause = r.options.GCEvery {
 		r.awaitPush()
 		report := new(GCReport)
 		err := r.inStore(ctx, db, false, func(store objectstore.Store) (err error) {

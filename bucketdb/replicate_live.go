@@ -24,6 +24,8 @@ import (
 const (
 	// liveTimeout is how long a call waits for a bucket that does not answer. Web servers end a worker after 30 seconds.
 	liveTimeout = 10 * time.Second
+	// liveFirstGC leaves the line to the first reads of a new machine.
+	liveFirstGC = time.Minute
 	// liveLockTimeout outlasts the guests that open the file for a moment, to see whether it is live.
 	liveLockTimeout = 5 * time.Second
 )
@@ -131,7 +133,7 @@ func (h *liveHolder) attachAndCollect(ctx context.Context) error {
 		}
 	}
 	if h.options.GCEvery > 0 {
-		h.collect(ctx, h.file)
+		h.collect(ctx, h.file, min(h.options.GCEvery, liveFirstGC))
 	}
 	return nil
 }
