@@ -143,10 +143,10 @@ func (h *liveHolder) watch(ctx context.Context) error {
 	follow := &h.options.Follow
 	answered := follow.Now()
 	for polls := int64(0); clock.Sleep(ctx, follow.Every) == nil; {
-		at, err := h.file.Replica().Position(ctx)
-		if err = cmp.Or(h.file.Replica().Placed(), err); err != nil {
+		if err := h.file.Replica().Placed(); err != nil {
 			return err
 		}
+		at, _ := h.file.Replica().Position(ctx) // the polls report that error
 		if db := h.db.Load(); db != nil && db.live.polls.Load() != polls {
 			polls, answered = db.live.polls.Load(), follow.Now()
 		}

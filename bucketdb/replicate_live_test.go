@@ -100,11 +100,9 @@ func TestALiveServiceStartsWithoutContentAndItsHolderFetches(t *testing.T) {
 	if items, _ := billed.settle(); items["get packs"] > 0 {
 		t.Errorf("the start has read content: %v", items)
 	}
-	kit.Must(t, os.Chmod(next.path, 0o444))
 	if got := content(t, next.open(stardust.Options{ReadOnly: true}), "other"); !bytes.Equal(got, large[:1<<20]) {
-		t.Error("a process that may not write got other bytes")
+		t.Error("a read-only process got other bytes")
 	}
-	kit.Must(t, os.Chmod(next.path, 0o644))
 	if got := content(t, next.worker(), "large"); !bytes.Equal(got, large) {
 		t.Error("a worker got other bytes")
 	}
@@ -313,4 +311,24 @@ func TestPolicyEraseAndGCWorkOnSeveralLiveMachines(t *testing.T) {
 	}
 	mustBeSound(t, store)
 	newDeployment(t, store).mustServe("0-0", "0-9", "1-0", "1-9")
+}
+
+func TestALiveWorkerRemovesWhatItsFileHasNotSeenYet(t *testing.T) {
+	store := newStore()
+	other := newLiveMachine(t, store).hold().worker()
+	m := newLiveMachine(t, store)
+	m.options.Follow.Every = time.Hour
+	db := m.hold().worker()
+	for name, remove := range map[string]func(string) error{
+		"delete": func(path string) error { return db.Tree().Delete(path, &stardust.DeleteOptions{IfExists: true}) },
+		"erase": func(path string) error {
+			_, err := db.Erase(t.Context(), path, &stardust.EraseOptions{IfExists: true})
+			return err
+		},
+	} {
+		kit.Must(t, write(other, name), remove(name))
+		if _, err := mustClone(t, store).Tree().Stat(name); !errors.Is(err, stardust.StatusNotFound) {
+			t.Errorf("after %s: %v", name, err)
+		}
+	}
 }

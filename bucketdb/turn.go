@@ -62,11 +62,15 @@ func (l *live) Turn(apply commit.ApplyFunc) {
 
 // Reserve implements commit.Upstream. A transaction reads before it writes, so it would lose every race against a
 // busy writer. It claims the next batch if another writer has just been active.
-func (l *live) Reserve(apply commit.ApplyFunc) {
-	if l.Follow(apply) == nil && time.Since(l.followed) <= reservedSlots*l.slot() && !l.holdsClaim() {
+func (l *live) Reserve(apply commit.ApplyFunc) error {
+	if err := l.Follow(apply); err != nil {
+		return notWritten(err)
+	}
+	if time.Since(l.followed) <= reservedSlots*l.slot() && !l.holdsClaim() {
 		l.awaitTurn(apply)
 		l.claim(apply, reservedSlots*l.slot())
 	}
+	return nil
 }
 
 // reservedSlots is for how many slots other writers wait for a transaction.

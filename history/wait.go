@@ -50,17 +50,24 @@ type News struct {
 	Commits []Commit
 	// Revision is the last one that was looked at. Wait after it next, also if there are no Commits.
 	Revision int64
+	// Cursor may be given to Wait in place of Revision, and is the one to store. With it, Wait also notices that
+	// the database has lost that commit, as by a restore.
+	Cursor int64
 }
 
-// Wait returns the commits after a revision, as soon as there are any. It sees those of all processes, also on
+// Wait returns the commits after a revision or a cursor, as soon as there are any. It sees those of all processes, also on
 // a read-only database. One call returns at most 1,000 commits, and ends with the one that reaches 10,000 changes.
 //
 // When the timeout is over it returns none, and no error. Zero does not wait, and a negative one has no end.
 //
 // It returns CodeForgotten if that revision or one of those commits is forgotten: the caller has missed changes, and
-// must read the tree again. It returns StatusNotFound for a revision after the latest, StatusCanceled when ctx ends,
-// and StatusClosed. It is safe for concurrent use.
+// must read the tree again. So it does for a cursor of another history. It returns StatusNotFound for a revision after the
+// latest, StatusCanceled when ctx ends, and StatusClosed. It is safe for concurrent use.
 func Wait(ctx context.Context, db *stardust.DB, after int64, timeout time.Duration, options *ChangesOptions) (News, error) {
+	after, err := revisionOf(db, after)
+	if err != nil {
+		return News{}, err
+	}
 	if _, err := db.AsOf(after); err != nil {
 		return News{}, err
 	}
@@ -76,7 +83,11 @@ func Wait(ctx context.Context, db *stardust.DB, after int64, timeout time.Durati
 			return News{}, &stardust.Error{Status: stardust.StatusCanceled, Op: "wait", Err: err}
 		}
 		news, err := look(ctx, db, after, options)
-		if err != nil || len(news.Commits) > 0 || isLast {
+		if err != nil {
+			return news, err
+		}
+		if len(news.Commits) > 0 || isLast {
+			news.Cursor, err = cursorOf(db, news.Revision)
 			return news, err
 		}
 		if news.Revision == after {

@@ -162,8 +162,8 @@ export interface Commit {
   erased: number;
 }
 
-/** The commits that a wait has found, and the revision to wait after next. */
-export type News = { revision: number; commits: Commit[] };
+/** The commits that a wait has found, and the revision to wait after next. With the cursor in its place, changes notices a restore. */
+export type News = { revision: number; cursor: number; commits: Commit[] };
 /** A part of a listing: at most limit entries behind the name after, which need not exist. */
 export type Page = { after?: string; limit?: number };
 

@@ -17,6 +17,7 @@ import (
 // news is what a wait has found, as documents show it.
 type news struct {
 	Revision int64    `json:"revision"`
+	Cursor   int64    `json:"cursor"`
 	Commits  []commit `json:"commits"`
 }
 
@@ -58,7 +59,7 @@ func stardust_db_changes(handle C.stardust_db, at *C.stardust_const_char, after,
 
 // newNews gives the changes beneath a path their whole paths.
 func newNews(found history.News, top string) news {
-	shown := news{found.Revision, []commit{}}
+	shown := news{found.Revision, found.Cursor, []commit{}}
 	for _, c := range found.Commits {
 		changes := []change{}
 		for _, one := range c.Changes.List {

@@ -842,6 +842,7 @@ stardust_result stardust_db_erase(stardust_db db, const char *path, stardust_doc
  * at all, and a negative number without a limit. cancel may be 0. The report has
  *
  *   revision  the one to wait after next, also if there are no commits
+ *   cursor    stands for revision here, and is the one to store: see below
  *   commits   the oldest first, at most 1000; none if the time is over
  *
  * A commit has revision, time, changes and erased. A change has action (created,
@@ -849,7 +850,8 @@ stardust_result stardust_db_erase(stardust_db db, const char *path, stardust_doc
  * from. erased counts the nodes that an erase took, anywhere and without naming them.
  *
  * STARDUST_NOT_FOUND forgotten: the revision or one of those commits is forgotten, so
- * read the tree again. NOT_FOUND without a code: the revision is after the latest.
+ * read the tree again. A cursor gets that error too if the database has lost its
+ * commit, as by a restore. NOT_FOUND without a code: the revision is after the latest.
  */
 stardust_result stardust_db_changes(stardust_db db, const char *path, int64_t after, int64_t milliseconds, stardust_cancel cancel);
 

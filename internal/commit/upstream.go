@@ -31,8 +31,8 @@ type Upstream interface {
 	// Turn affects only timing, not correctness.
 	Turn(apply ApplyFunc)
 	// Reserve is called when a [Turn] begins. It follows, and asks other writers to wait for the
-	// turn's commit. It too affects only timing.
-	Reserve(apply ApplyFunc)
+	// turn's commit. Its error is that of a write which was not appended.
+	Reserve(apply ApplyFunc) error
 	// NotTaken returns the error for writes that were not appended because other
 	// writers got there first and Follow failed.
 	NotTaken(err error) error
@@ -80,16 +80,17 @@ func (q *Queue) Attach(ctx context.Context, u Upstream) error {
 // Follow fetches the upstream's new commits. It returns ErrHeld while writes are held.
 func (q *Queue) Follow(ctx context.Context) error { return q.alone(ctx, q.follow) }
 
-// Reserve calls that of the upstream, if there is one.
-func (q *Queue) Reserve(ctx context.Context) {
-	if !q.HasUpstream() {
-		return
-	}
-	_ = q.alone(ctx, func() error { // the turn's commit reports a failure
-		if q.upstream != nil {
-			q.upstream.Reserve(q.applyOthers)
-		}
+// Reserve lets a turn begin on the upstream's latest state, if there is an upstream. A plan that found nothing to
+// do in an older one would pass for a write.
+func (q *Queue) Reserve(ctx context.Context) error {
+	if !q.HasUpstream() && !q.catalog.IsLive() {
 		return nil
+	}
+	return q.alone(ctx, func() error {
+		if q.upstream == nil {
+			return NoHolder()
+		}
+		return q.upstream.Reserve(q.applyOthers)
 	})
 }
 

@@ -67,7 +67,7 @@ func (h *heldContent) Read(ctx context.Context, c *catalog.Chunk, data []byte) e
 	})
 	if errors.Is(err, holder.ErrNoHolder) {
 		const message = "the file does not have this content, and stardust replicate --live, which fetches it, does not run"
-		return &status.Error{Status: status.Unavailable, Code: status.CodeNotLocal, Message: message}
+		return &status.Error{Status: status.Unavailable, Code: status.CodeNotLocal, Message: message, Err: err}
 	}
 	return err
 }

@@ -46,10 +46,14 @@ func (e *Engine) TakeTurn(ctx context.Context, patience time.Duration) (Turn, er
 // ownTurn takes a turn in this engine's queue.
 func (e *Engine) ownTurn(ctx context.Context, patience time.Duration) (*commit.Turn, error) {
 	t, err := e.Queue.TakeTurn(ctx, patience)
-	if err == nil {
-		e.Queue.Reserve(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return t, err
+	if err := e.Queue.Reserve(ctx); err != nil {
+		t.End()
+		return nil, err
+	}
+	return t, nil
 }
 
 // borrowedTurn is the guest's side of a turn. It lasts as long as its call.

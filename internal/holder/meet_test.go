@@ -3,11 +3,13 @@ package holder
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -58,5 +60,48 @@ func TestBothSidesMustProveThemselves(t *testing.T) {
 		if errors.Is(err, ErrNoHolder) == c.meet || welcomed.Load() != c.meet {
 			t.Errorf("%s: welcomed %v, error %v", name, welcomed.Load(), err)
 		}
+	}
+}
+
+// guessing is a process that may read the file, and lacks its key.
+type guessing struct{ File }
+
+func (guessing) ProveReading([]byte) (func(), error) { return func() {}, nil }
+
+func TestAProcessThatMayOnlyReadGetsOnlyWhatIsForReaders(t *testing.T) {
+	need.NotOnWindows(t, need.NoGuests)
+	path := filepath.Join(t.TempDir(), "db")
+	writer, err := container.Open(path, container.Options{Create: true})
+	kit.Must(t, err, os.Chmod(path, 0o444))
+	defer writer.Close()
+	reader, err := container.Open(path, container.Options{ReadOnly: true})
+	kit.Must(t, err)
+	defer reader.Close()
+	answer := func(_ context.Context, call *Call[string], _ *string) { call.Send(new("for readers")) }
+	for name, c := range map[string]struct {
+		readers Handler[string]
+		file    File
+		meet    bool
+	}{
+		"with a proof":    {answer, reader, true},
+		"without":         {answer, guessing{reader}, false},
+		"no readers here": {nil, reader, false},
+	} {
+		server, err := Listen(writer, container.RankAny, 1, c.readers, func(func()) (Handler[string], func()) {
+			t.Errorf("%s: welcomed as a guest", name)
+			return answer, func() {}
+		})
+		kit.Must(t, err)
+		conn, err := DialToRead[string](t.Context(), c.file, 1)
+		if (err == nil) != c.meet {
+			t.Errorf("%s: %v", name, err)
+		}
+		if err == nil {
+			call, _ := conn.Call(t.Context(), new("hello"))
+			_, err = call.Receive(t.Context())
+			kit.Must(t, err)
+			defer conn.Close()
+		}
+		server.Shutdown(t.Context()) // which waits for no reader
 	}
 }

@@ -117,4 +117,5 @@ class News(TypedDict):
     """The commits that a wait has found, and the revision to wait after next."""
 
     revision: int
+    cursor: int  # stands for the revision in changes, which then notices a restore
     commits: list[Commit]

@@ -176,6 +176,8 @@ class StardustStorage(Storage):  # type: ignore[misc]
 
     def exists(self, name: Path) -> bool:
         place = self._place(name)
+        if not ("_database" in self.__dict__ or self._options.get("read_only") or os.path.lexists(self._file)):
+            return False  # without making the file, which may yet be restored
         return "\0" not in place and self.database.exists(place)
 
     def listdir(self, path: Path) -> tuple[list[str], list[str]]:
