@@ -37,7 +37,7 @@ demo:
 # "make release-check PARTS=slow". Each part is a target too.
 ci: PARTS := serial lint race roles
 ci: JOBS := 2
-ci: export STARDUST_WITHOUT := wine,qemu,mingw,sshfs,$(STARDUST_WITHOUT)
+ci: export STARDUST_WITHOUT := wine,qemu,mingw,sshfs,ceph,$(STARDUST_WITHOUT)
 release-check: PARTS := test-platforms small encrypted planted slow race-all long
 release-check: JOBS := 1
 release-check: platform-deps

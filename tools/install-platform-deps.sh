@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs what "make test-platforms" runs: Debian's qemu-user, MinGW and sshfs, and Wine 10 into
-# bin/_wine/. It does nothing that is done already. It needs Debian on amd64, and root for the packages.
+# bin/_wine/. It also unpacks Ceph into bin/_ceph/. It does nothing that is done already. It needs Debian on amd64, and root for the packages.
 #
 # Debian 12's Wine 8 lacks calls that Go and SQLite's driver make. So Wine is unpacked from Debian 13's
 # packages, with the C library that they need. The system's own sources of packages stay as they are.
@@ -22,6 +22,22 @@ if [ -n "$missing" ] && [ "$(id -u)" = 0 ]; then
 	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $missing >/dev/null
 elif [ -n "$missing" ]; then
 	echo "if they are missing, install as root:$missing" >&2
+fi
+
+# Unpacked, with the packages that the system lacks: installed, they would start servers.
+if [ ! -x bin/_ceph/usr/bin/radosgw ]; then
+	echo "installing Ceph"
+	made=$(mktemp -d bin/_ceph.XXXXXX)
+	wanted="ceph-mon ceph-osd radosgw ceph-common ceph-base"
+	[ "$(id -u)" != 0 ] || apt-get update -qq || echo "apt-get update failed" >&2
+	# shellcheck disable=SC2046,SC2086 # lists of words
+	(cd "$made" && apt-get -qq download $wanted $(apt-get install -s --no-install-recommends $wanted | awk '$1 == "Inst" { print $2 }'))
+	for package in "$made"/*.deb; do
+		dpkg-deb --extract "$package" "$made/root"
+	done
+	rm -rf bin/_ceph
+	mv "$made/root" bin/_ceph
+	rm -r "$made"
 fi
 if [ -x "$home/wine" ]; then
 	exit

@@ -38,13 +38,17 @@ func newSite(t *testing.T) *site {
 // newS3Site returns a site whose bucket is on a server of its own.
 func newS3Site(t *testing.T) (*site, *s3test.Server) {
 	server := s3test.Start(t, nil)
+	return siteOn(t, server), server
+}
+
+func siteOn(t *testing.T, server *s3test.Server) *site {
 	t.Setenv("AWS_ACCESS_KEY_ID", s3test.AccessKey)
 	t.Setenv("AWS_SECRET_ACCESS_KEY", s3test.SecretKey)
 	t.Setenv("AWS_REGION", s3test.Region)
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	s := newSite(t)
 	s.url = "s3://" + server.Bucket(t, "backups") + "/app?path-style=true&endpoint=" + server.Endpoint
-	return s, server
+	return s
 }
 
 // elsewhere returns another machine with the same bucket.
@@ -382,4 +386,15 @@ func TestReplicateKeepsAnEncryptedDatabase(t *testing.T) {
 	s.elsewhere().mustRefuse(1, "is encrypted")
 	s.elsewhere().mustRefuse(1, "sh was not started", "--encrypt", "--identity", keys[1])
 	s.mustRestore("a/\nb/\n", "--identity", keys[0])
+}
+
+func TestCommandsAreGuestsOfALiveService(t *testing.T) {
+	s := newSite(t)
+	kit.Must(t, os.WriteFile(filepath.Join(s.dir, "large"), noise.Bytes(1, 1<<20), 0o600))
+	s.mustEnd(s.start("stardust put db large /large", "--live"), 0, "first start")
+	next := s.elsewhere()
+	p := next.start("stardust cat db /large | cmp - "+filepath.Join(s.dir, "large")+" && stardust mkdir db /next", "--live")
+	next.mustEnd(p, 0, "restored db from")
+	next.mustEnd(start(t, next.dir, "mkdir", "db", "/lost"), 1, "replicate --live")
+	s.mustRestore("large\nnext/\n")
 }

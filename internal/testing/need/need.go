@@ -39,6 +39,7 @@ const (
 	Litestream      Thing = "litestream"         // conda-forge's litestream, in bin/
 	SeaweedFS       Thing = "seaweedfs"          // conda-forge's SeaweedFS, an S3 server, in bin/
 	MinIO           Thing = "minio"              // conda-forge's MinIO, an S3 server, in bin/
+	Ceph            Thing = "ceph"               // Debian's Ceph with its S3 gateway, in bin/
 	Promtool        Thing = "promtool"           // evaluates alerting rules; from Debian's prometheus, in bin/
 	GCS             Thing = "fake-gcs"           // an emulator of Google Cloud Storage, built into bin/
 	Azurite         Thing = "azurite"            // an emulator of Azure Blob Storage, by npm
@@ -132,6 +133,7 @@ func entries() []entry {
 		{Litestream, "a database over S3 with litestream's replicas in it", deps + ", with micromamba", built("litestream")},
 		{SeaweedFS, "the S3 driver against a second server", deps + ", with micromamba", built("weed")},
 		{MinIO, "the S3 driver and a database against MinIO", deps + ", with micromamba", built("minio")},
+		{Ceph, "the S3 driver and a backup against Ceph", "make platform-deps, on Debian for amd64", built("_ceph/usr/bin/radosgw")},
 		{Promtool, "that the mirror's alerts fire", deps + ", with apt-get", built("promtool")},
 		{GCS, "the driver for Google Cloud Storage against an emulator", deps, built("fake-gcs-server")},
 		{Azurite, "the driver for Azure against an emulator", deps + ", with npm", module("tools/azurite/node_modules/azurite")},

@@ -2,6 +2,7 @@ package s3test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -58,6 +59,8 @@ type Server struct {
 	arguments func(address string) ([]string, error)
 	// environment of the program; nil means that of this process.
 	environment []string
+	// client trusts its certificate; nil means the default one.
+	client *http.Client
 
 	mu      sync.Mutex
 	process *exec.Cmd
@@ -172,6 +175,6 @@ func (s *Server) Client() *s3.Client {
 		Region:       Region,
 		Credentials:  credentials.NewStaticCredentialsProvider(AccessKey, SecretKey, ""),
 		UsePathStyle: true,
-		HTTPClient:   http.DefaultClient,
+		HTTPClient:   cmp.Or(s.client, http.DefaultClient),
 	})
 }
