@@ -147,6 +147,12 @@ func hold(path string, o Options, last bool) (*DB, error) {
 
 // findHolder implements engine.FindHolder for a guest.
 func (db *DB) findHolder(admitted container.Rank, dial func(context.Context) error) error {
+	if db.opened.Catalog.IsLive() { // no guest takes over
+		if dial(db.ctx) != nil {
+			return commit.NoHolder()
+		}
+		return nil
+	}
 	file := db.opened.Container
 	o := db.options
 	o.Shared, o.MustExist, o.Compression = true, true, ""
@@ -155,9 +161,6 @@ func (db *DB) findHolder(admitted container.Rank, dial func(context.Context) err
 	o.AcceptMissingLog, o.AcceptMissingContent = false, false // they were about the file as it was then
 	if db.Encrypted() {
 		o.Encryption = &Encryption{Like: db}
-	}
-	if db.opened.Catalog.IsLive() {
-		return awaitLiveHolder(db.ctx, o.LockTimeout, dial)
 	}
 	return whileLocked(db.ctx, max(o.LockTimeout, takeoverTimeout), func(last bool) error {
 		if err := dial(db.ctx); err == nil || db.held != nil {
@@ -175,18 +178,4 @@ func (db *DB) findHolder(admitted container.Rank, dial func(context.Context) err
 		db.latest.Store(held.opened)
 		return dial(db.ctx)
 	})
-}
-
-// awaitLiveHolder is findHolder for a live file, of which no guest takes over.
-func awaitLiveHolder(ctx context.Context, timeout time.Duration, dial func(context.Context) error) error {
-	err := whileLocked(ctx, timeout, func(bool) error {
-		if dial(ctx) != nil {
-			return container.ErrLocked
-		}
-		return nil
-	})
-	if errors.Is(err, container.ErrLocked) {
-		return commit.NoHolder()
-	}
-	return err
 }

@@ -29,12 +29,15 @@ func isBlank(ctx context.Context, db *stardust.DB) (bool, error) {
 	return int64(len(commits)) == at.Transaction, err
 }
 
+// isTaken reports whether another process keeps Live from holding the file.
+func (r *replication) isTaken() bool { return r.options.Live && container.HasWriter(r.path) }
+
 // replaceBlank restores over a blank file. If the bucket has nothing to restore, it returns why the file cannot be used.
 func (r *replication) replaceBlank(ctx context.Context, unusable error, start *Start) error {
 	return r.inStore(ctx, nil, true, func(store objectstore.Store) error {
 		b, err := openUnlessEmpty(ctx, store)
-		if b == nil {
-			return cmp.Or(unusable, err)
+		if refusal := cmp.Or(unusable, err); b == nil && (refusal != nil || !r.isTaken()) {
+			return refusal
 		}
 		if r.path, err = system.Resolve(r.path); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -71,7 +73,7 @@ func (m *liveMachine) open(options stardust.Options) *stardust.DB {
 
 func (m *liveMachine) worker() *stardust.DB {
 	m.t.Helper()
-	return m.open(stardust.Options{Shared: true, LockTimeout: 100 * time.Millisecond})
+	return m.open(stardust.Options{Shared: true})
 }
 
 func write(db *stardust.DB, name string) error {
@@ -331,4 +333,40 @@ func TestALiveWorkerRemovesWhatItsFileHasNotSeenYet(t *testing.T) {
 			t.Errorf("after %s: %v", name, err)
 		}
 	}
+}
+
+func TestAWorkerThatHasMadeTheFileDoesNotBlockALiveStart(t *testing.T) {
+	store := newStore()
+	for _, name := range []string{"first", "second"} {
+		m := newLiveMachine(t, store)
+		kit.Must(t, os.MkdirAll(filepath.Dir(m.path), 0o700))
+		early := m.worker()
+		kit.Must(t, write(m.hold().worker(), name))
+		if write(early, "lost") == nil {
+			t.Error("the early worker has written")
+		}
+	}
+	newDeployment(t, store).mustServe("first", "second")
+}
+
+func TestATransactionThatWritesNothingEndsItsClaim(t *testing.T) {
+	store := newStore()
+	m := newLiveMachine(t, store)
+	m.options.Follow.Every = time.Hour
+	db := m.hold().worker()
+	kit.Must(t, write(newLiveMachine(t, store).hold().worker(), "other"))
+	b, err := bucket.Open(t.Context(), store)
+	kit.Must(t, err)
+	claimed := func() bool {
+		head, err := b.Head(t.Context())
+		kit.Must(t, err)
+		return head.Claimed() > 0
+	}
+	batch := db.Tree().NewBatch(&stardust.BatchOptions{Exclusive: true})
+	_, err = batch.Stat("other")
+	if !claimed() {
+		t.Error("it has not asked the other machine to wait")
+	}
+	kit.Must(t, err, batch.Close())
+	kit.Eventually(t, "the end of the claim", func() bool { return !claimed() })
 }

@@ -100,7 +100,7 @@ func (r *replication) restoreOrUpdate(ctx context.Context, start *Start) error {
 		return cmp.Or(err, closed)
 	}
 	switch {
-	case blank && (behind || err != nil && !isOutage(err)):
+	case blank && (behind || r.isTaken() || err != nil && !isOutage(err)):
 		return r.replaceBlank(ctx, err, start)
 	case err != nil, !behind && !unfilled:
 		return err

@@ -8,6 +8,7 @@ import (
 	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/silence"
 )
 
 // leastTurn is the minimum wait for the writer whose turn it is, which may be farther
@@ -71,6 +72,15 @@ func (l *live) Reserve(apply commit.ApplyFunc) error {
 		l.claim(apply, reservedSlots*l.slot())
 	}
 	return nil
+}
+
+// Release implements commit.Upstream. It ends the claim of a transaction that has written nothing.
+func (l *live) Release() {
+	if l.holdsClaim() {
+		ctx := silence.WithLimit(context.Background(), l.options.Timeout)
+		defer ctx.Stop()
+		_ = l.appendEmpty(ctx, l.writer.Next()) // or else the others wait it out
+	}
 }
 
 // reservedSlots is for how many slots other writers wait for a transaction.

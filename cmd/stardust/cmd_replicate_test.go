@@ -13,11 +13,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"filippo.io/age"
 
+	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
@@ -397,4 +400,19 @@ func TestCommandsAreGuestsOfALiveService(t *testing.T) {
 	next.mustEnd(p, 0, "restored db from")
 	next.mustEnd(start(t, next.dir, "mkdir", "db", "/lost"), 1, "replicate --live")
 	s.mustRestore("large\nnext/\n")
+}
+
+func TestALongRestoreLogsItsProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		r := replicating{env: newEnv(), file: "db"}
+		r.env.Err, r.env.ErrTerminal = &log, false
+		show, end := r.showRestore(t.Context())
+		show(bucketdb.Progress{Chunks: 3, TotalChunks: 10})
+		kit.Must(t, clock.Sleep(t.Context(), 25*time.Second))
+		end()
+		if strings.Count(log.String(), "still restoring db: 3 of at most 10 chunks") != 2 {
+			t.Errorf("it has logged %q", log.String())
+		}
+	})
 }

@@ -124,8 +124,11 @@ func (r *replicating) showRestore(ctx context.Context) (show func(bucketdb.Progr
 	var logging sync.WaitGroup
 	logging.Go(func() {
 		for !r.env.ErrTerminal && clock.Sleep(ctx, restoreLogEvery) == nil {
-			p := latest.Load()
-			r.env.Notice("still restoring %s: %d of at most %d chunks, %s", ui.Quote(r.file), p.Chunks, p.TotalChunks, ui.Size(p.Bytes))
+			if p := latest.Load(); p.TotalChunks > 0 {
+				r.env.Notice("still restoring %s: %d of at most %d chunks, %s", ui.Quote(r.file), p.Chunks, p.TotalChunks, ui.Size(p.Bytes))
+			} else {
+				r.env.Notice("still reading the log of %s", r.name())
+			}
 		}
 	})
 	show = func(p bucketdb.Progress) {

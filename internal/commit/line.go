@@ -88,6 +88,7 @@ func (t *Turn) End() {
 	defer l.mu.Unlock()
 	if l.turn == t {
 		l.turn = nil
+		t.queue.release()
 		l.admit(true)
 	}
 }

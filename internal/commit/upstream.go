@@ -33,6 +33,8 @@ type Upstream interface {
 	// Reserve is called when a [Turn] begins. It follows, and asks other writers to wait for the
 	// turn's commit. Its error is that of a write which was not appended.
 	Reserve(apply ApplyFunc) error
+	// Release is called when a Turn has ended, and lets those writers go on.
+	Release()
 	// NotTaken returns the error for writes that were not appended because other
 	// writers got there first and Follow failed.
 	NotTaken(err error) error
@@ -92,6 +94,23 @@ func (q *Queue) Reserve(ctx context.Context) error {
 		}
 		return q.upstream.Reserve(q.applyOthers)
 	})
+}
+
+// release calls the upstream's Release soon, if there is an upstream, and room in the queue.
+func (q *Queue) release() {
+	if !q.HasUpstream() {
+		return
+	}
+	r := &request{ctx: context.Background(), finished: make(chan struct{}), alone: func() error {
+		if q.upstream != nil {
+			q.upstream.Release()
+		}
+		return nil
+	}}
+	select {
+	case q.requests <- r:
+	default:
+	}
 }
 
 // NoHolder returns the error of a write to a live file that cannot reach the bucket through its holder.

@@ -65,6 +65,7 @@ func (u *fakeUpstream) Follow(apply ApplyFunc) error {
 func (u *fakeUpstream) Turn(ApplyFunc)           { u.calls = append(u.calls, "turn") }
 func (u *fakeUpstream) NotTaken(err error) error { return errors.Join(errNotTaken, err) }
 func (u *fakeUpstream) Reserve(ApplyFunc) error  { return nil }
+func (u *fakeUpstream) Release()                 {}
 func (u *fakeUpstream) NotHere(err error) error  { return errors.Join(errNotHere, err) }
 
 func (u *fakeUpstream) mustHaveSeen(want string) {

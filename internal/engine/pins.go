@@ -166,8 +166,11 @@ func (e *Engine) pins(v *catalog.View, now time.Time, detaching *detaching) ([]r
 	if err != nil {
 		return nil, err
 	}
+	if e.Catalog.IsLive() { // it never has commits to replay
+		bookmarks = nil
+	}
 	for _, b := range bookmarks {
-		if !detaching.takes(b) && !e.Catalog.IsLive() { // a live file never has commits to replay
+		if !detaching.takes(b) {
 			pins = append(pins, retain.Pin{First: b.Revision, Last: b.Revision, Reason: reasonShared})
 		}
 	}
