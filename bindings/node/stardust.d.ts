@@ -163,7 +163,7 @@ export interface Commit {
 }
 
 /** The commits that a wait has found, and the revision to wait after next. With the cursor in its place, changes notices a restore. */
-export type News = { revision: number; cursor: number; commits: Commit[] };
+export type News = { revision: number; cursor?: number; commits: Commit[] };
 /** A part of a listing: at most limit entries behind the name after, which need not exist. */
 export type Page = { after?: string; limit?: number };
 

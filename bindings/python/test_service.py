@@ -147,9 +147,9 @@ class Calls(Case):
         db = self.open(shared=True)
         first = db.write_text("/in/a", "text")["revision"]
         elsewhere = db.write_text("/out", "text")["revision"]
-        idle = db.changes(first, "/in", timeout=0.01)
-        self.assertEqual(idle, {"revision": elsewhere, "cursor": idle["cursor"], "commits": []})
-        self.assertEqual(db.changes(idle["cursor"], timeout=0), idle)
+        self.assertEqual(db.changes(first, "/in", timeout=0.01), {"revision": elsewhere, "commits": []})
+        cursor = db.changes(first, timeout=0)["cursor"]
+        self.assertEqual(db.changes(cursor, timeout=0), {"revision": elsewhere, "cursor": cursor, "commits": []})
         writer = threading.Thread(target=self.run_program, args=["stardust.Database('db', shared=True).rename('/in/a', '/in/b')"])
         writer.start()
         news = db.changes(first, "/in")

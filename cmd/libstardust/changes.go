@@ -17,7 +17,7 @@ import (
 // news is what a wait has found, as documents show it.
 type news struct {
 	Revision int64    `json:"revision"`
-	Cursor   int64    `json:"cursor"`
+	Cursor   int64    `json:"cursor,omitempty"`
 	Commits  []commit `json:"commits"`
 }
 
@@ -53,6 +53,9 @@ func stardust_db_changes(handle C.stardust_db, at *C.stardust_const_char, after,
 	options := &history.ChangesOptions{Scope: history.Scope{Path: p.path}}
 	return p.of.run(func() C.stardust_result {
 		found, err := history.Wait(ctx, p.db, int64(after), duration(max(milliseconds, -1)), options)
+		if len(found.Commits) == 0 && int64(after) <= found.Revision { // an empty report keeps its form for those who give no cursor
+			found.Cursor = 0
+		}
 		return giveValue(newNews(found, p.path), err)
 	})
 }

@@ -842,7 +842,8 @@ stardust_result stardust_db_erase(stardust_db db, const char *path, stardust_doc
  * at all, and a negative number without a limit. cancel may be 0. The report has
  *
  *   revision  the one to wait after next, also if there are no commits
- *   cursor    stands for revision here, and is the one to store: see below
+ *   cursor    stands for revision here, and is the one to store: see below. It is
+ *             there if there are commits, or if after was a cursor
  *   commits   the oldest first, at most 1000; none if the time is over
  *
  * A commit has revision, time, changes and erased. A change has action (created,

@@ -113,9 +113,12 @@ class Commit(TypedDict):
     erased: int
 
 
-class News(TypedDict):
+class _Cursor(TypedDict, total=False):
+    cursor: int  # stands for the revision in changes, which then notices a restore
+
+
+class News(_Cursor):
     """The commits that a wait has found, and the revision to wait after next."""
 
     revision: int
-    cursor: int  # stands for the revision in changes, which then notices a restore
     commits: list[Commit]
