@@ -170,6 +170,14 @@ def test_an_append_loses_no_line_of_another_writer(fs, before):
     assert fs.cat("log") == before.get("log", b"") + b"theirs"
 
 
+def test_an_append_is_at_the_end_after_a_truncation(fs):
+    fs.pipe("log", b"old")
+    with fs.transaction, fs.open("log", "a") as log:
+        log.truncate(0)
+        log.write("x")
+        assert log.tell() == 1
+
+
 def test_a_copy_in_a_transaction_depends_on_its_listing(tmp_path):
     with stardust.Database(tmp_path / "db") as db:
         fs = fsspec.filesystem("stardust", database=db)

@@ -45,6 +45,10 @@ class Output(Written):
 
     read1 = read
 
+    def flush(self) -> None:
+        if not self.file.closed:
+            self.file.flush()
+
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
         return int(self._open_sink().seek(offset, whence))
 
