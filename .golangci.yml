@@ -1,4 +1,4 @@
-# What "make lint" runs; docs/testing.md says why these. The arrows
+# What "make lint" runs; docs/design/testing.md says why these. The arrows
 # between packages are internal/testing/lint's.
 version: "2"
 

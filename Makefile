@@ -10,7 +10,7 @@ BIN      := $(CURDIR)/bin
 USER_FLAGS := $(shell $(GO) env GOFLAGS)
 USER_TAGS  := $(patsubst -tags=%,%,$(lastword $(filter -tags=%,$(USER_FLAGS:--%=-%))))
 
-# On a fresh machine, compiling is half of the tests' time (docs/testing.md). So they build
+# On a fresh machine, compiling is half of the tests' time (docs/design/testing.md). So they build
 # without DWARF, inline only where that saves more than it costs, and all use the same tags
 # and the position-independent code that the C library needs: each package is compiled once.
 INLINED := std github.com/stardustdb/stardust/... github.com/ncruces/... github.com/klauspost/... golang.org/x/crypto/...

@@ -22,7 +22,7 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
-// The tests in this file read an encrypted database using only docs/formats.md.
+// The tests in this file read an encrypted database using only docs/design/formats.md.
 
 // xaes decrypts a message with XAES-256-GCM as c2sp.org/XAES-256-GCM describes it.
 func xaes(key, nonce, sealed, context []byte) ([]byte, error) {

@@ -20,8 +20,8 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
-// The tests in this file read a database using only docs/formats.md and
-// docs/formats-catalog.md, and none of the program's decoders, to keep the
+// The tests in this file read a database using only docs/design/formats.md and
+// docs/design/formats-catalog.md, and none of the program's decoders, to keep the
 // documentation accurate.
 
 func castagnoli(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }

@@ -33,6 +33,6 @@
 // Nothing needs cleaning up: a Push, Pull or Clone that was interrupted resumes when it
 // is run again.
 //
-// The guide is docs/bucket.md. docs/replication.md has the model and its rules, and
-// docs/formats-bucket.md the bytes.
+// The guide is docs/bucket.md. docs/design/replication.md has the model and its rules, and
+// docs/design/formats-bucket.md the bytes.
 package bucketdb

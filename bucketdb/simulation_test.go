@@ -26,7 +26,7 @@ import (
 // world is one seeded schedule. Several replicas concurrently write, forget, push, pull, get
 // lost and are restored from old copies, over a store that loses requests and responses, repeats
 // or delays some, and returns stale listings. Every store call and local commit waits at a
-// gate; the seed decides which proceeds and with what outcome. See docs/testing.md for
+// gate; the seed decides which proceeds and with what outcome. See docs/design/testing.md for
 // the properties.
 type world struct {
 	t        *testing.T

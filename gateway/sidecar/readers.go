@@ -9,7 +9,7 @@ import (
 )
 
 // Programs that read the directory themselves (bindings/rust) have only an S3 client to ask the
-// sidecar with. So it answers three kinds of keys itself; docs/formats-mirror.md has them.
+// sidecar with. So it answers three kinds of keys itself; docs/design/formats-mirror.md has them.
 const (
 	identityKey   = ".stardust-mirror/identity"
 	healPrefix    = ".stardust-mirror/heal/"

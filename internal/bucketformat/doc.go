@@ -1,5 +1,5 @@
 // Package bucketformat encodes the objects of a database in a bucket.
-// docs/formats-bucket.md describes them.
+// docs/design/formats-bucket.md describes them.
 //
 // Its nouns:
 //

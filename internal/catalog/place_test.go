@@ -113,7 +113,7 @@ func problemsOf(t *testing.T, v *View) (problems []error) {
 	return problems
 }
 
-// TestPlacesHaveOneEncoding checks the encoding described in docs/formats-catalog.md.
+// TestPlacesHaveOneEncoding checks the encoding described in docs/design/formats-catalog.md.
 func TestPlacesHaveOneEncoding(t *testing.T) {
 	places := []Place{{300, 4, 1000, 1}, {301, 1004, 1 << 20, 0}, {900, 1049580, 1, 0}}
 	got := encodePlaces(places)

@@ -18,5 +18,5 @@
 // file and only while it is open; what this package replaces is where the pages
 // of the main database lie.
 //
-// docs/formats.md describes every byte.
+// docs/design/formats.md describes every byte.
 package container

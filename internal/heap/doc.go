@@ -14,5 +14,5 @@
 // may a catalog reference it. Records that no catalog references become free space the
 // next time the file is opened.
 //
-// docs/formats.md describes every byte.
+// docs/design/formats.md describes every byte.
 package heap

@@ -232,7 +232,7 @@ func TestAFrameThatClaimsToBeLargeTakesNoMemory(t *testing.T) {
 	}
 }
 
-// writePacked writes the record of a compressed chunk by hand, following docs/formats.md.
+// writePacked writes the record of a compressed chunk by hand, following docs/design/formats.md.
 func writePacked(t testing.TB, c *container.Container, digest [32]byte, size int, stored [][]byte) heap.Location {
 	t.Helper()
 	crc := func(p []byte) uint32 { return crc32.Checksum(p, crc32.MakeTable(crc32.Castagnoli)) }

@@ -9,5 +9,5 @@
 //   - A [Slot] has the file's key, encrypted to a passphrase or to an age recipient
 //     (age-encryption.org). Any one of a file's slots opens it.
 //
-// docs/formats.md describes every byte.
+// docs/design/formats.md describes every byte.
 package seal

@@ -45,7 +45,7 @@ type RunMark struct {
 // AttributeRescuing is set in the revisions that a repair has brought back.
 const AttributeRescuing = "stardust/rescuing"
 
-// AttributeRescued is set from the end of the first repair on; see docs/formats-catalog.md.
+// AttributeRescued is set from the end of the first repair on; see docs/design/formats-catalog.md.
 const AttributeRescued = "stardust/rescued"
 
 // MaxRunFiles bounds a mark's Files, which each later commit of the run repeats.

@@ -10,7 +10,7 @@ import (
 
 const remadePrefix = "stardust/remade/"
 
-// RemadeNote names the note of a file that a swap of names has made anew (docs/decisions/0097-batches.md). Its
+// RemadeNote names the note of a file that a swap of names has made anew (docs/design/decisions/0097-batches.md). Its
 // value is the entity that the file had first.
 func RemadeNote(entity int64) string { return remadePrefix + strconv.FormatInt(entity, 10) }
 

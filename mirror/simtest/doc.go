@@ -2,7 +2,7 @@
 // 0034's guarantees. One seed decides everything: the options of the mirror,
 // what several clients and others do, every fault and crash, and which of the
 // goroutines that could go on does so next. A seed that fails therefore fails
-// again. docs/testing.md says what is simulated and which properties hold.
+// again. docs/design/testing.md says what is simulated and which properties hold.
 //
 // There are only a few nouns:
 //

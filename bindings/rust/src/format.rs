@@ -1,4 +1,4 @@
-//! The names and documents of a mirror's directory. docs/formats-mirror.md defines them.
+//! The names and documents of a mirror's directory. docs/design/formats-mirror.md defines them.
 
 use std::collections::HashMap;
 use std::fs::File;

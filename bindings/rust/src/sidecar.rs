@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::disk::{Disk, STALLED};
 use crate::format;
 
-/// The sidecar answers these keys itself; see docs/formats-mirror.md.
+/// The sidecar answers these keys itself; see docs/design/formats-mirror.md.
 const IDENTITY_KEY: &str = ".stardust-mirror/identity";
 const HEAL_PREFIX: &str = ".stardust-mirror/heal/";
 const REFETCH_PREFIX: &str = ".stardust-mirror/refetch/";

@@ -8,5 +8,5 @@
 //   - The trim is the range of numbers whose tombstones a GC was asked to delete.
 //
 // It knows neither files nor keys: the store that it is given may encrypt. The format is
-// in docs/formats-bucket.md.
+// in docs/design/formats-bucket.md.
 package batchlog

@@ -1,5 +1,5 @@
 // Package bucket is the objects of one database in a store. It knows their names, and reads and
-// writes them; it knows no file. docs/replication.md defines the terms and the rules.
+// writes them; it knows no file. docs/design/replication.md defines the terms and the rules.
 //
 //   - A [Bucket] is opened by its first object, which has the database's identity.
 //   - A [Writer] appends batches to its log, and stores their packs.

@@ -1,5 +1,5 @@
 // Package crypt encrypts the objects of a store, each bound to its name. It knows neither
-// what they hold nor where the key comes from. The format is in docs/formats-bucket.md.
+// what they hold nor where the key comes from. The format is in docs/design/formats-bucket.md.
 package crypt
 
 import (

@@ -18,7 +18,7 @@
 //
 // # Steps
 //
-// [Relate] asks the questions of docs/replication.md, "Who is ahead", in order:
+// [Relate] asks the questions of docs/design/replication.md, "Who is ahead", in order:
 //
 //  1. Has the file been in the state after the head? Then it is ahead, or level.
 //  2. Did an earlier batch end in the file's state? Then it is behind.

@@ -14,7 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// The notes that a rescue writes; see docs/formats-catalog.md.
+// The notes that a rescue writes; see docs/design/formats-catalog.md.
 const (
 	noteRescued  = tree.AttributeRescued
 	noteRescuing = tree.AttributeRescuing

@@ -10,12 +10,12 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-// TestArchitectureNamesEveryPackage checks that the table in docs/architecture.md names
+// TestArchitectureNamesEveryPackage checks that the table in docs/design/architecture.md names
 // every package by its path or last element, except those that are only part of one
 // other package.
 func TestArchitectureNamesEveryPackage(t *testing.T) {
 	need.Ask(t, need.Go)
-	page, err := os.ReadFile("../../../docs/architecture.md")
+	page, err := os.ReadFile("../../../docs/design/architecture.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestArchitectureNamesEveryPackage(t *testing.T) {
 		top, _, _ := strings.Cut(folder, "/")
 		if folder != "" && !named(folder) && !named(path.Base(folder)) &&
 			!(named(top) && (top == "e2e" || top == "tools" || top == "examples")) && !strings.Contains(folder, "/internal/") {
-			t.Errorf("%s is not in docs/architecture.md", folder)
+			t.Errorf("%s is not in docs/design/architecture.md", folder)
 		}
 	}
 }

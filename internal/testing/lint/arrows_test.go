@@ -131,7 +131,7 @@ type listed struct {
 	Deps       []string
 }
 
-// TestDependencyArrowsPointDown enforces the layout in docs/architecture.md.
+// TestDependencyArrowsPointDown enforces the layout in docs/design/architecture.md.
 func TestDependencyArrowsPointDown(t *testing.T) {
 	need.Ask(t, need.Go)
 	cmd := exec.Command("go", "list", "-json=ImportPath,Imports,Deps", module+"/...")

@@ -16,7 +16,7 @@ func TestLinksBetweenPagesLeadSomewhere(t *testing.T) {
 	root := os.DirFS("../../..")
 	link := regexp.MustCompile(`\]\(([^:#)\s]*)(?:#([^)\s]+))?\)`)
 	followed := 0
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "docs/*/*/*.md"} {
 		pages, _ := fs.Glob(root, pattern) // the patterns are valid
 		for _, page := range pages {
 			for _, found := range link.FindAllStringSubmatch(prose(t, root, page), -1) {

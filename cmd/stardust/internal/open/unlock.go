@@ -63,5 +63,5 @@ func CheckDatabase(ctx context.Context, store objectstore.Store) error {
 	return err
 }
 
-// GenesisName is the object that marks a database in a bucket; see docs/formats-bucket.md.
+// GenesisName is the object that marks a database in a bucket; see docs/design/formats-bucket.md.
 const GenesisName = "stardust.json"
