@@ -2,6 +2,7 @@
 "use strict";
 
 const assert = require("node:assert/strict");
+const { AsyncResource } = require("node:async_hooks");
 const { execFile } = require("node:child_process");
 const { randomBytes } = require("node:crypto");
 const fs = require("node:fs/promises");
@@ -106,6 +107,52 @@ inDirectory("waits see another process, and keep no thread of the pool", async (
   await assert.rejects(db.changes(revision), { reason: "forgotten" });
   await Promise.all([assert.rejects(db.changes("latest"), { status: "closed" }), db.closeAsync()]);
 });
+
+for (const role of ["holder", "guest"]) {
+  inDirectory(`a ${role}'s transactions take turns, also behind more writes than run at once`, async (open) => {
+    const other = role === "guest" ? await open() : undefined;
+    const db = await open();
+    await db.writeFile("/count", "0");
+    let calls = 0;
+    async function count(tx) {
+      calls++;
+      await tx.writeFile("/count", [String(Number(await tx.readFile("/count", "utf8")) + 1)]);
+    }
+    const forty = (call) => Array.from({ length: 40 }, (_, i) => call(i % 2 ? db : (other ?? db), i));
+    await Promise.all(forty((to, i) => [to.transaction(count, { exclusive: true }), to.writeFile(`/${i}`, "")]).flat());
+    assert.deepEqual([await db.readFile("/count", "utf8"), calls], ["40", 40]);
+    await Promise.all(forty((to) => to.atomically(count)));
+    assert.equal(await db.readFile("/count", "utf8"), "80");
+  });
+
+  inDirectory(`a ${role}'s exclusive transaction refuses the writes that would wait for it for ever`, async (open, directory) => {
+    const opened = [await open(), await open()];
+    const [db, other] = role === "guest" ? opened.reverse() : opened;
+    const outside = AsyncResource.bind((call) => call());
+    const refusal = { code: "ERR_INVALID_ARG_VALUE", message: /exclusive transaction/ };
+    const elsewhere = await Database.temporary();
+    let waiting;
+    await db.transaction(async (tx) => {
+      for (const write of [
+        () => db.writeFile("/f", ""), () => other.writeFile("/f", ""), () => db.createWriteStream("/f"), () => db.unlink("/f"), () => db.patch("/f", {}),
+        () => db.transaction(() => {}), () => db.atomically(() => {}), () => db.setTag("tag"), () => db.forget({ keepLast: 1 }), () => db.compact(),
+        () => db.importAsync(directory), () => outside(() => db.call("create", [{ name: "f" }])), () => outside(() => other.import(directory)),
+      ]) {
+        await assert.rejects(async () => write(), refusal, String(write));
+      }
+      await assert.rejects(outside(() => other.transaction(assert.fail, { exclusive: true, timeout: 0 })), { reason: "timed_out" });
+      await assert.rejects(outside(() => db.transaction(assert.fail, { exclusive: true, signal: AbortSignal.timeout(10) })), { name: "TimeoutError" });
+      await elsewhere.writeFile("/f", "").finally(() => elsewhere.closeAsync());
+      db.put("needs no turn");
+      waiting = outside(() => Array.from({ length: 20 }, () => db.appendFile("/f", "+")));
+      await tx.writeFile("/f", ["first"]);
+    }, { exclusive: true });
+    await Promise.all(waiting);
+    assert.equal(await db.readFile("/f", "utf8"), "first".padEnd(25, "+"));
+    await assert.rejects(db.transaction(() => Promise.reject(new RangeError()), { exclusive: true }), RangeError);
+    assert.ok(db.call("create", [{ name: "afterwards" }]));
+  });
+}
 
 inDirectory("a listing begins behind a name, and ends at its limit", async (open) => {
   const db = await open();

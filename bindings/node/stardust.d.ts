@@ -5,8 +5,8 @@
 //   console.log(await db.readdir("/lists"), await db.history("/lists/todo.txt"));
 //   await db.closeAsync();
 //
-// What returns a promise or one of Node's streams works on another thread. The rest blocks, as
-// the calls of fs that end in Sync do. stardust.h has the rules and reports of each call.
+// What returns a promise or one of Node's streams answers from memory, or works on another thread. The rest
+// blocks, as the calls of fs that end in Sync do. stardust.h has the rules and reports of each call.
 
 /// <reference types="node" />
 import type { Readable, Writable } from "node:stream";
@@ -59,11 +59,25 @@ export interface Entry {
   digest?: Digest;
   isFile(): boolean;
   isDirectory(): boolean;
+  /** These are always false. */
+  isBlockDevice(): boolean;
+  isCharacterDevice(): boolean;
+  isFIFO(): boolean;
+  isSocket(): boolean;
+  isSymbolicLink(): boolean;
+}
+
+/** An entry of a listing. */
+export interface Dirent extends Entry {
+  /** The path of its directory. */
+  parentPath: string;
 }
 
 export interface Stats extends Entry {
   /** The time that an import kept, else that of the revision, if it is known. */
   mtime?: Date;
+  /** That time in milliseconds since 1970, with a fraction. */
+  mtimeMs?: number;
 }
 
 /** An entry as it was from the revision since, up to until; that is 0 while it lasts. */
@@ -101,6 +115,20 @@ export interface OpenOptions {
  */
 export interface Abortable {
   signal?: AbortSignal;
+}
+
+export interface TransactionOptions extends Abortable {
+  /**
+   * Waits for its turn, as SQLite's BEGIN IMMEDIATE does. All other writers of this machine then wait until it ends, so it
+   * meets no conflict from them. A write that its function makes on the database fails with ERR_INVALID_ARG_VALUE, except
+   * put and upload. So does a write that blocks, such as call or import, from anywhere in this thread.
+   */
+  exclusive?: boolean;
+  /**
+   * For how many milliseconds an exclusive transaction waits for its turn. It then rejects with the reason "timed_out".
+   * Without it, the reason is "writes_held", after 30 seconds behind one other transaction.
+   */
+  timeout?: number;
 }
 
 export interface RetryOptions extends Abortable {
@@ -172,10 +200,22 @@ export type WriteFlag = "w" | "wx" | "a" | "ax";
 export type ReadOptions = Abortable & { encoding?: BufferEncoding | null };
 /** A write fails with the reason "stale_revision" unless its node has this revision. 0 allows any. */
 export type Expecting = { expectedRevision?: Integer };
-export type WriteOptions = ReadOptions & Expecting & { flag?: WriteFlag };
+/**
+ * It also fails unless its node is this entity. All files of one commit have the same revision, and
+ * the move of a directory can bring another of them to the path.
+ */
+export type ExpectingNode = Expecting & { expectedEntity?: Integer };
+export type WriteOptions = ReadOptions & ExpectingNode & { flag?: WriteFlag };
 /** start and end are offsets in bytes, both included. */
 export type ReadStreamOptions = ReadOptions & { start?: number; end?: number; highWaterMark?: number };
-export type WriteStreamOptions = ReadOptions & Expecting & { flags?: WriteFlag; highWaterMark?: number };
+export type WriteStreamOptions = ReadOptions & ExpectingNode & { flags?: WriteFlag; highWaterMark?: number };
+/** The encoding is that of the names, unless they come with their types. */
+export type ReaddirOptions = { withFileTypes?: boolean; recursive?: boolean; encoding?: BufferEncoding | "buffer" | null };
+
+/** What the streams of fs have too. The close of a stream that writes is its end. */
+export type FileStream = { path: string; close(callback?: (error?: Error | null) => void): void };
+export type ReadStream = Readable & FileStream & { bytesRead: number };
+export type WriteStream = Writable & FileStream & { bytesWritten: number };
 
 export type Progress = Record<"directories" | "files" | "chunks" | "totalChunks" | "bytes" | "totalBytes", number>;
 
@@ -235,15 +275,16 @@ export interface Reader {
   /** Returns a file's content, and the revision that a write which depends on it should expect. */
   readVersion(path: string): Promise<{ content: Buffer; revision: number }>;
   /** Reads the content that the file has when the stream opens it. */
-  createReadStream(path: string, options?: BufferEncoding | ReadStreamOptions): Readable;
+  createReadStream(path: string, options?: BufferEncoding | ReadStreamOptions): ReadStream;
   stat(path: string): Promise<Stats>;
   exists(path: string): Promise<boolean>;
-  readdir(path: string, options: { withFileTypes: true; recursive?: boolean }): Promise<Entry[]>;
-  readdir(path?: string, options?: { withFileTypes?: false; recursive?: boolean }): Promise<string[]>;
+  readdir(path: string, options: ReaddirOptions & { withFileTypes: true }): Promise<Dirent[]>;
+  readdir(path: string, options: "buffer" | (ReaddirOptions & { encoding: "buffer" })): Promise<Buffer[]>;
+  readdir(path?: string, options?: BufferEncoding | (ReaddirOptions & { withFileTypes?: false }) | null): Promise<string[]>;
   /** Yields a directory's entries in the order of their names. All are of one revision. */
-  list(path?: string, options?: Page): AsyncGenerator<Entry, void>;
+  list(path?: string, options?: Page): AsyncGenerator<Dirent, void>;
   /** Yields all that is beneath a directory, each directory before its entries. All is of one revision. */
-  walk(path?: string): AsyncGenerator<Entry & { path: string }, void>;
+  walk(path?: string): AsyncGenerator<Dirent & { path: string }, void>;
 }
 
 /** What a database and a snapshot have in common. */
@@ -272,9 +313,8 @@ export class Snapshot {
  * Its reads see one revision, with its own edits. The commit fails with the reason "stale_revision" if
  * another writer has changed what they saw. Finish reading a stream before the callback ends.
  *
- * Its writes read their sources one after the other, so a source must not wait for a later write or edit.
- * A source that reads the transaction sees it without the file that is being written.
- * Other reads wait for such a write only if it is at, above or beneath their path, or if they follow a call that waits for it.
+ * Its writes read their sources at once, as those of a database do. A read sees the earlier writes of its path, and so waits
+ * for their sources. So does any later edit. A source that reads the transaction sees it without the file that is being written.
  */
 export interface Transaction extends Reader, Pick<Database, "writeFile" | "mkdir" | "rename" | "rm" | "rmdir" | "unlink"> {
   attributes(path: string): Promise<Attributes>;
@@ -301,11 +341,11 @@ export class Database {
   [Symbol.asyncDispose](): Promise<void>;
 
   /** Commits the edits that build makes as one revision, and returns it: 0 if nothing changed. If build throws, nothing changes. */
-  transaction(build: (transaction: Transaction) => unknown, options?: Abortable): Promise<number>;
+  transaction(build: (transaction: Transaction) => unknown, options?: TransactionOptions): Promise<number>;
   /**
-   * As transaction, but returns what build does. If another writer has changed what the transaction read, it pauses
+   * As transaction, but returns what build does. If another writer has changed what the transaction read, it waits for its turn
    * and calls build again, so that must have no other effect than its edits. In the end it rejects with the last conflict.
-   * It rejects with ERR_INVALID_ARG_VALUE if writeFile gets a stream or iterable, other than an array, that an earlier try has read.
+   * A stream that one try has read is empty in the next. If a file would then be empty, it rejects with ERR_INVALID_ARG_VALUE and the reason "used_up".
    */
   atomically<T>(build: (transaction: Transaction) => T | PromiseLike<T>, options?: RetryOptions): Promise<T>;
   /** Stores a file, with missing directories, in one commit. */
@@ -315,14 +355,14 @@ export class Database {
    * Commits the file before "finish". A stream that is destroyed earlier changes nothing. One that
    * is never ended changes nothing either, and the process emits a DataDroppedWarning.
    */
-  createWriteStream(path: string, options?: BufferEncoding | WriteStreamOptions): Writable;
+  createWriteStream(path: string, options?: BufferEncoding | WriteStreamOptions): WriteStream;
   mkdir(path: string, options?: Abortable & { recursive?: boolean }): Promise<void>;
   /** exclusive refuses to replace anything. */
   rename(from: string, to: string, options?: Abortable & Expecting & { exclusive?: boolean }): Promise<void>;
   /** Removes in one commit. History keeps what is removed. */
-  rm(path: string, options?: Abortable & Expecting & { recursive?: boolean; force?: boolean }): Promise<void>;
-  rmdir(path: string, options?: Abortable & Expecting): Promise<void>;
-  unlink(path: string, options?: Abortable & Expecting): Promise<void>;
+  rm(path: string, options?: Abortable & ExpectingNode & { recursive?: boolean; force?: boolean }): Promise<void>;
+  rmdir(path: string, options?: Abortable & ExpectingNode): Promise<void>;
+  unlink(path: string, options?: Abortable & ExpectingNode): Promise<void>;
   /**
    * Changes attributes by a merge patch (RFC 7396) in one commit, and returns them all: null removes
    * a member, objects merge, and anything else replaces. A string is DUST. With expectedRevision,

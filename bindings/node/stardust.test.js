@@ -135,6 +135,43 @@ withDatabase("errors have the codes of fs, and store nothing", async (db, direct
   assert.equal(db.info().lastRevision, before);
 });
 
+withDatabase("an expected entity tells apart the files of one commit", async (db) => {
+  const expectedRevision = await db.transaction((tx) => Promise.all([tx.writeFile("/a/f", "a"), tx.writeFile("/b/f", "b")]));
+  const other = { expectedRevision, expectedEntity: (await db.stat("/b/f")).entity };
+  for (const write of [
+    (to) => to.writeFile("/a/f", "", other), (to) => to.writeFile("/a/f", [""], other), (to) => to.writeFile("/a/f", Buffer.alloc(5 << 20), other),
+    (to) => to.unlink("/a/f", other), (to) => to.rm("/a/f", other),
+  ]) {
+    await assert.rejects(write(db), { reason: "stale_revision" }, String(write));
+    await assert.rejects(db.atomically(write), { reason: "stale_revision" }, String(write));
+  }
+  await assert.rejects(pipeline([""], db.createWriteStream("/a/f", other)), { reason: "stale_revision" });
+  await assert.rejects(db.appendFile("/a/f", "x", other), { reason: "stale_revision" });
+  await assert.rejects(db.rename("/a/f", "/c", other), { code: "ERR_INVALID_ARG_VALUE" });
+  await db.writeFile("/b/f", "new", other);
+});
+
+withDatabase("answers from memory are fresh, and let the event loop run", async (db) => {
+  await db.writeFile("/f", "old");
+  const stats = await db.stat("/f");
+  assert.deepEqual(await db.stat("//./f"), stats);
+  setImmediate(() => db.writeFile("/f", "new"));
+  for (let reads = 0; await db.readFile("/f", "utf8") === "old"; reads++) assert.ok(reads < 1e7);
+  assert.equal(await db.readFile("/f", "utf8"), "new");
+  assert.ok((await db.stat("/f")).revision > stats.revision);
+});
+
+withDatabase("two copies of the package live in one process", async (_, directory) => {
+  for (const name of ["lib", "stardust.js"]) await fs.cp(join(__dirname, name), join(directory, name), { recursive: true });
+  const script = `
+    const all = process.argv.slice(1).map((copy, i) => new (require(copy + "/stardust.js").Database)(String(i)));
+    setImmediate(() => Promise.all(all.map((db) => db.writeFile("/f", ""))));
+    process.on("exit", () => console.log(all.map((db) => db.info().files).join()));`;
+  const options = { cwd: directory, env: { ...process.env, NODE_PATH: join(__dirname, "node_modules") }, timeout: 120_000, killSignal: "SIGKILL" };
+  const { stdout, stderr } = spawnSync(process.execPath, ["-e", script, __dirname, directory], options);
+  assert.equal(`${stdout}${stderr}`, "1,1\n");
+});
+
 withDatabase("a generator may fill its buffer again", async (db) => {
   function* letters() {
     const buffer = Buffer.alloc(2);
@@ -196,7 +233,9 @@ withDatabase("more streams than fit in memory are all stored", async (_, directo
   source.setMaxListeners(0);
   const paths = Array.from({ length: 20 }, (_, i) => `/${i}`);
   await Promise.all(paths.map((path) => pipeline(source, db.createWriteStream(path))));
-  for (const stored of await Promise.all(paths.map((path) => db.readFile(path)))) {
+  const shared = Readable.from([content, content]).setMaxListeners(0);
+  await db.transaction((tx) => Promise.all(paths.map((path) => tx.writeFile(`/tx${path}`, shared.pipe(new PassThrough())))));
+  for (const stored of await Promise.all(paths.flatMap((path) => [db.readFile(path), db.readFile(`/tx${path}`)]))) {
     assert.ok(stored.equals(Buffer.concat([content, content])));
   }
   await db.closeAsync();
@@ -363,6 +402,12 @@ withDatabase("atomically refuses a source that an earlier try has read", async (
     await assert.rejects(store(() => used), { code: "ERR_INVALID_ARG_VALUE", message: /an earlier try has read/ });
     assert.equal(await db.exists("/file"), false);
   }
+  const behind = Readable.from(["x"]);
+  await assert.rejects(store(async function* wrapped() {
+    yield* behind;
+  }), { reason: "used_up" });
+  const set = new Set(["set"]);
+  await store(() => set);
   const array = ["array"];
   await store(() => array);
   assert.equal(await db.readFile("/file", "utf8"), "array");
@@ -383,7 +428,27 @@ withDatabase("a patch in a transaction is taken when it is given", async (db) =>
   await assert.rejects(db.transaction((tx) => tx.patch("/a", { owner: NaN }).catch(() => {})), { code: "ERR_INVALID_ARG_VALUE" });
 });
 
-withDatabase("a transaction reads its sources one after the other", async (db) => {
+withDatabase("the writes of a transaction can share a source, and keep their order", async (db) => {
+  const pieces = Array.from({ length: 64 }, () => randomBytes(32 << 10));
+  async function* wrapped(stream) {
+    yield* stream;
+  }
+  await db.transaction(async (tx) => {
+    const source = Readable.from(pieces);
+    await Promise.all([
+      tx.writeFile("/a", source.pipe(new PassThrough())),
+      tx.writeFile("/b", wrapped(source.pipe(new PassThrough()))),
+      tx.writeFile("/c", Readable.from((async function* copy() {
+        yield await tx.readFile("/b");
+      })())),
+      tx.writeFile("/b", Readable.from(["6c617374"]), "hex"),
+    ]);
+  });
+  for (const path of ["/a", "/c"]) assert.ok(Buffer.concat(pieces).equals(await db.readFile(path)));
+  assert.equal(await db.readFile("/b", "utf8"), "last");
+});
+
+withDatabase("sources that have their content ready are read one after the other", async (db) => {
   const digits = [..."012345"];
   const part = function* () {
     for (let i = 0; i < 3; i++) yield digits.shift();
@@ -427,14 +492,13 @@ withDatabase("a stream that fails or stalls ends its transaction", async (db, di
     const missing = createReadStream(join(directory, "none")).on("close", () => first.end());
     return Promise.all([tx.writeFile("/a", first), tx.writeFile("/b", missing)]);
   }), { code: "ENOENT" });
-  const twice = (tx) => {
-    const source = Readable.from(Array(64).fill(randomBytes(32 << 10)));
-    return Promise.all(["/a", "/b"].map((path) => tx.writeFile(path, source.pipe(new PassThrough()))));
-  };
-  await assert.rejects(db.atomically(twice, { timeout: 50 }), { status: "canceled" });
+  const stalled = (tx) => tx.writeFile("/a", new PassThrough());
+  await assert.rejects(db.transaction((tx) => Promise.all([tx.writeFile("/a", 7), stalled(tx)])), TypeError);
+  await assert.rejects(db.transaction((tx) => Promise.all([stalled(tx), tx.writeFile("/b", [7])])), TypeError);
+  await assert.rejects(db.atomically(stalled, { timeout: 50 }), { status: "canceled" });
   const stop = new AbortController();
   setTimeout(() => stop.abort(), 50);
-  await assert.rejects(db.transaction(twice, { signal: stop.signal }), { name: "AbortError" });
+  await assert.rejects(db.transaction(stalled, { signal: stop.signal }), { name: "AbortError" });
   assert.deepEqual(await db.readdir(), []);
 });
 

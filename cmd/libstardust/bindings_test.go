@@ -21,9 +21,9 @@ func (l *library) testBindings(t *testing.T) {
 	t.Run("Node", func(t *testing.T) {
 		need.Ask(t, need.Koffi)
 		compareExamples(t, runIn(t, ".", found, need.Program(t, need.Node), filepath.Join(bindings, "node", "example.js"), workDir(t)))
-		runIn(t, filepath.Join(bindings, "node"), found, need.Program(t, need.Node), "stardust.test.js")
-		runIn(t, filepath.Join(bindings, "node"), found, need.Program(t, need.Node), "workers.test.js")
-		runIn(t, filepath.Join(bindings, "node"), found, need.Program(t, need.Node), "service.test.js")
+		for _, file := range []string{"stardust.test.js", "workers.test.js", "service.test.js", "generated.test.js"} {
+			runIn(t, filepath.Join(bindings, "node"), found, need.Program(t, need.Node), file)
+		}
 	})
 	example := filepath.Join(bindings, "cpp", "example.cpp")
 	t.Run("g++", func(t *testing.T) { l.testCPlusPlus(t, "g++", example, need.CXX, need.GCCSanitizers) })

@@ -37,6 +37,7 @@ func (l *library) testRaces(t *testing.T) {
 		more        []string
 	}{
 		{"races.py", need.PythonData, need.Django, []string{"r+", "a+", "fsspec", "django"}},
+		{"races.js", need.Node, need.Koffi, nil},
 	} {
 		t.Run(c.program, func(t *testing.T) {
 			interpreter := need.Program(t, c.interpreter)

@@ -62,11 +62,19 @@ function bytesOf(data, encoding) {
   return ArrayBuffer.isView(data) ? Buffer.from(data.buffer, data.byteOffset, data.byteLength) : Buffer.from(data);
 }
 
-/** @param {string} flag as fs has it */
-function writeFlags(flag = "w") {
+/** @param {string | null} [given] a flag as fs has it */
+function writeFlags(given) {
+  const flag = given ?? "w";
   if (!/^[wa]x?$/.test(flag)) throw wrongValue(`the flag must be w, wx, a or ax, not ${flag}`);
   return (flag[0] === "a" ? Flag.APPEND | Flag.SHARED : 0) | (flag[1] ? Flag.EXCLUSIVE : 0);
 }
+
+/** @param {{recursive?: boolean}} [options] */
+const mkdirFlags = (options) => (options?.recursive ? Flag.RECURSIVE : Flag.EXCLUSIVE);
+/** @param {{exclusive?: boolean}} [options] */
+const renameFlags = (options) => (options?.exclusive ? Flag.EXCLUSIVE : 0);
+/** @param {{recursive?: boolean, force?: boolean}} [options] */
+const rmFlags = (options) => (options?.recursive ? Flag.RECURSIVE : 0) | (options?.force ? Flag.IF_EXISTS : 0);
 
 /**
  * Refuses what is no object of options. Destructuring would take true or a path for none.
@@ -132,12 +140,30 @@ const isPieces = (data) => !isData(data) && (Symbol.iterator in Object(data) || 
  */
 const isStream = (data) => isPieces(data) && "pipe" in data && "on" in data;
 
-/** @param {api.Expecting | null} [options] */
-const expectedOf = (options) => integer(options?.expectedRevision ?? 0, "expectedRevision");
+/**
+ * Returns the revision and the entity that a write or a removal expects.
+ * @param {api.ExpectingNode | null} [options]
+ */
+const conditionsOf = (options) => [integer(options?.expectedRevision ?? 0, "expectedRevision"), integer(options?.expectedEntity ?? 0, "expectedEntity")];
+
+/**
+ * Returns the revision that a rename or a patch expects.
+ * @param {api.ExpectingNode | null} [options]
+ */
+function expectedOf(options) {
+  if (options?.expectedEntity) throw wrongValue("only writes and removals take expectedEntity");
+  return conditionsOf(options)[0];
+}
+
+/** @param {number} [timeout] in milliseconds */
+const timeoutOf = (timeout) => (timeout === undefined ? undefined : Number(integer(timeout, "timeout", 0, 2 ** 31 - 1)));
 
 /** @param {api.Page} options */
 function pageOf({ after = "", limit = Number.MAX_SAFE_INTEGER }) {
   return { after: text(after, "after"), limit: Number(integer(limit, "limit", 1)) };
 }
 
-module.exports = { bytesOf, expectedOf, int32, integer, isPieces, isStream, localPath, optionsOf, pageOf, patchText, plainOptions, revisionOf, text, writeFlags, wrongType, wrongValue };
+module.exports = {
+  bytesOf, conditionsOf, expectedOf, int32, integer, isPieces, isStream, localPath, mkdirFlags, optionsOf, pageOf, patchText,
+  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, writeFlags, wrongType, wrongValue,
+};

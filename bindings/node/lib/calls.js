@@ -6,6 +6,7 @@
 
 const { promisify } = require("node:util");
 const { StardustError } = require("./errors");
+const { Lane } = require("./lane");
 const { Format, c } = require("./library");
 
 /**
@@ -91,11 +92,24 @@ async function withRequestAsync(request, use) {
   }
 }
 
-// koffi refuses more than a fixed number of calls at once, so the others wait here in order.
-const MOST_RUNNING = 16;
-let running = 0;
-/** @type {Set<(value?: unknown) => void>} */
-const waiting = new Set();
+// A loop that awaits only answers from memory would starve the event loop. So one of this many goes to the pool.
+const AT_ONCE_IN_A_ROW = 256;
+let triedAtOnce = 0;
+
+/**
+ * Makes a call that waits for nothing, and reports whether it has succeeded. If not, make it again on the pool.
+ * @param {KoffiFunction} call
+ * @param {unknown[]} values
+ */
+function atOnce(call, ...values) {
+  triedAtOnce = (triedAtOnce + 1) % AT_ONCE_IN_A_ROW;
+  if (triedAtOnce === 0) return false;
+  const result = call(...values);
+  if (result !== 0) c.result_release(result);
+  return result === 0;
+}
+
+const pool = new Lane(); // koffi refuses more than a fixed number of calls at once
 
 /**
  * Calls a function on a thread of Node's pool, and returns what it does.
@@ -104,15 +118,13 @@ const waiting = new Set();
  * @returns {Promise<number>}
  */
 async function onPool(call, ...values) {
-  if (running < MOST_RUNNING) running++;
-  else await new Promise((resolve) => waiting.add(resolve));
+  const place = pool.enter();
+  if (place) await place;
   try {
     return await promisify(call.async)(...values);
   } finally {
     values.length = 0; // only now may the buffers that C points into be collected
-    const [next] = waiting;
-    if (waiting.delete(next)) next();
-    else running--;
+    pool.leave();
   }
 }
 
@@ -134,4 +146,4 @@ async function outputAsync(call, ...values) {
   return Number(out[0]);
 }
 
-module.exports = { done, doneAsync, onPool, output, outputAsync, valueOf, withRequest, withRequestAsync };
+module.exports = { atOnce, done, doneAsync, onPool, output, outputAsync, valueOf, withRequest, withRequestAsync };

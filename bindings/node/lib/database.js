@@ -3,22 +3,29 @@
 
 /** @import { KoffiFunction } from "koffi" */
 /** @import * as api from "../stardust" */
+/** @import { Enter } from "./guard" */
 
 const { pipeline } = require("node:stream/promises");
-const { bytesOf, expectedOf, int32, integer, isPieces, localPath, optionsOf, patchText, plainOptions, revisionOf, text, writeFlags, wrongType, wrongValue } = require("./arguments");
+const {
+  bytesOf, conditionsOf, expectedOf, int32, integer, isPieces, localPath, mkdirFlags, optionsOf, patchText,
+  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, writeFlags, wrongType, wrongValue,
+} = require("./arguments");
 const { done, doneAsync, output, outputAsync, withRequest, withRequestAsync } = require("./calls");
+const { versionOf } = require("./entries");
+const { Guard } = require("./guard");
 const { Owner, Stream } = require("./handles");
+const { Lane } = require("./lane");
 const { Flag, c } = require("./library");
 const lifetime = require("./lifetime");
 const { follow } = require("./log");
 const { Opened, openAsync, openSync } = require("./opening");
-const { entryOf } = require("./reader");
 const { writeStream } = require("./streams");
 const { Transaction } = require("./transaction");
+const { exclusiveBatch, repeatedly } = require("./tries");
 const { ended, warnOfAll } = require("./unfinished");
 const { View } = require("./view");
 const { abortable, silentWatch, watched } = require("./watch");
-const { Lane, PIECE, Writer } = require("./writer");
+const { PIECE, Writer } = require("./writer");
 
 const WRITES = ["create", "update", "move", "remove"]; // operations of the objects plugin
 
@@ -39,6 +46,7 @@ class Database extends View {
   /** @type {Promise<void> | undefined} */
   #closing;
   #lane = new Lane();
+  #guard;
   /** @type {(() => void) | undefined} */
   #endLog;
 
@@ -47,9 +55,9 @@ class Database extends View {
    * @param {api.Request} [options]
    */
   constructor(path, options) {
-    const { handle, log } = path instanceof Opened ? path : openSync(path, options);
-    super(handle, (open) => done(c.db_close(open)), "db");
-    lifetime.opened(handle);
+    const { handle, file, log } = path instanceof Opened ? path : openSync(path, options);
+    super(handle, (open) => done(c.db_close(open)), "db", lifetime.opened(handle));
+    this.#guard = new Guard(file);
     this.#endLog = log && follow(handle, log);
   }
 
@@ -104,9 +112,10 @@ class Database extends View {
    * @param {number} handle
    * @param {api.Abortable | undefined} options
    * @param {(writer: Writer) => Promise<T>} use
+   * @param {Lane} lane
    */
-  async #writing(handle, options, use) {
-    const writer = new Writer(handle, this.#lane, options?.signal);
+  async #writing(handle, options, use, lane = this.#lane) {
+    const writer = new Writer(handle, lane, options?.signal);
     try {
       return await use(writer);
     } finally {
@@ -132,7 +141,7 @@ class Database extends View {
    * @param {(handle: number) => Promise<T>} call
    */
   #change(path, call) {
-    Transaction.warnIfInside(this);
+    this.#guard.beforeWrite();
     return this.atPath(path, call);
   }
 
@@ -142,18 +151,27 @@ class Database extends View {
    * @param {(writer: Writer, document: number) => Promise<any>} call
    */
   async #long({ signal, ...options } = {}, call) {
-    const writer = new Writer(this.live(), new Lane(), signal);
-    try {
-      return await withRequestAsync(options, (given) => call(writer, given));
-    } finally {
-      writer.close();
-    }
+    return this.#writing(this.live(), { signal }, (writer) => withRequestAsync(options, (given) => call(writer, given)), new Lane());
+  }
+
+  /**
+   * Runs a transaction, which has a lane of its own: the writes in the database's may be waiting for its turn to end.
+   * @template T
+   * @param {api.Abortable | undefined} options
+   * @param {boolean} isExclusive
+   * @param {(writer: Writer, enter: Enter) => Promise<T>} run
+   */
+  #transact(options, isExclusive, run) {
+    this.#guard.beforeWrite();
+    return this.track(this.#writing(this.live(), options, (writer) => this.#guard.during(isExclusive, (enter) => run(writer, enter)), new Lane()));
   }
 
   /** @type {api.Database["transaction"]} */
   async transaction(build, options) {
-    Transaction.warnIfInside(this);
-    return this.track(this.#writing(this.live(), options, (writer) => Transaction.once(this, writer, build)));
+    return this.#transact(options, Boolean(options?.exclusive), async (writer, enter) => {
+      const batch = options?.exclusive ? await exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)) : output(c.db_batch, writer.handle, 0);
+      return (await Transaction.run(batch, writer, enter, build)).revision;
+    });
   }
 
   /**
@@ -162,35 +180,38 @@ class Database extends View {
    * @param {api.RetryOptions} options
    */
   async atomically(build, options = {}) {
-    if (options.timeout !== undefined) integer(options.timeout, "timeout", 0, 2 ** 31 - 1);
-    Transaction.warnIfInside(this);
-    return this.track(this.#writing(this.live(), options, (writer) => Transaction.repeatedly(this, writer, build, options)));
+    const { value } = await this.#transact(options, false, (writer, enter) =>
+      repeatedly(writer, this.#lane, timeoutOf(options.timeout), (batch) => Transaction.run(batch, writer, enter, build)));
+    return value;
   }
 
   /** @type {api.Database["call"]} */
   call(operation, request) {
-    if (WRITES.includes(operation)) Transaction.warnIfInside(this);
+    if (WRITES.includes(operation)) {
+      this.#guard.beforeWrite();
+      this.#guard.beforeBlocking();
+    }
     return super.call(operation, request);
   }
 
   /** @type {api.Database["callAsync"]} */
   async callAsync(operation, request, options) {
     if (!WRITES.includes(operation)) return super.callAsync(operation, request);
-    Transaction.warnIfInside(this);
+    this.#guard.beforeWrite();
     return this.track(withRequestAsync(request, (given) => this.#write(this.live(), options, c.db_plugin_call, "objects", operation, given)));
   }
 
   /** @type {api.Database["writeFile"]} */
   async writeFile(path, data, options) {
     const all = optionsOf(options);
-    const conditions = [writeFlags(all.flag), expectedOf(all)];
+    const conditions = [writeFlags(all.flag), ...conditionsOf(all)];
     all.signal?.throwIfAborted();
     await this.#change(path, async (handle) => {
       if (isPieces(data)) return this.#writePieces(handle, path, data, conditions, all);
       const bytes = bytesOf(data, all.encoding);
-      if (bytes.length <= PIECE) return this.#write(handle, all, c.db_write_file_if, path, bytes, bytes.length, ...conditions);
+      if (bytes.length <= PIECE) return this.#write(handle, all, c.db_write_file_if_entity, path, bytes, bytes.length, ...conditions);
       return this.#writing(handle, all, async (writer) =>
-        writer.upload(await outputAsync(c.db_create_file_if, writer.handle, path, ...conditions), [bytes], all));
+        writer.upload(await outputAsync(c.db_create_file_if_entity, writer.handle, path, ...conditions), [bytes], all));
     });
   }
 
@@ -203,7 +224,7 @@ class Database extends View {
    */
   async #writePieces(handle, path, pieces, conditions, { encoding, signal }) {
     const writer = new Writer(handle, this.#lane);
-    const open = () => outputAsync(c.db_create_file_if, writer.handle, path, ...conditions);
+    const open = () => outputAsync(c.db_create_file_if_entity, writer.handle, path, ...conditions);
     const { stream, fate } = writeStream(this, path, writer, open, { encoding });
     try {
       await pipeline(pieces, copies, stream, { signal });
@@ -216,37 +237,36 @@ class Database extends View {
 
   /** @type {api.Database["appendFile"]} */
   async appendFile(path, data, options) {
-    await this.writeFile(path, data, { flag: "a", ...optionsOf(options) });
+    const all = optionsOf(options);
+    await this.writeFile(path, data, { ...all, flag: all.flag ?? "a" });
   }
 
   /** @type {api.Database["createWriteStream"]} */
   createWriteStream(path, options) {
     const all = optionsOf(options);
-    const flags = writeFlags(all.flags);
-    const expected = expectedOf(all);
+    const conditions = [writeFlags(all.flags), ...conditionsOf(all)];
     if ("start" in all && all.start) throw wrongValue("start is no option: a file is written from its beginning, or appended to");
     text(path, "path");
+    this.#guard.beforeWrite();
     const writer = new Writer(this.handle, this.#lane);
     // The stream asks for its file a tick later. By then closeAsync may have begun, which waits for it.
-    const opened = this.#change(path, () => outputAsync(c.db_create_file_if, writer.handle, path, flags, expected));
+    const opened = this.atPath(path, () => outputAsync(c.db_create_file_if_entity, writer.handle, path, ...conditions));
     return writeStream(this, path, writer, () => opened, all).stream;
   }
 
   /** @type {api.Database["mkdir"]} */
   async mkdir(path, options) {
-    const flags = options?.recursive ? Flag.RECURSIVE : Flag.EXCLUSIVE;
-    await this.#change(path, (handle) => this.#write(handle, options, c.db_make_directory, path, flags));
+    await this.#change(path, (handle) => this.#write(handle, options, c.db_make_directory, path, mkdirFlags(options)));
   }
 
   /** @type {api.Database["rename"]} */
   async rename(from, to, options) {
-    const flags = options?.exclusive ? Flag.EXCLUSIVE : 0;
-    await this.#change(from, (handle) => this.#write(handle, options, c.db_move_if, from, text(to, "path"), flags, expectedOf(options)));
+    await this.#change(from, (handle) => this.#write(handle, options, c.db_move_if, from, text(to, "path"), renameFlags(options), expectedOf(options)));
   }
 
   /** @type {api.Database["rm"]} */
   rm(path, options) {
-    return this.#remove(path, (options?.recursive ? Flag.RECURSIVE : 0) | (options?.force ? Flag.IF_EXISTS : 0), options);
+    return this.#remove(path, rmFlags(options), options);
   }
 
   /** @type {api.Database["rmdir"]} */
@@ -262,10 +282,10 @@ class Database extends View {
   /**
    * @param {string} path
    * @param {number} flags
-   * @param {api.Expecting & api.Abortable} [options]
+   * @param {api.ExpectingNode & api.Abortable} [options]
    */
-  #remove(path, flags, options) {
-    return this.#change(path, (handle) => this.#write(handle, options, c.db_remove_if, path, flags, expectedOf(options)));
+  async #remove(path, flags, options) {
+    return this.#change(path, (handle) => this.#write(handle, options, c.db_remove_if_entity, path, flags, ...conditionsOf(options)));
   }
 
   /** @type {api.Database["patch"]} */
@@ -274,14 +294,16 @@ class Database extends View {
     const unknown = Object.keys(options).find((name) => !["expectedRevision", "signal"].includes(name));
     if (unknown) throw wrongValue(`${unknown} is no option; there are expectedRevision and signal`);
     const expected = expectedOf(options);
-    Transaction.warnIfInside(this);
-    return withRequestAsync(patchText(patch), (given) =>
-      this.atNode(place, (handle, entity) => this.#write(handle, options, c.db_patch, entity, given, expected)));
+    this.#guard.beforeWrite();
+    return withRequestAsync(patchText(patch), (given) => {
+      if (typeof place === "string") return this.atPath(place, (handle) => this.#write(handle, options, c.db_patch_path, place, given, expected));
+      return this.track(this.#write(this.live(), options, c.db_patch, integer(place, "entity"), given, expected));
+    });
   }
 
   /** @type {api.Database["history"]} */
   async history(path) {
-    return (await this.atPath(path, (handle) => doneAsync(c.db_history, handle, path))).map(entryOf);
+    return (await this.atPath(path, (handle) => doneAsync(c.db_history, handle, path))).map(versionOf);
   }
 
   snapshot() {
@@ -290,24 +312,21 @@ class Database extends View {
 
   /** @type {api.Database["asOf"]} */
   asOf(revision) {
-    return new Snapshot(output(c.db_as_of, this.live(), this.#revision(revision)));
-  }
-
-  /** @param {api.Revision} revision */
-  #revision(revision) {
     const given = revisionOf(revision);
-    return typeof given === "string" ? output(c.db_find_revision, this.live(), given) : given;
+    return new Snapshot(output(typeof given === "string" ? c.db_as_of_name : c.db_as_of, this.live(), given));
   }
 
   /** @type {api.Database["setTag"]} */
   async setTag(name, revision = "latest", options = {}) {
-    Transaction.warnIfInside(this);
-    await this.track(this.#write(this.live(), options, c.db_set_tag, text(name, "name"), this.#revision(revision)));
+    this.#guard.beforeWrite();
+    text(name, "name");
+    const kept = this.asOf(revision); // until the tag keeps it
+    await this.track(this.#write(this.live(), options, c.db_set_tag, name, kept.revision()).finally(() => kept.close()));
   }
 
   /** @type {api.Database["removeTag"]} */
   async removeTag(name, options) {
-    Transaction.warnIfInside(this);
+    this.#guard.beforeWrite();
     await this.track(this.#write(this.live(), options, c.db_remove_tag, text(name, "name")));
   }
 
@@ -319,13 +338,14 @@ class Database extends View {
   }
 
   /** @type {api.Database["forget"]} */
-  forget(options) {
+  async forget(options) {
+    if (!options?.dryRun) this.#guard.beforeUpkeep();
     return this.#long(options, (writer, given) => writer.call(c.db_forget, writer.handle, given, 0));
   }
 
   /** @type {api.Database["setRetention"]} */
   async setRetention({ signal, ...policy }) {
-    Transaction.warnIfInside(this);
+    this.#guard.beforeWrite();
     await this.track(withRequestAsync(policy, (given) => this.#write(this.live(), { signal }, c.db_set_retention, given)));
   }
 
@@ -336,7 +356,7 @@ class Database extends View {
 
   /** @type {api.Database["removeRetention"]} */
   async removeRetention(options) {
-    Transaction.warnIfInside(this);
+    this.#guard.beforeWrite();
     await this.track(this.#write(this.live(), options, c.db_remove_retention));
   }
 
@@ -349,14 +369,16 @@ class Database extends View {
   async changes(after, options = {}) {
     const { path = "/", timeout, signal } = plainOptions(options);
     const milliseconds = timeout === undefined ? -1 : integer(timeout, "timeout", 0);
-    const values = [text(path, "path"), this.#revision(after), milliseconds, 0];
+    const given = revisionOf(after);
+    const values = [text(path, "path"), typeof given === "string" ? output(c.db_find_revision, this.live(), given) : given, milliseconds, 0];
     const news = await this.#long({ signal }, (writer) => writer.call(c.db_changes, writer.handle, ...values));
     for (const commit of news.commits) commit.time = new Date(commit.time);
     return news;
   }
 
   /** @type {api.Database["compact"]} */
-  compact(options) {
+  async compact(options) {
+    this.#guard.beforeUpkeep();
     return this.#long(options, (writer) => writer.call(c.db_compact, writer.handle, 0));
   }
 
@@ -367,16 +389,19 @@ class Database extends View {
 
   /** @type {api.Database["addPassphrase"]} */
   async addPassphrase(passphrase, label = "") {
+    this.#guard.beforeUpkeep();
     return doneAsync(c.db_add_passphrase, this.live(), text(passphrase, "passphrase"), text(label, "label"));
   }
 
   /** @type {api.Database["addRecipient"]} */
   async addRecipient(recipient) {
+    this.#guard.beforeUpkeep();
     return doneAsync(c.db_add_recipient, this.live(), text(recipient, "recipient"));
   }
 
   /** @type {api.Database["removeKey"]} */
   async removeKey(number) {
+    this.#guard.beforeUpkeep();
     await doneAsync(c.db_remove_key, this.live(), int32(number, "number"));
   }
 
@@ -406,6 +431,7 @@ class Database extends View {
   }
 
   holdWrites() {
+    this.#guard.beforeBlocking();
     return new Owner(output(c.db_hold_writes, this.live(), 0), c.hold_release);
   }
 
@@ -431,14 +457,15 @@ class Database extends View {
 
   /** @type {api.Database["import"]} */
   import(from, into = 0, options, watch) {
-    Transaction.warnIfInside(this);
+    this.#guard.beforeWrite();
+    this.#guard.beforeBlocking();
     const { call, target } = importTo(into);
     return withRequest(options, (given) => watched(watch, (w) => call(this.live(), localPath(from), target, given, w)));
   }
 
   /** @type {api.Database["importAsync"]} */
-  importAsync(from, into = 0, options) {
-    Transaction.warnIfInside(this);
+  async importAsync(from, into = 0, options) {
+    this.#guard.beforeWrite();
     return this.#long(options, (writer, given) => {
       const { call, target } = importTo(into);
       return writer.call(call, writer.handle, localPath(from), target, given, null);

@@ -43,8 +43,8 @@ const ProblemFn = type("stardust_problem_fn", "int stardust_problem_fn(void *con
 type("stardust_watch", { progress: koffi.pointer(ProgressFn), problem: koffi.pointer(ProblemFn), context: "void *", cancel: "uint64_t" });
 
 const version = library.func("uint32_t stardust_abi_version()")();
-if (version < 1005 || version >= 2000) {
-  throw new Error(`libstardust has the interface ${version}; this package needs 1005 to 1999`);
+if (version < 1006 || version >= 2000) {
+  throw new Error(`libstardust has the interface ${version}; this package needs 1006 to 1999`);
 }
 
 /**
@@ -73,16 +73,13 @@ for (const declaration of [
   "uint64_t stardust_db_check(uint64_t db, const stardust_watch *watch)",
   "uint64_t stardust_db_import(uint64_t db, const char *from, int64_t into, uint64_t options, const stardust_watch *watch)",
   "uint64_t stardust_db_import_path(uint64_t db, const char *from, const char *into, uint64_t options, const stardust_watch *watch)",
-  "uint64_t stardust_db_export(uint64_t db, int64_t entity, const char *to, uint64_t options, const stardust_watch *watch)",
-  "uint64_t stardust_db_resolve(uint64_t db, const char *path, _Out_ int64_t *entity)",
-  "uint64_t stardust_db_stat(uint64_t db, const char *path)",
   "uint64_t stardust_db_list(uint64_t db, const char *path, const char *after, size_t limit)",
   "uint64_t stardust_db_open_file(uint64_t db, const char *path, _Out_ uint64_t *stream)",
-  "uint64_t stardust_db_create_file_if(uint64_t db, const char *path, uint32_t flags, int64_t expected, _Out_ uint64_t *stream)",
-  "uint64_t stardust_db_write_file_if(uint64_t db, const char *path, const void *data, size_t length, uint32_t flags, int64_t expected)",
+  "uint64_t stardust_db_create_file_if_entity(uint64_t db, const char *path, uint32_t flags, int64_t expected, int64_t entity, _Out_ uint64_t *stream)",
+  "uint64_t stardust_db_write_file_if_entity(uint64_t db, const char *path, const void *data, size_t length, uint32_t flags, int64_t expected, int64_t entity)",
   "uint64_t stardust_db_make_directory(uint64_t db, const char *path, uint32_t flags)",
   "uint64_t stardust_db_move_if(uint64_t db, const char *from, const char *to, uint32_t flags, int64_t expected)",
-  "uint64_t stardust_db_remove_if(uint64_t db, const char *path, uint32_t flags, int64_t expected)",
+  "uint64_t stardust_db_remove_if_entity(uint64_t db, const char *path, uint32_t flags, int64_t expected, int64_t entity)",
   "uint64_t stardust_db_attributes(uint64_t db, int64_t entity)",
   "uint64_t stardust_db_patch(uint64_t db, int64_t entity, uint64_t patch, int64_t expected_revision)",
   "uint64_t stardust_db_find_revision(uint64_t db, const char *name, _Out_ int64_t *revision)",
@@ -104,7 +101,6 @@ for (const declaration of [
   "uint64_t stardust_db_remove_key(uint64_t db, int32_t number)",
   "uint64_t stardust_snapshot_resolve(uint64_t snapshot, const char *path, _Out_ int64_t *entity)",
   "uint64_t stardust_snapshot_attributes(uint64_t snapshot, int64_t entity)",
-  "uint64_t stardust_snapshot_stat(uint64_t snapshot, const char *path)",
   "uint64_t stardust_snapshot_list(uint64_t snapshot, const char *path, const char *after, size_t limit)",
   "uint64_t stardust_snapshot_open_file(uint64_t snapshot, const char *path, _Out_ uint64_t *stream)",
   "uint64_t stardust_db_as_of(uint64_t db, int64_t revision, _Out_ uint64_t *snapshot)",
@@ -120,21 +116,28 @@ for (const declaration of [
   "uint64_t stardust_stream_seek(uint64_t stream, int64_t offset, int32_t whence, _Out_ int64_t *position)",
   "uint64_t stardust_stream_size(uint64_t stream, _Out_ int64_t *size)",
   "int32_t stardust_stream_close(uint64_t stream)",
-  "uint64_t stardust_batch_create_file(uint64_t batch, const char *path, uint32_t flags, int64_t expected, _Out_ uint64_t *stream)",
-  "uint64_t stardust_batch_write_file(uint64_t batch, const char *path, const void *data, size_t length, uint32_t flags, int64_t expected)",
+  "uint64_t stardust_batch_create_file_if_entity(uint64_t batch, const char *path, uint32_t flags, int64_t expected, int64_t entity, _Out_ uint64_t *stream)",
+  "uint64_t stardust_batch_write_file_if_entity(uint64_t batch, const char *path, const void *data, size_t length, uint32_t flags, int64_t expected, int64_t entity)",
   "uint64_t stardust_batch_make_directory(uint64_t batch, const char *path, uint32_t flags)",
   "uint64_t stardust_batch_move(uint64_t batch, const char *from, const char *to, uint32_t flags, int64_t expected)",
-  "uint64_t stardust_batch_remove(uint64_t batch, const char *path, uint32_t flags, int64_t expected)",
+  "uint64_t stardust_batch_remove_if_entity(uint64_t batch, const char *path, uint32_t flags, int64_t expected, int64_t entity)",
   "uint64_t stardust_batch_patch(uint64_t batch, const char *path, uint64_t patch, int64_t expected)",
   "uint64_t stardust_batch_require(uint64_t batch, const char *path, int64_t revision)",
   "uint64_t stardust_batch_require_free(uint64_t batch, const char *path)",
   "uint64_t stardust_batch_commit(uint64_t batch, void *revision)",
-  "uint64_t stardust_batch_stat(uint64_t batch, const char *path)",
   "uint64_t stardust_batch_attributes(uint64_t batch, const char *path)",
   "uint64_t stardust_batch_list(uint64_t batch, const char *path)",
   "uint64_t stardust_batch_open_file(uint64_t batch, const char *path, _Out_ uint64_t *stream)",
   "uint64_t stardust_batch_read_file(uint64_t batch, const char *path, void *buffer, size_t length, void *version)",
-  "uint64_t stardust_batch_backoff(uint64_t batch, int32_t conflicts, _Out_ int64_t *microseconds)",
+  "uint64_t stardust_db_batch_exclusive(uint64_t db, uint64_t cancel, int64_t milliseconds, void *batch)",
+  "uint64_t stardust_db_retry(uint64_t db, int64_t milliseconds, _Out_ uint64_t *retry)",
+  "uint64_t stardust_retry_next(uint64_t retry, void *batch)",
+  "int32_t stardust_retry_release(uint64_t retry)",
+  "uint64_t stardust_db_as_of_name(uint64_t db, const char *name, _Out_ uint64_t *snapshot)",
+  "uint64_t stardust_db_path_attributes(uint64_t db, const char *path)",
+  "uint64_t stardust_snapshot_path_attributes(uint64_t snapshot, const char *path)",
+  "uint64_t stardust_db_patch_path(uint64_t db, const char *path, uint64_t patch, int64_t expected_revision)",
+  "uint64_t stardust_stat(uint64_t view, const char *path, uint32_t flags, void *node)",
   "uint64_t stardust_db_bind(uint64_t db, uint64_t cancel, uint32_t flags, _Out_ uint64_t *bound)",
   "uint64_t stardust_db_plugin_call(uint64_t db, const char *plugin, const char *operation, uint64_t request)",
   "int32_t stardust_db_leave(uint64_t db)",
@@ -154,6 +157,6 @@ for (const declaration of [
 }
 
 const Format = { DUST: 0, JSON: 1 };
-const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16, IF_EXISTS: 32, BACKGROUND: 64 };
+const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16, IF_EXISTS: 32, BACKGROUND: 64, AT_ONCE: 128 };
 
 module.exports = { CError, CProgress, Flag, Format, ProblemFn, ProgressFn, c };

@@ -2,16 +2,20 @@
 "use strict";
 
 const { isMainThread } = require("node:worker_threads");
-const { c } = require("./library");
+const { output } = require("./calls");
+const { Flag, c } = require("./library");
 
-/** @type {Set<number>} */
-const open = new Set();
+/**
+ * The handles of the open databases, each with the one that answers from memory.
+ * @type {Map<number, number>}
+ */
+const open = new Map();
 
 /** Returns the cancel handle to open a database with. A worker that is terminated runs no more JavaScript. */
 const ofThisThread = () => (isMainThread ? 0 : c.cancel_of_thread());
 
 function closeAll() {
-  for (const handle of open) c.result_release(c.db_close(handle));
+  for (const handle of [...open].flat()) c.result_release(c.db_close(handle));
 }
 
 // The program's own listeners of exit may still use a database, so ours must come after them.
@@ -25,23 +29,33 @@ function listenLast() {
  * @param {unknown} listener
  */
 function onNewListener(event, listener) {
-  if (event !== "exit" || listener === closeAll) return;
+  if (event !== "exit") return;
+  if (String(listener).includes("db_close(")) return; // closeAll of any copy and release of this package, which would never yield
   process.off("exit", closeAll);
   queueMicrotask(listenLast);
 }
 
-/** @param {number} handle of a database */
+/**
+ * Returns the handle for a database's calls that wait for nothing.
+ * @param {number} handle
+ */
 function opened(handle) {
+  const quick = output(c.db_bind, handle, 0, Flag.AT_ONCE);
   if (open.size === 0) process.on("newListener", onNewListener);
-  open.add(handle);
+  open.set(handle, quick);
   listenLast();
+  return quick;
 }
 
 /** @param {number} handle of a database */
 function closing(handle) {
+  c.result_release(c.db_close(open.get(handle) ?? 0));
   open.delete(handle);
   if (open.size === 0) process.off("newListener", onNewListener);
   listenLast();
 }
 
-module.exports = { closing, ofThisThread, opened };
+/** Counts the library's handles, and an open database as one. */
+const liveHandles = () => Number(c.live_handles()) - open.size;
+
+module.exports = { closing, liveHandles, ofThisThread, opened };

@@ -15,10 +15,12 @@ const PLUGINS = { plugins: { objects: {} } };
 class Opened {
   /**
    * @param {number} handle
+   * @param {string} file is empty for a temporary database
    * @param {api.OpenOptions["log"]} log
    */
-  constructor(handle, log) {
+  constructor(handle, file, log) {
     this.handle = handle;
+    this.file = file ? resolve(file) : Symbol();
     this.log = log;
   }
 }
@@ -65,9 +67,10 @@ function logOf(options) {
  * @param {api.Request} options
  */
 function openSync(path, options = PLUGINS) {
+  const file = fileOf(path);
   const log = logOf(options);
-  const handle = withRequest(options, (given) => output(c.db_open_until, fileOf(path), given, lifetime.ofThisThread()));
-  return new Opened(handle, log);
+  const handle = withRequest(options, (given) => output(c.db_open_until, file, given, lifetime.ofThisThread()));
+  return new Opened(handle, file, log);
 }
 
 /**
@@ -81,7 +84,7 @@ async function openAsync(path, options) {
     const open = () => outputAsync(c.db_open_until, file, given, lifetime.ofThisThread());
     return options?.readOnly || options?.temporary ? open() : inTurn(resolve(file), open);
   });
-  return new Opened(handle, log);
+  return new Opened(handle, file, log);
 }
 
 module.exports = { Opened, openAsync, openSync };

@@ -5,7 +5,8 @@
 
 const { posix } = require("node:path");
 const { optionsOf, pageOf, text } = require("./arguments");
-const { doneAsync, outputAsync } = require("./calls");
+const { atOnce, doneAsync, outputAsync } = require("./calls");
+const { NODE_SIZE, entriesOf, statsOf } = require("./entries");
 const { StardustError, aboutPath } = require("./errors");
 const { Owner } = require("./handles");
 const { c } = require("./library");
@@ -20,6 +21,18 @@ class Room {
   constructor(size) {
     this.bytes = Buffer.allocUnsafeSlow(size);
   }
+
+  /** The size of the file that was read. If that is greater than the room, the room has nothing. */
+  size() {
+    return Number(this.version[0]);
+  }
+
+  /** @param {boolean} isKept whether the room is used again */
+  file(isKept) {
+    const content = isKept ? Buffer.allocUnsafeSlow(this.size()) : this.bytes.subarray(0, this.size());
+    if (isKept) this.bytes.copy(content);
+    return { content, revision: Number(this.version[1]) };
+  }
 }
 
 // A few reads at a time get a room for most files. The others first ask for the size.
@@ -28,32 +41,12 @@ const ROOM_SIZE = 128 << 10;
 /** @type {Room[]} */
 const freeRooms = [];
 let roomsMade = 0;
+const quickRoom = new Room(ROOM_SIZE); // for the answers from memory
 
 function takeRoom() {
   if (freeRooms.length > 0 || roomsMade === ROOMS) return freeRooms.pop();
   roomsMade++;
   return new Room(ROOM_SIZE);
-}
-
-class Entry {
-  kind = "";
-
-  isFile() {
-    return this.kind === "file";
-  }
-
-  isDirectory() {
-    return this.kind === "directory";
-  }
-}
-
-/**
- * Returns a node of the library as an Entry, with its times as dates.
- * @param {api.Report} node
- * @returns {any}
- */
-function entryOf({ modified, time, ...node }) {
-  return Object.assign(new Entry(), node, modified && { mtime: new Date(modified) }, time && { time: new Date(time) });
 }
 
 /**
@@ -75,14 +68,17 @@ async function* walk(source, path) {
 /** @implements {api.Reader} */
 class Reader extends Owner {
   #prefix;
+  #quick;
 
   /**
    * @param {number} handle
    * @param {(handle: number) => unknown} end
    * @param {"db" | "snapshot" | "batch"} prefix of its functions in the library
+   * @param {number} [quick] its handle that answers from memory
    */
-  constructor(handle, end, prefix) {
+  constructor(handle, end, prefix, quick) {
     super(handle, end);
+    this.#quick = quick;
     this.#prefix = prefix;
   }
 
@@ -118,7 +114,7 @@ class Reader extends Owner {
     /** @type {api.Entry[]} */
     const nodes = await this.atPath(path, (handle) => doneAsync(this.#function("list"), handle, path));
     const start = Buffer.from(after);
-    yield* nodes.filter((node) => start.compare(Buffer.from(node.name)) < 0).slice(0, limit).map(entryOf);
+    yield* entriesOf(nodes.filter((node) => start.compare(Buffer.from(node.name)) < 0).slice(0, limit), path);
   }
 
   /** @type {api.Reader["walk"]} */
@@ -145,19 +141,17 @@ class Reader extends Owner {
   }
 
   /** @type {api.Reader["readVersion"]} */
-  readVersion(path) {
+  async readVersion(path) {
+    const { bytes, version } = quickRoom;
+    const isKnown = this.#quick && this.handle && atOnce(c.db_read_file, this.#quick, text(path, "path"), bytes, bytes.length, version);
+    if (isKnown && quickRoom.size() <= bytes.length) return quickRoom.file(true);
     return this.atPath(path, async (handle) => {
       const lent = takeRoom();
       try {
         for (let room = lent ?? new Room(0); ;) {
           await doneAsync(this.#function("read_file"), handle, path, room.bytes, room.bytes.length, room.version);
-          const size = Number(room.version[0]);
-          if (size <= room.bytes.length) {
-            const content = room === lent ? Buffer.allocUnsafeSlow(size) : room.bytes.subarray(0, size);
-            if (room === lent) room.bytes.copy(content);
-            return { content, revision: Number(room.version[1]) };
-          }
-          room = new Room(size);
+          if (room.size() <= room.bytes.length) return room.file(room === lent);
+          room = new Room(room.size());
         }
       } finally {
         if (lent) freeRooms.push(lent);
@@ -173,7 +167,11 @@ class Reader extends Owner {
 
   /** @type {api.Reader["stat"]} */
   async stat(path) {
-    return entryOf(await this.atPath(path, (handle) => doneAsync(this.#function("stat"), handle, path)));
+    const isKnown = this.#quick && this.handle && atOnce(c.stat, this.#quick, text(path, "path"), 0, quickRoom.bytes);
+    if (isKnown) return statsOf(quickRoom.bytes, path);
+    const node = Buffer.allocUnsafe(NODE_SIZE);
+    await this.atPath(path, (handle) => doneAsync(c.stat, handle, path, 0, node));
+    return statsOf(node, path);
   }
 
   /** @type {api.Reader["exists"]} */
@@ -190,19 +188,21 @@ class Reader extends Owner {
 
   /**
    * @param {string} path
-   * @param {{withFileTypes?: boolean, recursive?: boolean}} options
+   * @param {BufferEncoding | "buffer" | api.ReaddirOptions | null} [options]
    * @returns {Promise<any[]>}
    */
-  async readdir(path = "/", { withFileTypes, recursive } = {}) {
+  async readdir(path = "/", options = {}) {
+    /** @type {api.ReaddirOptions} */
+    const { withFileTypes, recursive, encoding } = typeof options === "string" ? { encoding: options } : (options ?? {});
+    const top = posix.resolve("/", text(path, "path"));
     const all = [];
-    if (recursive) {
-      const top = posix.resolve("/", text(path, "path"));
-      for await (const entry of this.walk(path)) all.push(withFileTypes ? entry : posix.relative(top, entry.path));
-    } else {
-      for await (const entry of this.list(path)) all.push(withFileTypes ? entry : entry.name);
+    for await (const entry of recursive ? this.walk(path) : this.list(path)) {
+      if (withFileTypes) all.push(entry);
+      else all.push(recursive && "path" in entry ? posix.relative(top, String(entry.path)) : entry.name);
     }
-    return all;
+    if (withFileTypes || !encoding) return all;
+    return all.map((name) => Buffer.from(String(name))).map((name) => (encoding === "buffer" ? name : name.toString(encoding)));
   }
 }
 
-module.exports = { Reader, entryOf, walk };
+module.exports = { Reader, walk };

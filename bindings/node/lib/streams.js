@@ -5,7 +5,7 @@
 /** @import { Writer } from "./writer" */
 /** @typedef {(error?: Error | null) => void} Callback */
 
-const { Readable, Writable } = require("node:stream");
+const { Readable, Writable, finished } = require("node:stream");
 const { integer } = require("./arguments");
 const { onPool, outputAsync } = require("./calls");
 const { aboutPath } = require("./errors");
@@ -53,6 +53,17 @@ class File {
 }
 
 /**
+ * Returns the method close that the streams of fs have.
+ * @param {Readable | Writable} stream
+ * @param {() => unknown} end
+ * @returns {(callback?: Callback) => void}
+ */
+const closing = (stream, end) => (callback) => {
+  if (callback) finished(stream, (error) => callback(error?.code === "ERR_STREAM_PREMATURE_CLOSE" && stream instanceof Readable ? undefined : error));
+  end();
+};
+
+/**
  * @param {string} path
  * @param {() => Promise<number>} open
  * @param {api.ReadStreamOptions} options
@@ -61,17 +72,20 @@ function readStream(path, open, { start = 0, end = Infinity, highWaterMark = HIG
   let position = integer(start, "start", 0);
   if (end !== Infinity) integer(end, "end", start);
   const file = new File(path, open);
-  return new Readable({
+  const readable = new Readable({
     ...file.lifecycle, highWaterMark, signal, encoding: encoding ?? undefined,
     read(size) {
       const buffer = Buffer.allocUnsafeSlow(Math.min(Math.max(size, 1), end + 1 - position));
       outputAsync(c.stream_read_at, file.handle, buffer, buffer.length, position).then((count) => {
         position += count;
+        stream.bytesRead += count;
         // A copy of a short piece lets go of the large buffer.
         this.push(count === 0 ? null : count < buffer.length ? Buffer.from(buffer.subarray(0, count)) : buffer);
       }, (error) => this.destroy(aboutPath(error, path)));
     },
   });
+  const stream = Object.assign(readable, { path, bytesRead: 0, close: closing(readable, () => readable.destroy()) });
+  return stream;
 }
 
 /**
@@ -87,18 +101,20 @@ function writeStream(database, path, writer, open, { highWaterMark = HIGH_WATER_
   const file = new File(path, open);
   /** @type {Promise<boolean | Error>} */
   let fate = Promise.resolve(false);
-  const stream = new Writable({
+  const writable = new Writable({
     ...file.lifecycle, highWaterMark, signal, defaultEncoding: encoding ?? undefined,
     writev(pieces, callback) {
       const data = pieces.length === 1 ? pieces[0].chunk : Buffer.concat(pieces.map(({ chunk }) => chunk));
-      const written = writer.write(file.handle, data);
+      const written = writer.write(file.handle, data).then(() => {
+        stream.bytesWritten += data.length;
+      });
       fate = written.then(() => false, () => false);
       file.report(written, callback);
     },
     final(callback) {
-      const finished = writer.call(c.stream_finish, file.handle);
-      fate = finished.then(() => true, (error) => error?.reason === "unknown_outcome" && error);
-      file.report(finished, callback);
+      const committed = writer.call(c.stream_finish, file.handle);
+      fate = committed.then(() => true, (error) => error?.reason === "unknown_outcome" && error);
+      file.report(committed, callback);
     },
     destroy(error, callback) {
       writer.abort();
@@ -108,6 +124,7 @@ function writeStream(database, path, writer, open, { highWaterMark = HIGH_WATER_
       });
     },
   });
+  const stream = Object.assign(writable, { path, bytesWritten: 0, close: closing(writable, () => writable.end()) });
   watch(stream, path, database, freeing(file, writer));
   return { stream, fate: () => fate };
 }

@@ -1,213 +1,105 @@
 // Transactions: edits that become one revision, or nothing.
 "use strict";
 
+/** @import { KoffiFunction } from "koffi" */
 /** @import * as api from "../stardust" */
+/** @import { Enter } from "./guard" */
 /** @import { Writer } from "./writer" */
 
-const { AsyncLocalStorage } = require("node:async_hooks");
-const { posix } = require("node:path");
-const { performance } = require("node:perf_hooks");
-const { setTimeout: sleep } = require("node:timers/promises");
-const { bytesOf, expectedOf, integer, isPieces, isStream, optionsOf, patchText, text, writeFlags, wrongValue } = require("./arguments");
-const { doneAsync, onPool, output, outputAsync, withRequestAsync } = require("./calls");
+const { bytesOf, conditionsOf, expectedOf, integer, isPieces, isStream, mkdirFlags, optionsOf, patchText, renameFlags, rmFlags, text, writeFlags, wrongValue } = require("./arguments");
+const { atOnce, doneAsync, onPool, outputAsync, withRequestAsync } = require("./calls");
 const { StardustError, aboutPath, closed } = require("./errors");
 const { Flag, c } = require("./library");
+const { Order } = require("./order");
 const { Reader } = require("./reader");
 const { readStream } = require("./streams");
 const { PIECE } = require("./writer");
 
-const RETRY_TIMEOUT = 30_000; // milliseconds
+const ended = () => closed("the transaction has ended");
 
 /**
- * The transactions whose callbacks have led to the code that is running.
- * @type {AsyncLocalStorage<Transaction[]>}
+ * Returns the flags, the revision and the entity for a write.
+ * @param {api.WriteOptions} options
+ * @returns {[number, ...api.Integer[]]}
  */
-const entered = new AsyncLocalStorage();
-/**
- * The transaction whose writeFile is asking the code that is running for content. A parser's later events
- * inherit the store, so it is emptied when that write ends.
- * @type {AsyncLocalStorage<{transaction?: Transaction}>}
- */
-const feeding = new AsyncLocalStorage();
-let building = 0; // callbacks under way; without any, entered costs the program's promises nothing
-
-/**
- * Returns the pieces of a stream that must wait for its turn. An error until then is kept for their reader,
- * since one that nobody hears ends the process.
- * @param {NodeJS.ReadableStream} stream
- */
-function heard(stream) {
-  /** @type {unknown} */
-  let failure;
-  stream.on("error", (error) => {
-    failure ??= error;
-  });
-  return (async function* pieces() {
-    if (failure) throw failure;
-    yield* stream;
-  })();
+function termsOf(options) {
+  const flags = writeFlags(options.flag);
+  if (flags & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file from it, and write it whole");
+  options.signal?.throwIfAborted();
+  return [flags, ...conditionsOf(options)];
 }
-
-/**
- * Returns a path in a form that begins with those of the directories above it, and with no other.
- * @param {string} path
- */
-const prefixOf = (path) => posix.join("/", path, "/");
 
 /** @implements {api.Transaction} */
 class Transaction extends Reader {
-  #database;
   #writer;
-  #open = true;
-  #hasWarned = false;
+  #isOpen = true;
+  #order = new Order();
   /**
-   * All calls so far. An edit waits for them, so edits keep their order, and after one that has failed all fail.
-   * @type {Promise<unknown>}
+   * The library's streams that are being written.
+   * @type {Set<number>}
    */
-  #last = Promise.resolve();
-  /**
-   * The last call that is not a write from a source. A read waits for it.
-   * @type {Promise<unknown>}
-   */
-  #lastPlain = Promise.resolve();
-  /**
-   * The unfinished writes from sources, with their prefixOf. A read waits only for those that can
-   * change its result, since the others may be waiting for it.
-   * @type {Map<Promise<void>, string>}
-   */
-  #uploads = new Map();
-  #takenBy;
+  #streams = new Set();
 
   /**
-   * @param {object} database
+   * @param {number} batch
    * @param {Writer} writer
-   * @param {WeakMap<object, Transaction>} [takenBy] which try of one atomically has begun to read each source
    */
-  constructor(database, writer, takenBy) {
-    super(output(c.db_batch, writer.handle, 0), c.batch_release, "batch");
-    this.#database = database;
+  constructor(batch, writer) {
+    super(batch, c.batch_release, "batch");
     this.#writer = writer;
-    this.#takenBy = takenBy;
   }
 
   /**
-   * Commits the edits that build adds, and returns the revision.
-   * @param {object} database
-   * @param {Writer} writer
-   * @param {(transaction: api.Transaction) => unknown} build
-   */
-  static async once(database, writer, build) {
-    const transaction = new Transaction(database, writer);
-    try {
-      return (await transaction.#run(build)).revision;
-    } finally {
-      await onPool(c.batch_release, transaction.handle);
-    }
-  }
-
-  /**
-   * Is Database.atomically. The library says how long to pause.
+   * Commits the edits that build adds to a batch, and releases that.
    * @template T
-   * @param {object} database
+   * @param {number} batch
    * @param {Writer} writer
-   * @param {(transaction: api.Transaction) => T | PromiseLike<T>} build
-   * @param {api.RetryOptions} options
-   */
-  static async repeatedly(database, writer, build, { signal, timeout }) {
-    const deadline = performance.now() + (timeout ?? RETRY_TIMEOUT);
-    const timer = timeout === undefined ? undefined : setTimeout(writer.abort, timeout);
-    const takenBy = new WeakMap();
-    let last;
-    try {
-      for (let conflicts = 0; ; conflicts++) {
-        let pause = -1;
-        let transaction;
-        try {
-          transaction = new Transaction(database, writer, takenBy);
-          return (await transaction.#run(build)).value;
-        } catch (error) {
-          if (!(error instanceof StardustError) || !transaction) throw error;
-          if (error.status === "canceled") throw last ?? error;
-          if (error.reason === "stale_revision") pause = output(c.batch_backoff, transaction.handle, conflicts) / 1000;
-          if (pause < 0 || performance.now() + pause >= deadline) throw error;
-          last = error;
-        } finally {
-          if (transaction) await onPool(c.batch_release, transaction.handle);
-        }
-        await sleep(pause);
-        signal?.throwIfAborted();
-      }
-    } finally {
-      clearTimeout(timer);
-    }
-  }
-
-  /**
-   * Warns, once for each transaction, of a write that its callback makes on the database.
-   * @param {object} database
-   */
-  static warnIfInside(database) {
-    const inside = entered.getStore()?.findLast((one) => one.#database === database && one.#open);
-    if (!inside || inside.#hasWarned) return;
-    inside.#hasWarned = true;
-    process.emitWarning("this write is no part of the open transaction, and stays if that fails; make it on tx of: db.transaction((tx) => …)", {
-      type: "OutsideTransactionWarning", code: "STARDUST_OUTSIDE_TRANSACTION",
-    });
-  }
-
-  /**
-   * @template T
+   * @param {Enter} enter
    * @param {(transaction: api.Transaction) => T | PromiseLike<T>} build
    */
-  async #run(build) {
-    let value;
-    building++;
+  static async run(batch, writer, enter, build) {
+    const transaction = new Transaction(batch, writer);
     try {
-      value = await entered.run([...(entered.getStore() ?? []), this], build, this);
-    } finally {
-      this.#open = false;
-      building--;
-      if (building === 0) {
-        entered.disable();
-        feeding.disable();
-      }
-    }
-    await this.#last;
-    try {
+      const value = await enter(() => transaction.#build(build));
       /** @type {number} */
-      const revision = await this.#writer.call(c.batch_commit, this.handle, null);
+      const revision = await writer.call(c.batch_commit, batch, null).catch((error) => {
+        throw error instanceof StardustError ? aboutPath(error, error.report?.path) : error;
+      });
       return { value, revision };
-    } catch (error) {
-      throw error instanceof StardustError ? aboutPath(error, error.report?.path) : error;
+    } finally {
+      transaction.handle = 0;
+      await onPool(c.batch_release, batch);
+      for (const stream of transaction.#streams) await onPool(c.stream_close, stream); // their sources may never end
     }
   }
 
   /**
-   * Runs a read in its turn. Its failure does not end the transaction.
+   * @template T
+   * @param {(transaction: api.Transaction) => T | PromiseLike<T>} build
+   */
+  async #build(build) {
+    let value;
+    try {
+      value = await build(this);
+    } finally {
+      this.#isOpen = false;
+    }
+    await this.#order.all;
+    return value;
+  }
+
+  /**
    * @protected
    * @template T
    * @param {string} path
    * @param {(handle: number) => Promise<T>} call
    */
   schedule(path, call) {
-    if (!this.#open) return Promise.reject(closed("the transaction has ended"));
-    if (feeding.getStore()?.transaction === this) return call(this.handle); // the write that waits for it has the turn
-    const prefix = prefixOf(path);
-    const awaited = [this.#lastPlain];
-    for (const [upload, written] of this.#uploads) {
-      if (written.startsWith(prefix) || prefix.startsWith(written)) awaited.push(upload);
-    }
-    const turn = Promise.all(awaited);
-    const read = turn.then(() => call(this.handle));
-    const before = this.#last;
-    this.#lastPlain = read.catch(() => turn);
-    this.#last = this.#lastPlain.finally(() => before);
-    this.#last.catch(() => {}); // the transaction reports it
-    return read;
+    return this.#isOpen ? this.#order.read(path, () => call(this.live())) : Promise.reject(ended());
   }
 
   /**
-   * Takes its turn at once, so that a later write can take its content from it.
+   * Takes its place in the order at once, so that a later write can take its content from it.
    * @type {api.Transaction["createReadStream"]}
    */
   createReadStream(path, options) {
@@ -224,99 +116,115 @@ class Transaction extends Reader {
   }
 
   /**
+   * Adds an edit, whose errors are like those of fs.
    * @param {string} path
-   * @param {() => Promise<unknown>} add
-   * @param {boolean} [hasSource]
-   * @returns {Promise<void>}
+   * @param {() => unknown} add
    */
-  #edit(path, add, hasSource) {
-    if (!this.#open) return Promise.reject(aboutPath(closed("the transaction has ended"), path));
-    const fed = feeding.getStore();
-    if (fed?.transaction === this) delete fed.transaction; // its later reads must see this edit
-    const added = this.#last.then(async () => {
+  async #add(path, add) {
+    try {
       text(path, "path");
-      try {
-        await add();
-      } catch (error) {
-        throw aboutPath(error, path);
-      }
-    });
-    added.catch(() => {}); // the transaction reports it, also if nobody awaits the edit
-    this.#last = added;
-    if (hasSource && typeof path === "string") {
-      this.#uploads.set(added, prefixOf(path));
-      added.then(() => this.#uploads.delete(added), () => {});
-    } else {
-      this.#lastPlain = added;
+      await add();
+    } catch (error) {
+      throw aboutPath(error, path);
     }
-    return added;
   }
 
   /**
-   * Refuses a source that another try has read, since what is left of it would pass for the whole file.
-   * @param {api.Pieces} source
+   * @param {string} path
+   * @param {() => unknown} add
    */
-  #take(source) {
-    if (!this.#takenBy || Array.isArray(source)) return;
-    if ((this.#takenBy.get(source) ?? this) !== this) {
-      throw wrongValue("atomically tried again after a conflict, but an earlier try has read this source: make the source inside the function, or read it into a Buffer first");
-    }
-    this.#takenBy.set(source, this);
+  #inTurn(path, add) {
+    return this.#isOpen ? this.#order.edit(() => this.#add(path, add)) : Promise.reject(aboutPath(ended(), path));
+  }
+
+  /**
+   * Adds an edit in its turn. A bad argument fails the transaction, as any other error does.
+   * @param {KoffiFunction} call
+   * @param {string} path
+   * @param {() => unknown[]} rest returns the arguments behind the path
+   */
+  #edit(call, path, rest) {
+    return this.#inTurn(path, () => doneAsync(call, this.live(), path, ...rest()));
   }
 
   /** @type {api.Transaction["writeFile"]} */
   writeFile(path, data, options) {
-    const content = isStream(data) ? heard(data) : data;
-    return this.#edit(path, async () => {
+    if (!this.#isOpen) return Promise.reject(aboutPath(ended(), path));
+    try {
+      text(path, "path");
       const all = optionsOf(options);
-      if (writeFlags(all.flag) & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file from it, and write it whole");
-      const conditions = [writeFlags(all.flag), expectedOf(all)];
-      all.signal?.throwIfAborted();
-      if (isPieces(data)) this.#take(data);
-      const bytes = isPieces(data) ? undefined : bytesOf(data, all.encoding);
-      if (bytes && bytes.length <= PIECE) return this.#writer.callOnPool(c.batch_write_file, this.handle, path, bytes, bytes.length, ...conditions);
-      const stream = await outputAsync(c.batch_create_file, this.handle, path, ...conditions);
-      const upload = () => this.#writer.upload(stream, bytes ? [bytes] : /** @type {api.Pieces} */ (content), all);
-      if (!this.#open) return upload();
-      /** @type {{transaction?: Transaction}} */
-      const fed = { transaction: this };
-      return feeding.run(fed, upload).finally(() => delete fed.transaction);
-    }, isPieces(data));
+      const terms = termsOf(all);
+      if (isPieces(data)) return this.#order.upload(path, data, (pieces) => this.#add(path, () => this.#upload(path, pieces, terms, all)));
+      const bytes = bytesOf(data, all.encoding);
+      const isHeld = this.#order.unfinished === 0 && this.#hold(path, bytes, terms);
+      return isHeld ? Promise.resolve() : this.#inTurn(path, () => this.#store(path, bytes, terms, all));
+    } catch (error) {
+      if (isStream(data)) data.on("error", () => {}); // one that nobody hears ends the process
+      return this.#inTurn(path, () => Promise.reject(error));
+    }
   }
 
-  /** @type {api.Transaction["mkdir"]} */
-  mkdir(path, options) {
-    return this.#edit(path, () => doneAsync(c.batch_make_directory, this.handle, path, options?.recursive ? Flag.RECURSIVE : Flag.EXCLUSIVE));
-  }
-
-  /** @type {api.Transaction["rename"]} */
-  rename(from, to, options) {
-    const flags = options?.exclusive ? Flag.EXCLUSIVE : 0;
-    return this.#edit(from, () => doneAsync(c.batch_move, this.handle, from, text(to, "path"), flags, expectedOf(options)));
-  }
-
-  /** @type {api.Transaction["rm"]} */
-  rm(path, options) {
-    return this.#remove(path, (options?.recursive ? Flag.RECURSIVE : 0) | (options?.force ? Flag.IF_EXISTS : 0), options);
-  }
-
-  /** @type {api.Transaction["rmdir"]} */
-  rmdir(path, options) {
-    return this.#remove(path, Flag.DIRECTORY, options);
-  }
-
-  /** @type {api.Transaction["unlink"]} */
-  unlink(path, options) {
-    return this.#remove(path, 0, options);
+  /**
+   * Adds a small file without leaving this thread, and reports whether it could.
+   * @param {string} path
+   * @param {Buffer} bytes
+   * @param {[number, ...api.Integer[]]} terms
+   */
+  #hold(path, bytes, [flags, revision, entity]) {
+    return atOnce(c.batch_write_file_if_entity, this.live(), path, bytes, bytes.length, flags | Flag.AT_ONCE, revision, entity);
   }
 
   /**
    * @param {string} path
-   * @param {number} flags
-   * @param {api.Expecting} [options]
+   * @param {Buffer} bytes
+   * @param {[number, ...api.Integer[]]} terms
+   * @param {api.ReadOptions} options
    */
-  #remove(path, flags, options) {
-    return this.#edit(path, () => doneAsync(c.batch_remove, this.handle, path, flags, expectedOf(options)));
+  #store(path, bytes, terms, options) {
+    options.signal?.throwIfAborted();
+    if (bytes.length > PIECE) return this.#upload(path, [bytes], terms, options);
+    const isHeld = this.#hold(path, bytes, terms);
+    return isHeld || this.#writer.callOnPool(c.batch_write_file_if_entity, this.live(), path, bytes, bytes.length, ...terms);
+  }
+
+  /**
+   * @param {string} path
+   * @param {api.Pieces} pieces
+   * @param {api.Integer[]} terms
+   * @param {api.ReadOptions} options
+   */
+  async #upload(path, pieces, terms, options) {
+    const stream = await outputAsync(c.batch_create_file_if_entity, this.live(), path, ...terms);
+    this.#streams.add(stream);
+    await this.#writer.upload(stream, this.handle === 0 ? [] : pieces, options); // if the batch has ended meanwhile, the finish fails
+    this.#streams.delete(stream);
+  }
+
+  /** @type {api.Transaction["mkdir"]} */
+  mkdir(path, options) {
+    return this.#edit(c.batch_make_directory, path, () => [mkdirFlags(options)]);
+  }
+
+  /** @type {api.Transaction["rename"]} */
+  rename(from, to, options) {
+    const flags = renameFlags(options);
+    return this.#edit(c.batch_move, from, () => [text(to, "path"), flags, expectedOf(options)]);
+  }
+
+  /** @type {api.Transaction["rm"]} */
+  rm(path, options) {
+    const flags = rmFlags(options);
+    return this.#edit(c.batch_remove_if_entity, path, () => [flags, ...conditionsOf(options)]);
+  }
+
+  /** @type {api.Transaction["rmdir"]} */
+  rmdir(path, options) {
+    return this.#edit(c.batch_remove_if_entity, path, () => [Flag.DIRECTORY, ...conditionsOf(options)]);
+  }
+
+  /** @type {api.Transaction["unlink"]} */
+  unlink(path, options) {
+    return this.#edit(c.batch_remove_if_entity, path, () => [0, ...conditionsOf(options)]);
   }
 
   /** @type {api.Transaction["patch"]} */
@@ -324,20 +232,20 @@ class Transaction extends Reader {
     try {
       const request = patchText(patch); // now, since the caller may change the object before this edit's turn
       const expected = expectedOf(options);
-      return this.#edit(path, () => withRequestAsync(request, (given) => doneAsync(c.batch_patch, this.handle, path, given, expected)));
+      return this.#inTurn(path, () => withRequestAsync(request, (given) => doneAsync(c.batch_patch, this.live(), path, given, expected)));
     } catch (error) {
-      return this.#edit(path, () => Promise.reject(error));
+      return this.#inTurn(path, () => Promise.reject(error));
     }
   }
 
   /** @type {api.Transaction["require"]} */
   require(path, revision) {
-    return this.#edit(path, () => doneAsync(c.batch_require, this.handle, path, integer(revision, "revision")));
+    return this.#edit(c.batch_require, path, () => [integer(revision, "revision")]);
   }
 
   /** @type {api.Transaction["requireFree"]} */
   requireFree(path) {
-    return this.#edit(path, () => doneAsync(c.batch_require_free, this.handle, path));
+    return this.#edit(c.batch_require_free, path, () => []);
   }
 }
 

@@ -5,9 +5,10 @@
 
 const { integer, localPath, pageOf, text } = require("./arguments");
 const { doneAsync, output, outputAsync, valueOf, withRequest, withRequestAsync } = require("./calls");
+const { entriesOf } = require("./entries");
 const { StardustError, aboutPath } = require("./errors");
 const { c } = require("./library");
-const { Reader, entryOf, walk } = require("./reader");
+const { Reader, walk } = require("./reader");
 const { abortable, silentWatch, watched } = require("./watch");
 
 const PAGE = 1000; // entries of a listing that one call fetches
@@ -17,13 +18,26 @@ const abandoned = new FinalizationRegistry(c.snapshot_release);
 
 /**
  * Yields the entries of a directory that a snapshot has listed. An erase takes it from the snapshot too.
- * @param {AsyncIterable<api.Entry>} entries
+ * @param {AsyncIterable<api.Dirent>} entries
  */
 async function* unlessErased(entries) {
   try {
     yield* entries;
   } catch (error) {
     if (!(error instanceof StardustError) || error.status !== "not_found" || error.reason === "forgotten") throw error;
+  }
+}
+
+/**
+ * Returns the entity at a path. In a database, the path could lead elsewhere by the next call.
+ * @param {number} snapshot
+ * @param {string} path
+ */
+function resolve(snapshot, path) {
+  try {
+    return output(c.snapshot_resolve, snapshot, text(path, "path"));
+  } catch (error) {
+    throw aboutPath(error, path);
   }
 }
 
@@ -37,9 +51,10 @@ class View extends Reader {
    * @param {number} handle
    * @param {(handle: number) => unknown} end
    * @param {"db" | "snapshot"} prefix of its functions in the library
+   * @param {number} [quick] its handle that answers from memory
    */
-  constructor(handle, end, prefix) {
-    super(handle, end, prefix);
+  constructor(handle, end, prefix, quick) {
+    super(handle, end, prefix, quick);
     this.#prefix = prefix;
   }
 
@@ -56,28 +71,6 @@ class View extends Reader {
    */
   schedule(_path, call) {
     return this.track(call(this.live()));
-  }
-
-  /**
-   * Runs a call on the node that a path or an entity names.
-   * @protected
-   * @template T
-   * @param {api.Place} place
-   * @param {(handle: number, entity: api.Integer) => Promise<T>} call
-   */
-  async atNode(place, call) {
-    if (typeof place !== "string") return this.track(call(this.live(), integer(place, "entity")));
-    return this.atPath(place, async (handle) => call(handle, await outputAsync(this.#function("resolve"), handle, place)));
-  }
-
-  /** @param {api.Place} place */
-  #entity(place) {
-    if (typeof place !== "string") return integer(place, "entity");
-    try {
-      return output(this.#function("resolve"), this.live(), text(place, "path"));
-    } catch (error) {
-      throw aboutPath(error, place);
-    }
   }
 
   /**
@@ -100,8 +93,9 @@ class View extends Reader {
   }
 
   /** @type {api.View["attributes"]} */
-  attributes(place) {
-    return this.atNode(place, (handle, entity) => doneAsync(this.#function("attributes"), handle, entity));
+  async attributes(place) {
+    if (typeof place === "string") return this.atPath(place, (handle) => doneAsync(this.#function("path_attributes"), handle, place));
+    return this.track(doneAsync(this.#function("attributes"), this.live(), integer(place, "entity")));
   }
 
   /** @type {api.View["list"]} */
@@ -143,11 +137,11 @@ class View extends Reader {
    * @param {string} path
    * @param {string} after
    * @param {number} limit
-   * @returns {Promise<api.Entry[]>}
+   * @returns {Promise<api.Dirent[]>}
    */
   async #page(path, after, limit) {
     const nodes = await this.atPath(path, (handle) => doneAsync(this.#function("list"), handle, path, after, Math.min(limit, PAGE)));
-    return nodes.map(entryOf);
+    return entriesOf(nodes, path);
   }
 
   /**
@@ -175,15 +169,27 @@ class View extends Reader {
   }
 
   /** @type {api.View["export"]} */
-  export(entity, to, options, watch) {
-    return withRequest(options, (given) =>
-      watched(watch, (w) => this.#function("export")(this.live(), this.#entity(entity), localPath(to), given, w)));
+  export(place, to, options, watch) {
+    const snapshot = this.#prefix === "db" ? output(c.db_snapshot, this.live()) : this.live();
+    try {
+      const entity = typeof place === "string" ? resolve(snapshot, place) : integer(place, "entity");
+      return withRequest(options, (given) => watched(watch, (w) => c.snapshot_export(snapshot, entity, localPath(to), given, w)));
+    } finally {
+      if (this.#prefix === "db") c.snapshot_release(snapshot);
+    }
   }
 
   /** @type {api.View["exportAsync"]} */
-  exportAsync(entity, to, options) {
-    return abortable(options, (cancel, given) =>
-      doneAsync(this.#function("export"), this.live(), this.#entity(entity), localPath(to), given, silentWatch(cancel)));
+  exportAsync(place, to, options) {
+    return abortable(options, async (cancel, given) => {
+      const snapshot = this.#prefix === "db" ? await outputAsync(c.db_snapshot, this.live()) : this.live();
+      try {
+        const entity = typeof place === "string" ? await this.atPath(place, () => outputAsync(c.snapshot_resolve, snapshot, place)) : integer(place, "entity");
+        return await doneAsync(c.snapshot_export, snapshot, entity, localPath(to), given, silentWatch(cancel));
+      } finally {
+        if (this.#prefix === "db") c.snapshot_release(snapshot);
+      }
+    });
   }
 }
 

@@ -3,6 +3,7 @@
 
 /** @import { KoffiFunction } from "koffi" */
 /** @import * as api from "../stardust" */
+/** @import { Lane } from "./lane" */
 
 const { bytesOf } = require("./arguments");
 const { done, onPool, output } = require("./calls");
@@ -11,40 +12,10 @@ const { Cancel } = require("./handles");
 const { outcome } = require("./jobs");
 const { Flag, c } = require("./library");
 
-// The library copies the bytes of each job. These two bound the memory for that.
-const MOST_JOBS = 16;
+// The library copies the bytes of each job. This size and a lane bound the memory for that.
 const PIECE = 4 << 20;
 
-/** Lets a few of a database's jobs run at a time. The others wait in order. */
-class Lane {
-  #running = 0;
-  /** @type {Set<() => void>} */
-  #waiting = new Set();
-
-  /** Takes a place, if one is free. */
-  tryEnter() {
-    if (this.#running === MOST_JOBS) return false;
-    this.#running++;
-    return true;
-  }
-
-  /**
-   * Has a function called when it gets a place, and returns one that withdraws it if it has none yet.
-   * @param {() => void} entered
-   */
-  wait(entered) {
-    this.#waiting.add(entered);
-    return () => this.#waiting.delete(entered);
-  }
-
-  leave() {
-    const [next] = this.#waiting;
-    if (this.#waiting.delete(next)) next();
-    else this.#running--;
-  }
-}
-
-/** The calls of one write, stream or transaction, one at a time. It must be closed. */
+/** The calls of one write, stream or transaction. It must be closed. */
 class Writer {
   #lane;
   #signal;
@@ -91,13 +62,24 @@ class Writer {
    * @param {KoffiFunction} call
    * @param {unknown[]} values
    */
-  async call(call, ...values) {
+  call(call, ...values) {
+    return this.callIn(this.#lane, call, ...values);
+  }
+
+  /**
+   * @param {Lane} lane in place of the writer's own
+   * @param {KoffiFunction} call
+   * @param {unknown[]} values
+   */
+  async callIn(lane, call, ...values) {
     if (this.#aborted) throw this.#canceled();
-    if (!this.#lane.tryEnter()) await this.#queue();
+    const place = lane.enter();
     try {
+      if (place) await this.#unlessAborted(place);
       return await this.#done(call(...values));
     } finally {
-      this.#lane.leave();
+      if (place) place.then(lane.leave); // after an abort it is yet to come
+      else lane.leave();
     }
   }
 
@@ -120,24 +102,9 @@ class Writer {
     }
   }
 
-  /** @returns {Promise<void>} */
-  #queue() {
-    return new Promise((resolve, reject) => {
-      const end = () => {
-        if (withdraw()) reject(this.#canceled());
-      };
-      const withdraw = this.#lane.wait(() => {
-        this.#waits.delete(end);
-        resolve();
-      });
-      this.#waits.add(end);
-    });
-  }
-
   /**
-   * Waits for the program's code, which may never answer, until an abort.
-   * @param {Promise<void>} work
-   * @returns {Promise<void>}
+   * Waits for what may never come, such as the program's content, until an abort.
+   * @param {Promise<unknown>} work
    */
   #unlessAborted(work) {
     return new Promise((resolve, reject) => {
@@ -188,4 +155,4 @@ class Writer {
   }
 }
 
-module.exports = { Lane, PIECE, Writer };
+module.exports = { PIECE, Writer };

@@ -1,0 +1,163 @@
+// The order of a transaction's calls.
+//
+// The problem: edits take effect in the order of their calls, also if the program awaits none. But an upload,
+// which is a write from a source, may get its content only while another upload or a read goes on.
+//
+// Invariants:
+//   - An edit is added after all earlier calls. After one that has failed, all fail.
+//   - No source waits for its edit's turn. It waits only for an earlier source that has content ready.
+//   - A read waits for the earlier edits, except uploads that are not at, above or beneath its path.
+//   - A read that a source makes has the place of that upload, and so does not wait for it.
+"use strict";
+
+/** @import * as api from "../stardust" */
+
+const { AsyncLocalStorage } = require("node:async_hooks");
+const { posix } = require("node:path");
+const { clearImmediate, setImmediate } = require("node:timers");
+const { isStream } = require("./arguments");
+
+/** @typedef {{prefix: string, editBefore: Promise<unknown>, added: Promise<unknown>, hasEdited: boolean}} Upload */
+
+/**
+ * The upload that is asking the code that is running for content.
+ * @type {AsyncLocalStorage<Upload>}
+ */
+const feeding = new AsyncLocalStorage();
+let uploading = 0;
+
+const ignore = () => {};
+
+/**
+ * Returns a path in a form that begins with those of the directories above it, and with no other.
+ * @param {string} path
+ */
+const prefixOf = (path) => posix.join("/", path, "/");
+
+/**
+ * Returns a source's pieces, which end only in their turn.
+ * @param {api.Pieces} source
+ * @param {Promise<unknown>} turn
+ * @param {() => void} pass is called when the source has ended, or has no piece ready
+ */
+function piecesOf(source, turn, pass) {
+  /** @type {unknown} */
+  let failure;
+  if (isStream(source)) {
+    source.on("error", (error) => { // one that nobody hears ends the process
+      failure ??= error;
+    });
+  }
+  return (async function* pieces() {
+    if (failure) throw failure;
+    let waiting = setImmediate(pass);
+    for await (const piece of source) {
+      clearImmediate(waiting);
+      yield piece;
+      waiting = setImmediate(pass);
+    }
+    await turn;
+  })();
+}
+
+class Order {
+  /**
+   * All calls so far.
+   * @type {Promise<unknown>}
+   */
+  all = Promise.resolve();
+  /** The calls that are under way, or have failed. */
+  unfinished = 0;
+  /** The last edit that is no upload. */
+  #lastEdit = this.all;
+  /** Settles when the next source may be read. */
+  #lastSource = this.all;
+  /** @type {Set<Upload>} */
+  #uploads = new Set();
+
+  /** @param {Promise<void>} call */
+  #append(call) {
+    this.unfinished++;
+    call.then(() => this.unfinished--, ignore); // the commit reports a failure, also if nobody awaits the call
+    this.all = call;
+    return call;
+  }
+
+  /** Returns the upload whose source is running. The events of a parser inherit one that has ended. */
+  #feeder() {
+    const upload = feeding.getStore();
+    return upload && this.#uploads.has(upload) && !upload.hasEdited ? upload : undefined;
+  }
+
+  /** Has the later reads of a source that adds an edit wait for that. */
+  #noteEdit() {
+    const feeder = this.#feeder();
+    if (feeder) feeder.hasEdited = true;
+  }
+
+  /** @param {() => Promise<void>} add */
+  edit(add) {
+    this.#noteEdit();
+    const added = this.#append(this.all.then(add));
+    this.#lastEdit = added;
+    return added;
+  }
+
+  /**
+   * @param {string} path
+   * @param {api.Pieces} source
+   * @param {(pieces: api.Pieces) => Promise<void>} add stores the pieces, and then adds the edit
+   */
+  upload(path, source, add) {
+    this.#noteEdit();
+    const turn = this.all;
+    const begun = Promise.race([turn, this.#lastSource]);
+    let pass = ignore;
+    this.#lastSource = new Promise((resolve) => {
+      pass = () => resolve(undefined);
+    });
+    const pieces = piecesOf(source, turn, pass);
+    const stored = begun.then(() => this.#feed(upload, () => add(pieces)));
+    const added = this.#append(Promise.all([turn, stored]).then(ignore));
+    /** @type {Upload} */
+    const upload = { prefix: prefixOf(path), editBefore: this.#lastEdit, added, hasEdited: false };
+    this.#uploads.add(upload);
+    return added;
+  }
+
+  /**
+   * @param {Upload} upload
+   * @param {() => Promise<void>} add
+   */
+  async #feed(upload, add) {
+    uploading++;
+    try {
+      await feeding.run(upload, add);
+      this.#uploads.delete(upload);
+    } finally {
+      uploading--;
+      if (uploading === 0) feeding.disable(); // it slows all promises of the program
+    }
+  }
+
+  /**
+   * A read that fails does not fail later calls.
+   * @template T
+   * @param {string} path
+   * @param {() => Promise<T>} call
+   */
+  read(path, call) {
+    const feeder = this.#feeder();
+    const prefix = prefixOf(path);
+    const awaited = [feeder?.editBefore ?? this.#lastEdit];
+    for (const upload of this.#uploads) {
+      if (upload === feeder) break;
+      if (upload.prefix.startsWith(prefix) || prefix.startsWith(upload.prefix)) awaited.push(upload.added);
+    }
+    const read = Promise.all(awaited).then(call);
+    if (!feeder) this.#append(Promise.all([this.all, read.catch(ignore)]).then(ignore));
+    return read;
+  }
+}
+
+module.exports = { Order };
