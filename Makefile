@@ -73,9 +73,10 @@ lint: $(BIN)/golangci-lint
 fmt: $(BIN)/golangci-lint
 	$(BIN)/golangci-lint fmt ./...
 
-# The accessors of SlateDB's FlatBuffers, by the compiler that internal/testing/need pins.
-# A test holds that they are current.
+# The reference of commands, from their help. The accessors of SlateDB's FlatBuffers, by the compiler
+# that internal/testing/need pins. Tests hold that both are current.
 generate:
+	$(GO) test ./cmd/stardust -run TestTheReferenceIsCurrent -update
 	@$(GO) run ./tools/needs flatc
 	$(GO) generate ./slatedb
 
@@ -154,7 +155,7 @@ planted:
 small:
 	tools/test-32bit.sh
 
-# Windows under Wine, arm64 under qemu-user, a share, and vet for macOS: docs/platforms.md.
+# Windows under Wine, arm64 under qemu-user, a share, and vet for macOS: docs/design/testing.md.
 test-platforms: platform-deps
 	GO=$(GO) tools/test-platforms.sh
 

@@ -233,7 +233,7 @@ func (db *DB) replacements(given *Document, file *FileAttributes) ([]commit.Chan
 
 // AttributesToCopy returns what a copy of a node needs as [PutOptions.Attributes] or
 // [NewNode.Attributes]: all that were written to the node but the settings of an S3 bucket, and
-// null for those of docs/attributes.md that it lacks. With linked, the copy also joins the node's hard links,
+// null for those of docs/reference/attributes.md that it lacks. With linked, the copy also joins the node's hard links,
 // as a node that is restored to its own place should. The root has none. The errors are those
 // of [Tree.Attributes].
 func (v Tree) AttributesToCopy(entity int64, linked bool) (*Document, error) {
@@ -253,7 +253,7 @@ func (v Tree) AttributesToCopy(entity int64, linked bool) (*Document, error) {
 
 // FileAttributes are the file system metadata of a file or directory, other than its
 // name and content. An import stores them in the attribute stardust/file; see
-// docs/attributes.md.
+// docs/reference/attributes.md.
 type FileAttributes struct {
 	HasMode bool
 	Mode    fs.FileMode // permissions, with setuid, setgid and sticky; when HasMode is set

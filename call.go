@@ -9,7 +9,7 @@ import (
 // PluginObjects is the name of the objects plugin in Call and Stream.
 const PluginObjects = "objects"
 
-// Call runs an operation of a plugin by name (see docs/objects.md), for callers that
+// Call runs an operation of a plugin by name (see docs/reference/objects.md), for callers that
 // have requests as documents, such as other languages or a server. The request's
 // members are the operation's parameters in lowerCamelCase, such as {entity 1
 // expectedRevision 2}; for create it is {nodes [...]} or the array itself. Digests may

@@ -47,7 +47,7 @@ func (db *DB) engine() *engine.Engine { return db.latest.Load() }
 // state and in Go values.
 func (db *DB) Tree() Tree { return Tree{db: db, at: catalog.Live} }
 
-// Objects returns the same operations with documents, as docs/objects.md defines them.
+// Objects returns the same operations with documents, as docs/reference/objects.md defines them.
 func (db *DB) Objects() Objects { return Objects{db.Tree()} }
 
 // Close waits for the calls under way, abandons unfinished uploads, commits

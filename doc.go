@@ -21,7 +21,7 @@
 //   - Read one: [Tree.ReadFile], [Tree.OpenFile], or [Tree.FS] for io/fs and net/http.
 //   - Look around: [Tree.Stat], [Tree.List], [Tree.Walk].
 //   - Arrange: [Tree.Mkdir], [Tree.Rename], [Tree.Delete].
-//   - Change several files at once: [Tree.Transact], with the revisions of [Tree.ReadVersion].
+//   - Change several files at once: [Tree.Exclusively], or [Tree.Atomically], which takes no turn at first.
 //   - Read the past: [DB.AsOf], and package history.
 //   - Copy directories in and out: [Tree.Import], [Tree.Export].
 //   - Get space back: [DB.Forget] and [DB.Compact], or [DB.Maintain].
@@ -43,7 +43,7 @@
 //     [Record] describes a file or directory, an [Upload] writes a payload and
 //     a [Reader] reads one.
 //   - [Objects] are the same operations with a [Document] wherever a Tree has
-//     Go values, as docs/objects.md writes them; a [PluginStream] is its upload
+//     Go values, as docs/reference/objects.md writes them; a [PluginStream] is its upload
 //     and its reader. [Parse] makes a document from DUST or JSON.
 //   - A [Snapshot] reads the tree as it was at a revision; a [Transaction] is
 //     what one commit wrote.

@@ -135,7 +135,7 @@ type Format int
 
 const (
 	// DUST is a relaxed JSON for people: {name hello.txt under 1}. Every JSON
-	// text is a DUST text of the same value. docs/dust.md describes it.
+	// text is a DUST text of the same value. docs/reference/dust.md describes it.
 	DUST Format = iota
 	// JSON is RFC 8259, read strictly.
 	JSON

@@ -16,7 +16,7 @@ import (
 // gets every key that is given here: any one of them opens the file later.
 //
 // Everything in the file is encrypted, and its log too, with AES-256-GCM; see
-// docs/encryption.md. So is data pushed to a bucket, with the same keys unless the
+// docs/security.md. So is data pushed to a bucket, with the same keys unless the
 // bucket was given its own. Exports are not.
 type Encryption struct {
 	// Passphrase opens the file. Each attempt takes a tenth of a second of CPU time and

@@ -22,7 +22,7 @@ import (
 // usual spelling, such as "not_found".
 type Status = status.Status
 
-// The statuses. docs/objects.md says when the twelve operations return which.
+// The statuses. docs/reference/objects.md says when the twelve operations return which.
 const (
 	// StatusInvalidArgument: the request is malformed or makes no sense.
 	StatusInvalidArgument = status.InvalidArgument

@@ -69,7 +69,7 @@ type ImportOptions struct {
 	ReadAll bool
 
 	// Preserve selects additional file metadata to store. Metadata that is not selected
-	// stays unchanged in the tree, with the exceptions in docs/attributes.md.
+	// stays unchanged in the tree, with the exceptions in docs/reference/attributes.md.
 	Preserve Preserve
 	// OptionalXattrs reports extended attributes that cannot be read or kept as skipped, so that
 	// they are no failure.
@@ -108,11 +108,11 @@ type ImportOptions struct {
 // TransferReport.Problems, and the import goes on; so are special files, leftovers of
 // an interrupted export, and the database itself, under any name. Symbolic links are
 // never followed: where the file system can read them (fs.ReadLinkFS) they are kept as
-// docs/attributes.md says, otherwise skipped and reported. A file that only grows while it
+// docs/reference/attributes.md says, otherwise skipped and reported. A file that only grows while it
 // is read is stored as it was when it was opened. One that changes otherwise
 // is read again, up to three times; if it changed each time, it is stored as it
 // was last read and also counts as failed. One that is removed meanwhile is skipped. Names
-// that are not UTF-8 are escaped as docs/attributes.md says, and exports restore them.
+// that are not UTF-8 are escaped as docs/reference/attributes.md says, and exports restore them.
 //
 // The error says what ended an import: StatusCanceled when ctx ends, StatusIO
 // with CodeNoSpace for a full disk, StatusConflict when writes are held or a guard refuses,

@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// Objects are the operations of the objects plugin as docs/objects.md defines them:
+// Objects are the operations of the objects plugin as docs/reference/objects.md defines them:
 // they take and return a [Document] where [Tree] has Go values, and behave the same
 // otherwise, errors included. A digest is 64 hexadecimal digits in either case;
 // anything else is StatusInvalidArgument. An Objects value is cheap to copy; all

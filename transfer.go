@@ -99,7 +99,7 @@ func newProblem(p transfer.Problem) Problem {
 }
 
 // Preserve selects the file metadata that an import stores and an export restores,
-// beyond type, permissions and times; see docs/attributes.md. Neither operation stops
+// beyond type, permissions and times; see docs/reference/attributes.md. Neither operation stops
 // if the file system lacks this metadata or does not allow restoring it: an export
 // reports what it could not restore and still writes the file.
 //

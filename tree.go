@@ -12,7 +12,7 @@ import (
 )
 
 // Tree is the files and directories of one database, or of a [Snapshot] of it, and the
-// payloads that files name, in Go values. It has the operations of docs/objects.md
+// payloads that files name, in Go values. It has the operations of docs/reference/objects.md
 // under the same names; [Objects] has the same ones in documents. A Tree is cheap to
 // copy; all methods may be called concurrently.
 //
@@ -211,7 +211,7 @@ func (a *recordArena) value(r *Record) dust.Value {
 	return dust.NewObject(members...)
 }
 
-// MarshalJSON returns the record as docs/objects.md describes it: a directory
+// MarshalJSON returns the record as docs/reference/objects.md describes it: a directory
 // has neither size nor digest.
 func (r Record) MarshalJSON() ([]byte, error) {
 	return dust.AppendJSON(nil, recordValue(&r)), nil

@@ -14,7 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-// refusalCase is one cause of an error in docs/objects.md: a call on the
+// refusalCase is one cause of an error in docs/reference/objects.md: a call on the
 // tree of newFixture, and the status that it reports.
 type refusalCase struct {
 	name   string

@@ -26,7 +26,7 @@ type modelNode struct {
 	digest           stardust.Digest
 }
 
-// model implements docs/objects.md as a Go map, alongside the database that must agree
+// model implements docs/reference/objects.md as a Go map, alongside the database that must agree
 // with it.
 type model struct {
 	path     string

@@ -22,7 +22,7 @@ func openFast(t testing.TB, options *stardust.Options) *stardust.DB {
 	return openInRole(t, filepath.Join(need.FastDir(t), "db"), options)
 }
 
-// Chunk sizes from docs/objects.md.
+// Chunk sizes from docs/reference/objects.md.
 const (
 	minChunk = 256 << 10
 	maxChunk = 4 << 20
@@ -107,7 +107,7 @@ func manifest(t *testing.T, db *stardust.DB, digest stardust.Digest) string {
 }
 
 // checkManifest checks that the chunks are the payload's bytes in order, and of
-// the sizes that docs/objects.md allows.
+// the sizes that docs/reference/objects.md allows.
 func checkManifest(t *testing.T, db *stardust.DB, digest stardust.Digest, data []byte) {
 	t.Helper()
 	rest := data

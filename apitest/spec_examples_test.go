@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-// specExample is an example of an operation in docs/objects.md: its code, and
+// specExample is an example of an operation in docs/reference/objects.md: its code, and
 // the result that it prints.
 type specExample struct {
 	operation, title string

@@ -11,7 +11,7 @@ import (
 )
 
 // Attributes is [stardust.Tree.Attributes] of the node at a path, at a revision, zero being the
-// present. A confined account gets those that docs/attributes.md lists for it.
+// present. A confined account gets those that docs/reference/attributes.md lists for it.
 func (c *Client) Attributes(ctx context.Context, path string, at int64) (*stardust.Document, error) {
 	query := url.Values{}
 	setRevision(query, "at", at)
@@ -19,7 +19,7 @@ func (c *Client) Attributes(ctx context.Context, path string, at int64) (*stardu
 }
 
 // Patch is [stardust.DB.Patch] of the node at a path. It also returns StatusUnavailable, with
-// the code "forbidden", for an attribute that docs/attributes.md does not list for the account.
+// the code "forbidden", for an attribute that docs/reference/attributes.md does not list for the account.
 func (c *Client) Patch(ctx context.Context, path string, patch *stardust.Document, expectedRevision int64) (*stardust.Document, error) {
 	text, err := patch.JSON()
 	if err != nil {

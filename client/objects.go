@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// Objects are the twelve operations of docs/objects.md.
+// Objects are the twelve operations of docs/reference/objects.md.
 type Objects struct {
 	client *Client
 	query  string

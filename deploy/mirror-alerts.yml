@@ -1,4 +1,4 @@
-# Prometheus alerting rules for "stardust mirror serve"; see docs/slatedb.md.
+# Prometheus alerting rules for "stardust mirror serve"; see docs/mirror.md.
 groups:
   - name: stardust-mirror
     rules:

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -81,9 +82,10 @@ func TestGoExamplesOfTheREADMEAndTheManualRun(t *testing.T) {
 
 func readExamples(t *testing.T) (examples []example) {
 	t.Helper()
-	pages, _ := filepath.Glob("../docs/*.md") // the pattern is valid
+	pages, _ := filepath.Glob("../docs/*.md") // the patterns are valid
+	reference, _ := filepath.Glob("../docs/reference/*.md")
 	block := regexp.MustCompile("(?ms)^```go\n(.*?)^```")
-	for _, page := range append(pages, "../README.md") {
+	for _, page := range slices.Concat(pages, reference, []string{"../README.md"}) {
 		data, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
@@ -91,12 +93,7 @@ func readExamples(t *testing.T) (examples []example) {
 		text := string(data)
 		for _, at := range block.FindAllStringSubmatchIndex(text, -1) {
 			line := 1 + strings.Count(text[:at[2]], "\n")
-			e := example{fmt.Sprintf("%s:%d", filepath.Base(page), line), text[at[2]:at[3]]}
-			if strings.HasPrefix(e.code, "func (") || strings.Contains(e.code, "\n// …\n") {
-				t.Logf("%s is not run: it is a method without its type, or leaves lines out", e.place)
-				continue
-			}
-			examples = append(examples, e)
+			examples = append(examples, example{fmt.Sprintf("%s:%d", filepath.Base(page), line), text[at[2]:at[3]]})
 		}
 	}
 	return examples

@@ -1,4 +1,4 @@
-// The twelve operations (docs/objects.md) in C++, and what the wrapper adds:
+// The twelve operations (docs/reference/objects.md) in C++, and what the wrapper adds:
 // exceptions, moves and callbacks. Argument: a directory with files in "in".
 #include "stardust.hpp"
 

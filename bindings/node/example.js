@@ -1,4 +1,4 @@
-// The twelve operations (docs/objects.md) in JavaScript, and what the wrapper
+// The twelve operations (docs/reference/objects.md) in JavaScript, and what the wrapper
 // adds. Argument: a directory with files to import in "in".
 "use strict";
 

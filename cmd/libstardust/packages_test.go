@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-// firstOutput is what the programs in bindings/README.md print.
+// firstOutput is what the first programs of docs/python.md and docs/node.md print.
 const firstOutput = "todo.txt Buy milk\n"
 
 // elsewhere is the environment of a user who has only the packages, and no network.
@@ -58,17 +58,10 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// firstProgram returns the program that bindings/README.md has in a language.
-func firstProgram(t *testing.T, language string) string {
+// firstProgram returns the first program that a page of the manual has in a language.
+func firstProgram(t *testing.T, page, language string) string {
 	t.Helper()
-	return programAfter(t, "# Bindings", language)
-}
-
-// programAfter returns the first program in a language that follows a heading of bindings/README.md.
-func programAfter(t *testing.T, heading, language string) string {
-	t.Helper()
-	_, rest, _ := strings.Cut(read(t, filepath.Join("..", "..", "bindings", "README.md")), heading+"\n")
-	_, rest, _ = strings.Cut(rest, "```"+language+"\n")
+	_, rest, _ := strings.Cut(read(t, filepath.Join("..", "..", "docs", page)), "```"+language+"\n")
 	source, _, _ := strings.Cut(rest, "```")
 	return source
 }
@@ -167,10 +160,6 @@ func (l *library) testDataTools(t *testing.T) {
 		run(t, "cp", filepath.Join("..", "..", "bindings", "python", name), dir) // away from the source of the package
 	}
 	t.Log(runIn(t, dir, env, python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--basetemp", filepath.Join(need.FastDir(t), "temp")))
-	write(t, filepath.Join(dir, "tables.py"), programAfter(t, "## fsspec", "python"))
-	if got := runIn(t, dir, env, python, "tables.py"); got != "3 [(6,)] 2\n" {
-		t.Errorf("the program of the README prints %q", got)
-	}
 }
 
 func (l *library) testWheel(t *testing.T) {
@@ -181,7 +170,7 @@ func (l *library) testWheel(t *testing.T) {
 	library := l.installed("lib/libstardust.so.1")
 	wheel := only(t, pack(t, "python", library), "*-manylinux_"+neededGlibc(t, library)+"_*.whl")
 	runIn(t, dir, env, python, "-m", "pip", "install", "--target", "site", wheel)
-	write(t, filepath.Join(dir, "first.py"), firstProgram(t, "python"))
+	write(t, filepath.Join(dir, "first.py"), firstProgram(t, "python.md", "python"))
 	if got := runIn(t, dir, env, python, "-S", "first.py"); got != firstOutput { // without the machine's packages
 		t.Errorf("the first program prints %q", got)
 	}
@@ -225,7 +214,7 @@ func (l *library) testTarballs(t *testing.T) {
 	runIn(t, dir, env, npm, "install", "--ignore-scripts", "--no-audit", "--no-fund", "--omit=dev", "./koffi",
 		only(t, pack(t, "node", l.installed("lib/libstardust.so.1")), "stardustdb-"+release.Version+".tgz"),
 		only(t, pack(t, "client"), "stardust-client-"+release.Version+".tgz"))
-	write(t, filepath.Join(dir, "first.ts"), firstProgram(t, "js"))
+	write(t, filepath.Join(dir, "first.ts"), firstProgram(t, "node.md", "js"))
 	write(t, filepath.Join(dir, "client.ts"), clientProgram)
 	runIn(t, dir, env, node, filepath.Join(typescript, "bin", "tsc"), "--strict", "--module", "nodenext", "--target", "es2022",
 		"--skipDefaultLibCheck", "--typeRoots", filepath.Join(typescript, "..", "@types"), "--types", "node", "first.ts", "client.ts")

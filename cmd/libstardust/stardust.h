@@ -3,7 +3,7 @@
  *
  * A database is one file: immutable payloads under their SHA-256, and a tree of
  * files and directories that names them. docs/c.md is a guide with a complete
- * program; docs/objects.md says what each operation takes, returns
+ * program; docs/reference/objects.md says what each operation takes, returns
  * and refuses.
  *
  * Handles. Databases, documents, streams and so on are numbers, and 0 is none.
@@ -65,7 +65,7 @@ extern "C" {
  */
 #define STARDUST_ABI_VERSION 1006
 
-/* Why a call failed: the statuses of docs/objects.md. */
+/* Why a call failed: the statuses of docs/reference/objects.md. */
 typedef int32_t stardust_status;
 enum {
 	STARDUST_OK = 0,
@@ -172,7 +172,7 @@ uint32_t stardust_abi_version(void);
 /* Returns the release of the library that runs, such as "1.2.3". The text is never freed. Since version 1006. */
 const char *stardust_library_version(void);
 
-/* Returns the status as docs/objects.md spells it, such as "not_found", and
+/* Returns the status as docs/reference/objects.md spells it, such as "not_found", and
  * "unknown" for other numbers. The text is there for good. */
 const char *stardust_status_name(stardust_status status);
 
@@ -245,7 +245,7 @@ stardust_status stardust_document_release(stardust_document document);
  *   compression   none or zstd, for new content
  *   encryption    {passphrase "..." identities [...] recipients [...]}: a new file
  *                 gets all these keys, and any one opens it; with optional true, a
- *                 plain file opens too, and a new one is plain (docs/encryption.md);
+ *                 plain file opens too, and a new one is plain (docs/security.md);
  *                 with remember true, the process keeps the passphrase and its derived
  *                 key, so that the next such open is quick. Since version 1006
  *
@@ -280,7 +280,7 @@ stardust_result stardust_db_close(stardust_db db);
 
 /*
  * Runs an operation of a plugin: plugin "objects" and an operation of the
- * twelve in docs/objects.md, such as "get", "create" or "move". request is a document
+ * twelve in docs/reference/objects.md, such as "get", "create" or "move". request is a document
  * (borrowed) with its parameters in lowerCamelCase: {entity 1}. The result has
  * the document that the operation returns (null for "remove").
  *
@@ -345,7 +345,7 @@ stardust_result stardust_db_check(stardust_db db, const stardust_watch *watch);
  * tree's directory into (0 is the root). options is 0 or a document with workers,
  * host, exclude (an array of gitignore patterns), and the booleans delete,
  * deleteExcluded, allowEmpty and strict. A deletion that looks like a mistake is
- * refused as a conflict, or listed in the report's warnings; see Guards in docs/cli.md.
+ * refused as a conflict, or listed in the report's warnings; see Guards in docs/backups.md.
  * The report, also with a failure, has directories, files, bytes, created,
  * updated, unchanged, skipped, failed and problems (the first 1000, each with
  * path, error and skipped; bytes of a path that are no UTF-8 are escaped). What
@@ -701,7 +701,7 @@ stardust_status stardust_db_leave(stardust_db db);
 /* ---- Attributes and tags: since version 1003 ------------------------------ */
 
 /*
- * Returns an object of all attributes of an entity (docs/attributes.md), with
+ * Returns an object of all attributes of an entity (docs/reference/attributes.md), with
  * stardust/object/name, stardust/object/parent and, of a file,
  * stardust/object/digest. STARDUST_INVALID_ARGUMENT: it is the root, which has none.
  */
@@ -789,7 +789,7 @@ stardust_result stardust_db_add_passphrase(stardust_db db, const char *passphras
 stardust_result stardust_db_add_recipient(stardust_db db, const char *recipient);
 
 /* Removes a key, unless it is the last. Whoever had it may have kept what decrypts
- * the file: see docs/encryption.md. */
+ * the file: see docs/security.md. */
 stardust_result stardust_db_remove_key(stardust_db db, int32_t number);
 
 /* ---- Services: since version 1005 ----------------------------------------- */

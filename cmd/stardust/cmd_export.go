@@ -43,10 +43,14 @@ Because the database may be untrusted, other metadata is restored only if listed
 and setgid bits; with xattrs, also the other extended attributes). The export reports
 what it left out or could not apply.
 
+--replace-metadata also takes away access lists, capabilities and setuid bits that the
+backup lacks. After an interruption, new directories have the mode 1700 until the next
+export finishes them.
+
 To restore a machine, run it as root with --preserve all --numeric-ids.`,
 		Example: `  stardust export photos.stardust /tmp/photos
   stardust export work.stardust projects/app src --at 118 --replace
-  stardust export host.stardust /mnt/new-disk --preserve all --numeric-ids`,
+  stardust export host.stardust /mnt/new-disk --preserve all --numeric-ids --passphrase-command 'pass show backup'`,
 		Args:    arguments(2, 3),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {

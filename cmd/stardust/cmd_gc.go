@@ -102,6 +102,7 @@ What was forgotten less than --keep ago stays, and clone --at can still get it. 
 push takes longer than --keep, gc may delete what it has sent so far. That data must
 then be sent again; nothing else is lost.
 
+By default, packs are rewritten once they hold 15 % more than is needed, or after a purge.
 --repack all rewrites every pack that has any forgotten content, so that no byte of it
 stays. --repack none reads no pack, which suits cold storage classes.
 

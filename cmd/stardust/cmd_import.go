@@ -53,7 +53,8 @@ file.
 
 With --into PATH, every argument after FILE is a source. Each is stored at its own path
 below PATH, so /etc becomes PATH/etc. If one source is missing, the others are still
-imported.
+imported. On Windows a source is stored without its drive letter. If another drive has
+that path already, it goes into a directory that is named for its drive.
 
 Content is stored only once. Files with unchanged content keep their revision;
 others get a new version. Files whose size, times and inode match an earlier import
@@ -72,7 +73,7 @@ xattrs (user extended attributes), hardlinks, and privileges (with xattrs, also 
 other extended attributes, such as access lists).`,
 		Example: `  stardust import photos.stardust ~/Pictures
   stardust import work.stardust src projects/app --delete --exclude '*.o' --dry-run
-  stardust import host.stardust /home /etc --into / --delete --detailed-exit-code`,
+  stardust import host.stardust /home /etc --into / --delete -q --no-create --passphrase-command 'pass show backup'`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("into") {
 				return arguments(2, -1)(cmd, args)

@@ -29,7 +29,7 @@ writes are durable in the bucket before they return. serve puts the mirror behin
 S3 endpoint; status, verify, scan and evict work on a mirror's directory, also while
 it is served or mounted.`,
 		Args:    arguments(0, -1),
-		GroupID: groupBuckets,
+		GroupID: groupMirror,
 		RunE:    runGroup,
 	}
 	cmd.AddCommand(

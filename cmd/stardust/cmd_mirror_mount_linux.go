@@ -31,7 +31,7 @@ func newMirrorMountCommand(e *env) *cobra.Command {
 		Long: `Mount a bucket read-only at DIR using FUSE, until SIGINT, SIGTERM or umount. Names
 come from the bucket, and content through the mirror in --dir. Objects that the
 policy keeps are fetched once, in full, and then read from local disk. See
-docs/mount.md for keys that are not valid paths.`,
+docs/mirror.md for keys that are not valid paths.`,
 		Example: `  stardust mirror mount --upstream s3://bucket --dir /var/lib/mirror --policy lru --limit 10GiB /mnt/bucket
   stardust mirror mount --upstream s3://bucket --dir /var/lib/mirror --policy all --prefix models/ /mnt/bucket`,
 		Args: arguments(1, 1),

@@ -11,7 +11,7 @@ func newMirrorScanCommand(e *env) *cobra.Command {
 	var f mirrorFlags
 	cmd := &cobra.Command{
 		Use:     "scan",
-		Short:   "Remove local copies of objects that were deleted upstream",
+		Short:   "Remove local copies of objects that were deleted or overwritten upstream",
 		Example: `  stardust mirror scan --upstream s3://bucket --dir /var/lib/mirror`,
 		Args:    arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {

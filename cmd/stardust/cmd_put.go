@@ -49,7 +49,10 @@ Symbolic links are followed unless --no-dereference is given. The database itsel
 is refused, even through a pipe, since it would grow without end.
 
 With --from-command, run the command after -- and store its output at DEST. Nothing
-is stored if the command fails.`,
+is stored if the command fails.
+
+A closed standard input is refused, since it would empty the file. Python's DEVNULL looks
+closed too. To store an empty file, redirect with </dev/null.`,
 		Example: `  stardust put notes.stardust todo.txt /
   stardust put notes.stardust draft.md outline.md essays/2026/ -p
   tar c src | stardust put notes.stardust - backups/src.tar -p

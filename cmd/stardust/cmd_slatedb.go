@@ -21,7 +21,7 @@ func newSlateDBCommand(e *env) *cobra.Command {
 use. URL is the database's root in its store, such as s3://bucket/path/to/db or
 file:///var/db.`,
 		Args:    arguments(0, -1),
-		GroupID: groupBuckets,
+		GroupID: groupMirror,
 		RunE:    runGroup,
 	}
 	cmd.AddCommand(

@@ -25,7 +25,10 @@ symbolic links in the database directory PATH (the root by default). FILE and PA
 are created if missing. Archives that follow each other are all stored. Hard links
 become files with the same content. Other entry types and names that escape the
 archive are skipped and reported. Nothing is applied to this machine; export restores
-the metadata selected by its own --preserve.`,
+the metadata selected by its own --preserve.
+
+If the archive is cut short, the files that were read stay, and the exit code is 1. Its
+sparse files may have 1 TiB in all.`,
 		Example: `  tar c -C src . | stardust untar work.stardust src
   zstd -dc backup.tar.zst | stardust untar old.stardust`,
 		Args:    arguments(1, 2),

@@ -69,6 +69,9 @@ later batch.
 watch scans all of DIR again if it may have missed changes. That happens when too much
 changes at once, when a directory moves, or when a file with hard links changes.
 
+On Linux, raise fs.inotify.max_user_watches for a large tree. On a network file system,
+watch does not see the changes of other machines.
+
 When interrupted, watch finishes the batch, stores pending changes, and exits with 0.`,
 		Example: `  stardust watch notes.stardust ~/notes --delete
   stardust watch work.stardust src projects/app --delete --exclude '*.o'`,

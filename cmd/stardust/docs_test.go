@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,57 +14,55 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-const docsFile = "../../docs/cli.md"
+const (
+	referenceFile  = "../../docs/reference/commands.md"
+	transcriptFile = "testdata/transcript.txt"
+)
 
-// updateFlag asks to rewrite docs/cli.md with what the commands print now.
+// updateFlag asks to rewrite both files with what the commands print now.
 const updateFlag = "update"
 
-// Every example of docs/cli.md prints what the page says.
-func TestDocumentedExamples(t *testing.T) {
+// mustBeCurrent compares a file with the text that it should have. With -update it rewrites the file.
+func mustBeCurrent(t *testing.T, file, current string) {
+	t.Helper()
+	if flag.Lookup(updateFlag).Value.String() == "true" {
+		kit.Must(t, os.WriteFile(file, []byte(current), 0o644))
+		return
+	}
+	text, err := os.ReadFile(file)
+	kit.Must(t, err)
+	const advice = "go test ./cmd/stardust -run IsCurrent -update rewrites it"
+	had, got := strings.Split(string(text), "\n"), strings.Split(current, "\n")
+	for i := range min(len(had), len(got)) {
+		if had[i] != got[i] {
+			t.Fatalf("%s:%d says\n%s\nand the command\n%s\n(%s)", file, i+1, had[i], got[i], advice)
+		}
+	}
+	if len(had) != len(got) {
+		t.Fatalf("%s has %d lines, and the commands print %d (%s)", file, len(had), len(got), advice)
+	}
+}
+
+// The transcript is one session with nearly every command, and all that they print.
+func TestTheTranscriptIsCurrent(t *testing.T) {
 	need.NoRace(t)
-	if runtime.GOOS == "windows" {
-		t.Skip("the examples are for a POSIX shell")
-	}
-	text, err := os.ReadFile(docsFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	need.NotOnWindows(t, "the transcript is for a POSIX shell")
+	text, err := os.ReadFile(transcriptFile)
+	kit.Must(t, err)
 	dir := t.TempDir()
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	var page strings.Builder
-	inside := false
+	var session strings.Builder
 	for line := range strings.Lines(string(text)) {
-		switch {
-		case !inside:
-			inside = line == "```console\n"
-			page.WriteString(line)
-		case line == "```\n":
-			inside = false
-			page.WriteString(line)
-		case strings.HasPrefix(line, "$ "):
-			page.WriteString(line)
-			page.WriteString(printed(t, dir, strings.TrimPrefix(line, "$ ")))
+		command, isCommand := strings.CutPrefix(line, "$ ")
+		if isCommand {
+			session.WriteString(line + printed(t, dir, command))
 		}
 	}
-	if page.String() == string(text) {
-		return
-	}
-	if flag.Lookup(updateFlag).Value.String() == "true" {
-		if err := os.WriteFile(docsFile, []byte(page.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	want, got := strings.Split(string(text), "\n"), strings.Split(page.String(), "\n")
-	for i := range min(len(want), len(got)) {
-		if want[i] != got[i] {
-			t.Fatalf("%s:%d: the page says\n%s\nand the command\n%s\n(go test ./cmd/stardust -run Documented -update rewrites the page)", docsFile, i+1, want[i], got[i])
-		}
-	}
-	t.Fatalf("%s has %d lines, and the commands print %d", docsFile, len(want), len(got))
+	mustBeCurrent(t, transcriptFile, session.String())
 }
 
 // printed runs a shell command line and returns its output, normalizing the parts that
@@ -96,34 +95,46 @@ func printed(t *testing.T, dir, line string) string {
 	return text
 }
 
-// docs/cli.md has a section for every command, by its usage line.
-func TestEveryCommandIsDocumented(t *testing.T) {
-	text, err := os.ReadFile(docsFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var check func(parent *cobra.Command)
-	check = func(parent *cobra.Command) {
-		for _, cmd := range parent.Commands() {
-			if !cmd.IsAvailableCommand() || cmd.Name() == "help" || cmd.Name() == "completion" {
-				continue
-			}
-			if cmd.HasSubCommands() {
-				check(cmd)
-				continue
-			}
-			if heading := "### `" + cmd.UseLine(); !strings.Contains(string(text), strings.TrimSuffix(heading, " [flags]")+"`\n") {
-				t.Errorf("%s has no section %q", docsFile, heading)
-			}
-			if cmd.Example == "" || cmd.Short == "" {
-				t.Errorf("%s lacks an example or a short text", cmd.CommandPath())
-			}
-			if !parent.HasParent() && cmd.ValidArgsFunction == nil {
-				t.Errorf("%s lacks completion", cmd.CommandPath())
-			}
+// ownCommands returns a command and all below it, without the hidden ones.
+func ownCommands(cmd *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{cmd}
+	for _, below := range cmd.Commands() {
+		if below.IsAvailableCommand() {
+			all = append(all, ownCommands(below)...)
 		}
 	}
-	check(newRootCommand(newEnv()))
+	return all
+}
+
+// The reference has the help of every command. The flags that all share stand only under the first.
+func TestTheReferenceIsCurrent(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("the reference is that of Linux, which alone has the mounts")
+	}
+	var page strings.Builder
+	page.WriteString("# Commands\n\n`make generate` writes this page from `--help`.\n")
+	for _, cmd := range ownCommands(newRootCommand(newEnv())) {
+		var help strings.Builder
+		cmd.SetOut(&help)
+		kit.Must(t, cmd.Help())
+		own, _, _ := strings.Cut(help.String(), "\nGlobal Flags:")
+		fmt.Fprintf(&page, "\n## %s\n\n```text\n%s\n```\n", cmd.CommandPath(), strings.TrimSpace(own))
+	}
+	mustBeCurrent(t, referenceFile, page.String())
+}
+
+func TestEveryCommandHasAnExampleAndCompletion(t *testing.T) {
+	for _, cmd := range ownCommands(newRootCommand(newEnv())) {
+		if cmd.HasSubCommands() {
+			continue
+		}
+		if cmd.Example == "" || cmd.Short == "" {
+			t.Errorf("%s lacks an example or a short text", cmd.CommandPath())
+		}
+		if cmd.Parent() == cmd.Root() && cmd.ValidArgsFunction == nil {
+			t.Errorf("%s lacks completion", cmd.CommandPath())
+		}
+	}
 }
 
 // Every command has a file named after it that defines no other command.

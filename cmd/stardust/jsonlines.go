@@ -12,7 +12,7 @@ func jsonFlag(cmd *cobra.Command, value *bool) {
 }
 
 // node is a record with its path, as --json prints it: the path, and then the members of
-// a record in the order of docs/objects.md.
+// a record in the order of docs/reference/objects.md.
 type node struct {
 	Path     string              `json:"path"`
 	Entity   int64               `json:"entity"`

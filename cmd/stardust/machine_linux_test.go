@@ -67,16 +67,16 @@ setfattr -h -n trusted.label -v link etc/link
 find . -exec touch -h -d '2020-01-02 03:04:05.678' {} +
 `
 
-// manualFlags returns the flags of the first line of docs/cli.md that is indented and begins so.
-func manualFlags(t *testing.T, begins string) string {
+// manualFlags returns the flags of a command's example for a whole machine.
+func manualFlags(t *testing.T, command string) string {
 	t.Helper()
-	text, err := os.ReadFile(docsFile)
+	text, err := os.ReadFile(referenceFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	found := regexp.MustCompile(`(?m)^    ` + begins + ` .*? (--.*)$`).FindSubmatch(text)
+	found := regexp.MustCompile(`(?m)^  ` + command + ` host.stardust .*? (--.*)$`).FindSubmatch(text)
 	if found == nil {
-		t.Fatalf("%s has no line %q", docsFile, begins)
+		t.Fatalf("%s has no such example of %q", referenceFile, command)
 	}
 	return strings.ReplaceAll(string(found[1]), "pass show backup", "echo secret")
 }

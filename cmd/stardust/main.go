@@ -6,7 +6,7 @@
 //
 // The command "store get" is the constructor newStoreGetCommand in
 // cmd_store_get.go; every other file is named for its noun. newRootCommand names
-// them all. docs/cli.md shows each with an example.
+// them all. Their help is the source of docs/reference/commands.md.
 package main
 
 import (

@@ -20,7 +20,7 @@ import (
 const startsFast = "400"
 
 func TestMain(m *testing.M) {
-	flag.Bool(updateFlag, false, "rewrite docs/cli.md with what the commands print")
+	flag.Bool(updateFlag, false, "rewrite the reference and the transcript with what the commands print")
 	// Under the race detector each process would sleep a second before it ends.
 	if err := os.Setenv("GORACE", "atexit_sleep_ms=0 "+os.Getenv("GORACE")); err != nil {
 		panic(err)

@@ -18,6 +18,7 @@ import (
 // The groups of commands in the help.
 const (
 	groupDaily    = "daily"
+	groupMirror   = "mirror"
 	groupTransfer = "transfer"
 	groupLook     = "look"
 	groupChange   = "change"
@@ -33,18 +34,27 @@ const defaultLockTimeout = 5 * time.Second
 func newRootCommand(e *env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "stardust",
-		Short: "Keep files and all their versions in a single file",
-		Long: `Stardust keeps files in a single-file database: content is stored once however often
-it occurs, every change is a commit, and every earlier version stays readable.
+		Short: "An object database in one file, and a local mirror of a bucket",
+		Long: `Stardust has two halves.
 
-    stardust import home.stardust ~ --delete                  # back up
-    stardust forget home.stardust --keep-daily 7 --compact    # expire old backups
-    stardust export home.stardust restored                    # restore
+The database keeps files with their history, in one file. Programs embed it, and these
+commands fill, inspect, serve and replicate it. Every change is an atomic commit, every
+read is verified, and equal content is stored once.
 
-Most commands take the database FILE first and then paths in it, such as /a/b or
-a/b. FILE may also be a bucket's URL, such as s3://backups/home.
-- stands for standard input or output. Exit codes: 0 done, 1 something failed,
-2 invalid usage, 130 interrupted.`,
+    stardust import notes.stardust ~/notes --delete
+    stardust export notes.stardust restored --at yesterday
+
+The mirror is a local copy of the objects that matter in a bucket, such as those of a
+SlateDB. Reads are local, and writes are durable in the bucket.
+
+    stardust mirror serve --upstream s3://data --dir mirror --consistent
+
+Most commands take the database FILE first and then paths in it, such as /a/b or a/b.
+FILE may also be a bucket's URL, such as s3://backups/home. - stands for standard input
+or output. Results go to standard output, and all else to standard error.
+
+Ctrl-C or SIGTERM stops a command, and leaves nothing half done.
+Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 		Args:              arguments(0, -1),
 		SilenceErrors:     true,
 		SilenceUsage:      true,
@@ -70,7 +80,8 @@ a/b. FILE may also be a bucket's URL, such as s3://backups/home.
 	flags.BoolVarP(&e.Quiet, "quiet", "q", false, "hide the progress bar and notices")
 	flags.BoolVarP(&e.Verbose, "verbose", "v", false, "log database activity to standard error")
 	root.AddGroup(
-		&cobra.Group{ID: groupDaily, Title: "Daily use:"},
+		&cobra.Group{ID: groupDaily, Title: "The database, in daily use:"},
+		&cobra.Group{ID: groupMirror, Title: "The mirror:"},
 		&cobra.Group{ID: groupTransfer, Title: "Move files in and out:"},
 		&cobra.Group{ID: groupLook, Title: "Inspect:"},
 		&cobra.Group{ID: groupChange, Title: "Change:"},

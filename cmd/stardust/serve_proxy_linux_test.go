@@ -49,9 +49,9 @@ func startProxied(t *testing.T, base string) *proxied {
 	p.must(people.SetUser(accounts.User{Name: "ann", Write: true}, "correct horse"))
 	page, err := os.ReadFile("../../docs/serve.md")
 	p.must(err)
-	documented := regexp.MustCompile("(?s)\\$ stardust (serve [^\n]*--trusted-proxy[^\n]*)\n.*?```nginx\n(.*?)```").FindStringSubmatch(string(page))
+	documented := regexp.MustCompile("(?s)\nstardust (serve [^\n]*--trusted-proxy[^\n]*)\n.*?```nginx\n(.*?)```").FindStringSubmatch(string(page))
 
-	command, block := strings.Replace(documented[1], ":8080", ":0", 1), documented[2]
+	command, block := strings.Replace(documented[1], ":8081", ":0", 1), documented[2]
 	if base == "" {
 		command = strings.Replace(command, "--base-path /files", "", 1)
 		block = regexp.MustCompile(`location .* \{`).ReplaceAllString(block, "location / {")
@@ -77,7 +77,7 @@ func startProxied(t *testing.T, base string) *proxied {
 	}
 	configuration += strings.NewReplacer(
 		"listen 443", "listen "+listener.Addr().String(), "/etc/ssl", dir,
-		"127.0.0.1:8080", regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(line),
+		"127.0.0.1:8081", regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(line),
 	).Replace(block) + "}"
 	p.must(os.WriteFile(filepath.Join(dir, "nginx.conf"), []byte(configuration), 0o600))
 	proxy := exec.CommandContext(t.Context(), nginx, "-e", "stderr", "-p", dir, "-c", "nginx.conf")

@@ -61,7 +61,7 @@ func TestTheCratePassesClippyAndRustfmt(t *testing.T) {
 // block returns the guide's first block of code in a language.
 func block(t *testing.T, language string) string {
 	t.Helper()
-	guide, err := os.ReadFile("../../docs/rust.md")
+	guide, err := os.ReadFile("../../docs/mirror.md")
 	must(t, err)
 	_, rest, _ := strings.Cut(string(guide), "```"+language+"\n")
 	code, _, _ := strings.Cut(rest, "```")

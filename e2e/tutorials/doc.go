@@ -1,3 +1,3 @@
-// Package tutorials has only tests. They type the README and each page of docs/tutorials into a
+// Package tutorials has only tests. They type the README, each guide and each tutorial into a
 // shell, from top to bottom, and compare what it prints with the page.
 package tutorials

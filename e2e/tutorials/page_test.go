@@ -19,10 +19,13 @@ var (
 	saveAs    = regexp.MustCompile("Save this as\\s+`([^`]+)`:\n\n$")
 	timestamp = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)?`)
 	spaces    = regexp.MustCompile(` +`)
+	prints    = regexp.MustCompile(`(?:#|//) prints (.*\n)`)
+	listens   = regexp.MustCompile(`--listen (127\.0\.0\.1):(\d+)`)
+	installs  = regexp.MustCompile(`^(make|go|pip) `)
 )
 
-// steps returns what a page tells its reader to do. That is each command of a console block, each
-// block after "Save this as `NAME`:", and the command of a cron block.
+// steps returns what a page tells its reader to do. That is each block after "Save this as `NAME`:",
+// each command of a console, sh or cron block, and each program in Python or JavaScript.
 func steps(page string) (all []step) {
 	for _, at := range codeBlock.FindAllStringSubmatchIndex(page, -1) {
 		language, code := page[at[2]:at[3]], page[at[4]:at[5]]
@@ -33,6 +36,12 @@ func steps(page string) (all []step) {
 			all = append(all, step{line: line, command: fmt.Sprintf("cat >%s <<'END OF FILE'\n%sEND OF FILE\n", file[1], code)})
 		case language == "console":
 			all = append(all, consoleSteps(code, line)...)
+		case language == "sh":
+			all = append(all, shellSteps(code, line)...)
+		case language == "python":
+			all = append(all, programStep("python3 -", code, line))
+		case language == "js":
+			all = append(all, programStep("node --input-type=module", code, line))
 		case language == "cron":
 			all = append(all, step{line: line, command: asCronRuns(code)})
 		}
@@ -54,6 +63,36 @@ func consoleSteps(code string, line int) (all []step) {
 		line++
 	}
 	return all
+}
+
+// shellSteps returns the lines of a block that shows no output. A server goes on in the background.
+// The lines that install Stardust are left out.
+func shellSteps(code string, line int) (all []step) {
+	for i, command := range strings.Split(strings.TrimSpace(code), "\n") {
+		if installs.MatchString(command) {
+			continue
+		}
+		all = append(all, step{line: line + i, command: inBackground(command) + "\n", output: "…\n"})
+	}
+	return all
+}
+
+// inBackground makes a server's command return once that listens. It changes no other command.
+func inBackground(command string) string {
+	address := listens.FindStringSubmatch(command)
+	if address == nil {
+		return command
+	}
+	return fmt.Sprintf("%s &\nuntil (: </dev/tcp/%s/%s) 2>/dev/null; do kill -0 $! || exit; sleep 0.05; done", command, address[1], address[2])
+}
+
+// programStep runs a program, which must print what its "prints" comments say.
+func programStep(interpreter, code string, line int) step {
+	s := step{line: line, command: fmt.Sprintf("%s <<'END OF FILE'\n%sEND OF FILE\n", interpreter, code)}
+	for _, found := range prints.FindAllStringSubmatch(code, -1) {
+		s.output += found[1]
+	}
+	return s
 }
 
 // asCronRuns returns the command of a crontab's line, with the few variables that cron sets.

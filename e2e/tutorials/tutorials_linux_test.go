@@ -31,7 +31,6 @@ func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
 		t.Fatalf("go mod download: %v\n%s", err, out)
 	}
 	for page, things := range map[string][]need.Thing{
-		"README.md":                 nil,
 		"docs/tutorials/embed.md":   nil,
 		"docs/tutorials/backup.md":  {need.Curl},
 		"docs/tutorials/slatedb.md": {need.Curl, need.Python, need.SlateDBPython},

@@ -29,7 +29,7 @@ func (h *Handler) addAttributes() {
 		OperationID: "attributes-read", Method: http.MethodGet, Path: attributesPath + "{path}", Tags: []string{"files"},
 		Summary: "Read the attributes of a file or directory.",
 		Description: "The header Stardust-Revision has the node's revision. An account that is confined to a directory " +
-			"sees the attributes that docs/attributes.md lists for it, and a link sees none.",
+			"sees the attributes that docs/reference/attributes.md lists for it, and a link sees none.",
 		Parameters: []*huma.Param{pathParam(), atParam()},
 		Responses:  h.responses(object, "200"),
 	}, serveAttributes(h.readAttributes))
@@ -37,7 +37,7 @@ func (h *Handler) addAttributes() {
 		OperationID: "attributes-patch", Method: http.MethodPatch, Path: attributesPath + "{path}", Tags: []string{"files"},
 		Summary: "Change attributes by a merge patch, and return them all.",
 		Description: "As in RFC 7396, null removes a member, objects merge, and anything else replaces. It is one commit. " +
-			"A patch is refused whole if it names an attribute that docs/attributes.md does not list for the account.",
+			"A patch is refused whole if it names an attribute that docs/reference/attributes.md does not list for the account.",
 		Parameters: []*huma.Param{
 			pathParam(),
 			queryParam("expectedRevision", integerSchema(0), "Refuse the patch unless the node has this revision; 0 skips the check."),

@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 )
 
-// call describes one of the operations in docs/objects.md.
+// call describes one of the operations in docs/reference/objects.md.
 type call struct {
 	name, summary string
 	request       any

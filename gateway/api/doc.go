@@ -1,6 +1,6 @@
 // Package api is an HTTP interface to a database, for programs in any language.
 //
-// There are three nouns. A call is one of the twelve operations of docs/objects.md:
+// There are three nouns. A call is one of the twelve operations of docs/reference/objects.md:
 // POST /v1/objects/NAME with the operation's members as JSON or, by content type, as
 // DUST. A payload is bytes addressed by digest, /v1/payloads/DIGEST, and a file is
 // bytes addressed by path, /v1/files/PATH; both support ranges and conditions, and are

@@ -8,7 +8,7 @@ import (
 )
 
 // The types below describe documents for the OpenAPI document; the documents
-// themselves are read and written by the database, as docs/objects.md has them.
+// themselves are read and written by the database, as docs/reference/objects.md has them.
 
 // Digest is a payload's or chunk's digest.
 type Digest struct {

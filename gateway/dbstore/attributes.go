@@ -12,7 +12,7 @@ import (
 )
 
 // kept is an object's metadata as stored in database attributes; see
-// docs/attributes.md. Null and empty ones are removed.
+// docs/reference/attributes.md. Null and empty ones are removed.
 type kept struct {
 	HTTP     *http             `json:"stardust/http"`
 	Metadata map[string]string `json:"stardust/metadata"`

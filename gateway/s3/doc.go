@@ -16,5 +16,5 @@
 // or length that turns out wrong at the end is an error of the body, so the
 // Store's write fails and nothing is stored.
 //
-// The guide docs/s3.md lists the operations and where they differ from S3.
+// The guide docs/reference/s3.md lists the operations and where they differ from S3.
 package s3

@@ -1,5 +1,5 @@
 // Package attributes encodes what is kept about a file or directory besides its
-// name and content; docs/attributes.md describes it.
+// name and content; docs/reference/attributes.md describes it.
 package attributes
 
 import (

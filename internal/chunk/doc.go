@@ -3,7 +3,7 @@
 // A chunk is a run of 256 KiB to 4 MiB of a payload; only the last one may be
 // shorter. Where a payload is cut depends on the bytes since the last cut and on
 // nothing else, so an edit changes the chunks around it and leaves the others as
-// they were (docs/objects.md).
+// they were (docs/reference/objects.md).
 //
 // [Cut] finds the next cut in a window of bytes. The cuts are FastCDC's, as
 // version 1.0.0 of the algorithm in github.com/PlakarKorp/go-cdc-chunkers makes

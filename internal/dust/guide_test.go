@@ -7,7 +7,7 @@ import (
 	"github.com/stardustdb/stardust/internal/dust"
 )
 
-// The statements about words in docs/dust.md, as written there.
+// The statements about words in docs/reference/dust.md, as written there.
 func TestGuideTellsWordsFromNumbers(t *testing.T) {
 	for word := range strings.FieldsSeq(`0 -0 10 1.5 1e5`) {
 		if kind := parse(t, word, dust.DUST).Kind(); kind != dust.Int && kind != dust.Number {

@@ -26,7 +26,7 @@ type Published struct {
 // Settle or Abandon ends it. Its methods belong to one goroutine at a time.
 //
 // Its list of chunks does not count toward the memory budget, which would otherwise limit the size
-// of a payload. docs/objects.md says what the list takes.
+// of a payload. docs/reference/objects.md says what the list takes.
 type Draft struct {
 	store     *Store
 	published Published

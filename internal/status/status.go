@@ -25,7 +25,7 @@ const (
 	Canceled
 )
 
-// String returns the status as docs/objects.md spells it, such as "not_found".
+// String returns the status as docs/reference/objects.md spells it, such as "not_found".
 func (s Status) String() string {
 	switch s {
 	case InvalidArgument:

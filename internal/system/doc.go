@@ -2,7 +2,7 @@
 // directory syncs, files without a name, the meaning of errors, and the names that a file can have.
 //
 // What a system cannot do fails with an error that wraps [errors.ErrUnsupported].
-// docs/platforms.md lists what the package assumes of Windows.
+// docs/design/testing.md lists what the package assumes of Windows.
 package system
 
 import "runtime"

@@ -9,7 +9,7 @@ import (
 // MaxNameLength is the maximum length of a node's name, in bytes.
 const MaxNameLength = 4096
 
-// CheckName checks a name against docs/objects.md: non-empty UTF-8 without "/" or
+// CheckName checks a name against docs/reference/objects.md: non-empty UTF-8 without "/" or
 // NUL, not "." or "..", at most MaxNameLength bytes. It returns a RefusedError.
 func CheckName(name string) error {
 	switch {

@@ -23,7 +23,7 @@ export type Unfinished = Schemas['Unfinished'];
 /** A node's attributes by name, or a merge patch of them. */
 export type Attributes = Record<string, unknown>;
 
-// The operations of docs/objects.md, with their members and results.
+// The operations of docs/reference/objects.md, with their members and results.
 type ObjectsPath = Extract<keyof paths, `/v1/objects/${string}`>;
 export type Operation = ObjectsPath extends `/v1/objects/${infer Name}` ? Name : never;
 type Post<Name extends Operation> = paths[`/v1/objects/${Name}`]['post'];
@@ -35,7 +35,7 @@ export type OperationResult<Name extends Operation> = Post<Name>['responses'] ex
 export class Problem extends Error {
   /** The HTTP status; 0 when no answer came. */
   readonly http: number;
-  /** The status of docs/objects.md, such as not_found. */
+  /** The status of docs/reference/objects.md, such as not_found. */
   readonly status: string;
   /** What the status means here, such as name_taken. */
   readonly code: string;
@@ -269,7 +269,7 @@ export class Stardust {
     }
   }
 
-  /** One of the operations of docs/objects.md, by entity. */
+  /** One of the operations of docs/reference/objects.md, by entity. */
   async call<Name extends Operation>(name: Name, request: OperationRequest<Name>, at?: number): Promise<OperationResult<Name>> {
     const answer = await this.request(`v1/objects/${name}${search({ at })}`, {
       method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(request),

@@ -84,7 +84,7 @@ export interface paths {
         };
         /**
          * Read the attributes of a file or directory.
-         * @description The header Stardust-Revision has the node's revision. An account that is confined to a directory sees the attributes that docs/attributes.md lists for it, and a link sees none.
+         * @description The header Stardust-Revision has the node's revision. An account that is confined to a directory sees the attributes that docs/reference/attributes.md lists for it, and a link sees none.
          */
         get: operations["attributes-read"];
         put?: never;
@@ -94,7 +94,7 @@ export interface paths {
         head?: never;
         /**
          * Change attributes by a merge patch, and return them all.
-         * @description As in RFC 7396, null removes a member, objects merge, and anything else replaces. It is one commit. A patch is refused whole if it names an attribute that docs/attributes.md does not list for the account.
+         * @description As in RFC 7396, null removes a member, objects merge, and anything else replaces. It is one commit. A patch is refused whole if it names an attribute that docs/reference/attributes.md does not list for the account.
          */
         patch: operations["attributes-patch"];
         trace?: never;
@@ -1376,7 +1376,7 @@ export interface components {
             /** @description What happened, to which thing, and what to do. */
             message: string;
             /**
-             * @description The status of docs/objects.md.
+             * @description The status of docs/reference/objects.md.
              * @example not_found
              */
             status: string;

@@ -75,7 +75,7 @@ assert.ok(transaction?.facts?.some(fact => fact.entity === node.entity && fact.v
 await stardust.call('remove', { entity: node.entity, expectedRevision: moved.revision });
 await assert.rejects(stardust.call('get', { entity: node.entity }), problem('not_found'));
 assert.equal((await stardust.call('get', { entity: node.entity }, node.revision)).name, 'entity.txt');
-ok('the operations of docs/objects.md work, typed');
+ok('the operations of docs/reference/objects.md work, typed');
 
 const content = new Blob(['an upload ', 'in pieces']);
 const id = await stardust.beginUpload('uploaded.txt', content.size);

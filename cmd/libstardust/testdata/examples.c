@@ -1,4 +1,4 @@
-/* The twelve operations (docs/objects.md), each on a new database. Prints
+/* The twelve operations (docs/reference/objects.md), each on a new database. Prints
  * "== Operation" and the result. */
 #include "common.h"
 

@@ -1,4 +1,4 @@
-// Package compat holds this source to the promises of docs/compatibility.md. It has only
+// Package compat holds this source to the promises of docs/install.md. It has only
 // tests.
 //
 // testdata/releases.txt names the releases in order. Each has a directory with its record, made by

@@ -16,7 +16,7 @@ func TestLinksBetweenPagesLeadSomewhere(t *testing.T) {
 	root := os.DirFS("../../..")
 	link := regexp.MustCompile(`\]\(([^:#)\s]*)(?:#([^)\s]+))?\)`)
 	followed := 0
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "docs/*/*/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "docs/*/*/*.md", "bindings/*.md", "client/*/*.md"} {
 		pages, _ := fs.Glob(root, pattern) // the patterns are valid
 		for _, page := range pages {
 			for _, found := range link.FindAllStringSubmatch(prose(t, root, page), -1) {
@@ -38,14 +38,44 @@ func TestLinksBetweenPagesLeadSomewhere(t *testing.T) {
 	}
 }
 
+// TestPagesThatTheSourceNamesExist looks at messages, comments and scripts. Test data may name any file.
+func TestPagesThatTheSourceNamesExist(t *testing.T) {
+	root := os.DirFS("../../..")
+	page := regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
+	source := regexp.MustCompile(`\.(go|h|hpp|c|cpp|py|js|ts|rs|sh|mk|yml|service)$|^Makefile$`)
+	skipped := []string{".git", "bin", "build", "dist", "node_modules", "target", "testdata"}
+	samples := []string{"gateway/web/page_test.go"} // its database has a directory "docs"
+	named := 0
+	err := fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && slices.Contains(skipped, entry.Name()):
+			return fs.SkipDir
+		case entry.IsDir() || !source.MatchString(name) || slices.Contains(samples, name):
+			return nil
+		}
+		text := read(t, root, name)
+		if !strings.Contains(text, "docs/") {
+			return nil
+		}
+		for _, target := range page.FindAllString(text, -1) {
+			named++
+			if _, err := fs.Stat(root, target); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		return nil
+	})
+	if err != nil || named < 50 {
+		t.Errorf("%d pages were named: %v", named, err)
+	}
+}
+
 // prose returns a page without its blocks of code.
 func prose(t *testing.T, root fs.FS, page string) string {
 	t.Helper()
-	text, err := fs.ReadFile(root, page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return regexp.MustCompile("(?s)```.*?```").ReplaceAllString(string(text), "")
+	return regexp.MustCompile("(?s)```.*?```").ReplaceAllString(read(t, root, page), "")
 }
 
 // anchors returns the names that GitHub gives to the headings of a page.
