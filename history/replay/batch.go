@@ -34,6 +34,11 @@ func (s *step) tryBatch(ctx context.Context, t *stardust.Transaction) (together,
 		return false, false, nil
 	}
 	s.reads = nil
+	for _, c := range s.changes {
+		if s.merged && c.before != nil { // a forgotten batch may have read it
+			reads.Nodes = append(reads.Nodes, c.entity)
+		}
+	}
 	clashes, err = s.readsAreStale(reads)
 	if err != nil || clashes || slices.ContainsFunc(s.changes, s.isOvertaken) {
 		return true, true, err

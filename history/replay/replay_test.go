@@ -195,6 +195,8 @@ func TestBothSidesAreKept(t *testing.T) {
 		"it missed a name there":   {"batch put e/a 1, free e/b", "put e/b 3", "d/ d/g=0 e~/ e~/a=1 e/ e/b=3 f=0", 2},
 		"it missed another there":  {"batch put e/a 1, free e/b, stat e/a", "put e/c 3", "d/ d/g=0 e/ e/a=1 e/c=3 f=0", 0},
 		"forgotten, with no reads": {"put n 1; batch put n 2, rm f; forget", "put m 3", "d/ d/g=0 m=3 n=2", 0},
+		"it read what it changed":  {"batch stat f, put f 1, stat d/g, put d/g 1; batch stat f, put f 2; put n 4; forget", "put m 3", "d/ d/g=1 f=2 m=3 n=4", 0},
+		"and then changed it back": {"batch stat f, put f 1, put n 2; batch put f 0, put m 4; forget", "put f 3", "d/ d/g=0 f=3 m~=4 n~=2", 3},
 		"one read hides another":   {"batch stat f, put n 2; batch stat d/g, put m 4; forget", "put f 3", "d/ d/g=0 f=3 m~=4 n~=2", 2},
 		"one edit of many nodes":   {"batch rmtree d", "put d/n 1", "d/ d/g=0 d/n=1 f=0", 2},
 		"it claimed a directory":   {"batch claim e, put n 2", "put e/x 3", "d/ d/g=0 e~/ e/ e/x=3 f=0 n~=2", 2},

@@ -27,6 +27,8 @@ type Plan struct {
 	overlay *overlay
 	staging bool // the overlay is that of a [Staging]
 	reads   readset.Set
+	// ways has the directories that the reads have passed through.
+	ways []int64
 	// unfinished is [Result.Unfinished].
 	unfinished bool
 	// The first so many facts take so many bytes in a record.

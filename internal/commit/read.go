@@ -253,6 +253,7 @@ func (r recorder) Child(parent int64, name string) (catalog.Node, bool, error) {
 	n, found, err := r.Nodes.Child(parent, name)
 	if found {
 		r.plan.reads.Nodes = append(r.plan.reads.Nodes, n.Entity)
+		r.plan.ways = append(r.plan.ways, parent)
 	} else {
 		r.plan.relyOnFree(parent, name)
 	}
@@ -301,10 +302,24 @@ func (p *Plan) noteBatch(nodes []catalog.Node, carried *readset.Set) {
 	}
 	text, _ := json.Marshal(relied[:min(len(relied), maxNoted)]) // never fails for numbers
 	p.Note(readset.NodesNote, text)
-	if s.Everything || len(relied)+len(s.Listed)+len(s.Absent) > 0 {
+	if s.Everything || len(s.Listed)+len(s.Absent) > 0 || !p.changesAll(relied) {
 		text, _ := json.Marshal(s) // as above
 		p.Note(readset.Note, text)
 	}
+}
+
+// changesAll reports whether the plan changes each of some nodes, or has only passed through it. Its changes
+// then tell a replay what it has read, even after a forget has dropped its notes.
+func (p *Plan) changesAll(entities []int64) bool {
+	told := slices.Clone(p.ways)
+	for i := range p.facts {
+		told = append(told, p.facts[i].Entity)
+	}
+	told = distinct(told)
+	return !slices.ContainsFunc(entities, func(entity int64) bool {
+		_, found := slices.BinarySearch(told, entity)
+		return !found
+	})
 }
 
 // distinct returns some entities in order, and each once. The result is not nil.

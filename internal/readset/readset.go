@@ -13,7 +13,7 @@ import (
 const (
 	// NodesNote has the Nodes. Every commit whose changes belong together has it.
 	NodesNote = "stardust/batch"
-	// Note has the rest. Every batch that has read anything has it, so one outlasts a forget of several.
+	// Note has the rest. Every batch that has read more than it changes has it, so one outlasts a forget of several.
 	Note = "stardust/reads"
 )
 
