@@ -28,6 +28,9 @@ type ResendReport struct {
 	// Unsure are the destinations of imports in which a later import from further up left something unchanged. The
 	// history does not tell whether it excluded that. The latest revision assumes so, but loses no file for it.
 	Unsure []string
+	// UnlistedPurge says that a purged file may have come back, if only the lost commits had it. The bucket then has a
+	// purge that did not record its paths: one of release 0.5 or earlier, or one among more than 1,024 paths.
+	UnlistedPurge bool
 
 	// The rest was not repeated. Forgotten has the bucket's revisions that the lost commits had
 	// forgotten, Purged the paths that they had purged, and Policies the retention policies that they had
@@ -44,6 +47,7 @@ type ResendReport struct {
 // Each lost run comes back with the files and the time that it had, and once, however many machines call this.
 // Where the bucket has newer changes, its latest revision keeps them. A node is touched only if a lost commit
 // changed its path, or a lost run has it in a destination. Elsewhere the revisions that come back show newer files.
+// An import that found nothing to change has left no trace, so a lost one may become the latest: import again afterwards.
 //
 // It returns the errors of [Clone] and [Push]. If the content of some commits is gone, it sends the others, and
 // returns StatusNotFound with [stardust.CodeForgotten]. After any error the commits stay in the cache. The
@@ -147,6 +151,7 @@ func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s standing) (i
 	all.Replayed = all.Replayed || done.States > 0
 	all.Conflicts = append(all.Conflicts, done.Conflicts...)
 	all.Unsure = append(all.Unsure, done.Unsure...)
+	all.UnlistedPurge = all.UnlistedPurge || done.UnlistedPurge
 	all.Forgotten = append(all.Forgotten, done.Forgotten...)
 	all.Purged = append(all.Purged, done.Purged...)
 	all.Policies = append(all.Policies, done.Policies...)

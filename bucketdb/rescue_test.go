@@ -360,28 +360,58 @@ func TestARepairOnlyAdds(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
 	for _, seed := range need.Seeds(t, 10, 1000) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			w := &rescueWorld{T: t, random: rand.New(rand.NewPCG(seed, 0)), store: newStore(), imports: make(map[int64]string)}
-			w.timeline = timeline{make(map[int64]bool), make(map[string]bool)}
-			for host := range w.caches {
-				w.caches[host] = &Cache{Dir: need.FastDir(t), URL: "memory:"}
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulateRescues(t, seed) })
+	}
+}
+
+func simulateRescues(t *testing.T, seed uint64) {
+	w := &rescueWorld{T: t, random: rand.New(rand.NewPCG(seed, 0)), store: newStore(), imports: make(map[int64]string)}
+	w.timeline = timeline{make(map[int64]bool), make(map[string]bool)}
+	for host := range w.caches {
+		w.caches[host] = &Cache{Dir: need.FastDir(t), URL: "memory:"}
+	}
+	db := newDB(t)
+	must(t, db.Run(t.Context(), &stardust.RunOptions{Time: rescueEpoch}, func(ctx context.Context) error {
+		return errOf(db.Tree().WithContext(ctx).Put("note0", strings.NewReader("0"), nil))
+	}))
+	w.had[0] = true
+	mustPush(t, db, w.store)
+	w.copies = []bucketCopy{{objectsOf(t, w.store, ""), w.clone()}}
+	for range 24 {
+		w.step()
+	}
+	first := w.random.IntN(2)
+	for _, host := range []int{first, 1 - first, first} {
+		w.repair(host)
+	}
+	mustBeSound(t, w.store)
+}
+
+// Each seed brings a history back in pieces, so that the bucket has some of the lost imports already.
+func TestTheNewestImportWinsAfterARepairInPieces(t *testing.T) {
+	need.SlowUnderWine(t)
+	need.NoRace(t)
+	for _, seed := range []uint64{82, 154, 194} {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulateRescues(t, seed) })
+	}
+}
+
+func TestARepairSaysThatAPurgeDidNotListItsPaths(t *testing.T) {
+	need.SlowUnderWine(t)
+	for _, purged := range []int{1, 1025} {
+		b := lostAndNewer(t, func(db *stardust.DB) { put(t, db, "lost", contentFor("lost")) })
+		r := b.open(false)
+		must(t, errOf(r.DB.Tree().Transact(func(b *stardust.Batch) error {
+			for i := range purged {
+				_ = b.Mkdir(fmt.Sprint("secret", i), nil) // the commit fails too
 			}
-			db := newDB(t)
-			must(t, db.Run(t.Context(), &stardust.RunOptions{Time: rescueEpoch}, func(ctx context.Context) error {
-				return errOf(db.Tree().WithContext(ctx).Put("note0", strings.NewReader("0"), nil))
-			}))
-			w.had[0] = true
-			mustPush(t, db, w.store)
-			w.copies = []bucketCopy{{objectsOf(t, w.store, ""), w.clone()}}
-			for range 24 {
-				w.step()
-			}
-			first := w.random.IntN(2)
-			for _, host := range []int{first, 1 - first, first} {
-				w.repair(host)
-			}
-			mustBeSound(t, w.store)
-		})
+			return nil
+		})))
+		must(t, errOf(r.DB.Purge(t.Context(), []string{"secret*"}, nil)), r.Close())
+		report, err := b.cache.Resend(t.Context(), b.store)
+		if err != nil || report.UnlistedPurge != (purged > 1) {
+			t.Errorf("%d paths: %+v, %v", purged, report, err)
+		}
 	}
 }
 

@@ -23,6 +23,12 @@ func (f *fsck) settleLost(ctx context.Context, e *env, cache *bucketdb.Cache, st
 			e.Warn("warning: a later import from further up may have excluded %s, so the repair went by the imports into that directory; "+
 				"back it up again, so that the latest revision is exact", ui.Quote(path))
 		}
+		if report.UnlistedPurge {
+			e.Warn("warning: a purge in the bucket did not record its paths, so the lost commits may have brought back a purged file; run your purges again")
+		}
+		if report.Commits > 0 {
+			e.Warn("run your backups again: one that found nothing to change has left no trace, so the latest revision may show an older one")
+		}
 		if isForgotten(err) {
 			err = errors.New("some of their content is neither in the cache nor in the bucket; " +
 				"run the repair on the other machines, or a new backup of the same files, and then repair again")

@@ -22,7 +22,8 @@ import (
 // Elsewhere our change is taken, unless they have changed that path too. It removes nothing where they have imported.
 type merger struct {
 	*rescuer
-	// theirImports and ourImports have the last run into each destination since the base.
+	// theirImports and ourImports have the last run into each destination since the common revision. A run that
+	// the bucket had before this rescue may be in both.
 	theirImports, ourImports map[string]*state
 	// theirMirrors is theirImports without the runs that only add.
 	theirMirrors map[string]*state
@@ -30,6 +31,8 @@ type merger struct {
 	destinations []string
 	// rootAt returns the root of a revision of either side.
 	rootAt func(db *stardust.DB, revision int64) (node, error)
+	// puts has what isPut has found.
+	puts map[commitOf]bool
 }
 
 // returnToLatest commits the tree that is to be the latest, if a state was brought back.
@@ -70,11 +73,9 @@ func (r *rescuer) newMerger(ctx context.Context) (*merger, error) {
 		}
 		return r.rootOf(ctx, db, revision)
 	}
-	m := &merger{r, make(map[string]*state), make(map[string]*state), make(map[string]*state), nil, rootAt}
-	ours := make(map[string]bool)
+	m := &merger{r, make(map[string]*state), make(map[string]*state), make(map[string]*state), nil, rootAt, make(map[commitOf]bool)}
 	for i := range r.states {
 		s := &r.states[i]
-		ours[s.mark.ID] = true
 		if s.present {
 			noteImport(m.ourImports, s)
 		}
@@ -82,7 +83,7 @@ func (r *rescuer) newMerger(ctx context.Context) (*merger, error) {
 	theirs, err := statesOf(ctx, r.bucket, r.common, true)
 	for i := range theirs {
 		s := &theirs[i]
-		if s.revision > r.latest || ours[s.mark.ID] {
+		if s.revision > r.latest {
 			continue
 		}
 		noteImport(m.theirImports, s)
@@ -184,6 +185,9 @@ func (m *merger) goalOf(at string, base, ours, theirs node) (goal, error) {
 // chooseBy is choose if the imports are known to have covered the path.
 func (m *merger) chooseBy(last imports, at string, base, ours, theirs node, same func(a, b node) (bool, error)) (chosen node, conflict bool, _ error) {
 	ourImport, theirImport, theirMirror := last.ours, last.theirs, last.theirMirror
+	if ourImport != nil && theirImport != nil && ourImport.settled && ourImport.mark.ID == theirImport.mark.ID {
+		ourImport, theirImport, theirMirror = nil, nil, nil // it says nothing of either side's later changes
+	}
 	if ourImport != nil && theirImport != nil {
 		if ourImport.time.After(theirImport.time) {
 			return m.chooseAfterImports(at, ourImport, theirImport, base, ours, theirs, same)
@@ -221,6 +225,8 @@ func (m *merger) chooseAfterImports(at string, ourImport, theirImport *state, ba
 	untouched, errTheirs := same(theirs, base)
 	nothingNew, errOurs := same(ours, base)
 	err = cmp.Or(err, errImported, errTheirs, errOurs)
+	// An import that came back may be older than the base, and has then left nothing in the latest tree.
+	asImported = asImported || theirImport.detour && untouched
 	// What an import has added to a directory is not outdated by another import that lacks it.
 	outdated := ourImport.mirrors() && (theirImport.mirrors() || untouched)
 	removes := theirs.exists() && theirs.Kind != ours.Kind

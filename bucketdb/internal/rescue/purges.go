@@ -21,6 +21,7 @@ import (
 type purges struct {
 	keys     map[string]bool  // of the paths; see tree.PathKey
 	entities map[int64]string // the other side's nodes that have had such a path, with one of theirs
+	unlisted bool             // some hashes are missing
 }
 
 // hasPath reports whether a path is a purged one, or beneath one.
@@ -77,7 +78,7 @@ func (r *rescuer) findPurges(ctx context.Context) (err error) {
 // purgesOf finds what one side has purged, by following the other side's tree through all its revisions.
 // mayInfer allows it to go by the nodes that the side no longer knows.
 func (r *rescuer) purgesOf(ctx context.Context, side, other *stardust.DB, mayInfer bool) (*purges, error) {
-	p := &purges{make(map[string]bool), make(map[int64]string)}
+	p := &purges{keys: make(map[string]bool), entities: make(map[int64]string)}
 	last, err := side.LastPurge()
 	if err != nil || last <= r.common {
 		return p, err
@@ -87,6 +88,7 @@ func (r *rescuer) purgesOf(ctx context.Context, side, other *stardust.DB, mayInf
 		return nil, err
 	}
 	record := tree.ParsePurgeRecord(note, last)
+	p.unlisted = record.Unlisted > r.common
 	for key, after := range record.Paths {
 		if after >= r.common {
 			p.keys[key] = true
@@ -97,7 +99,7 @@ func (r *rescuer) purgesOf(ctx context.Context, side, other *stardust.DB, mayInf
 		return nil, err
 	}
 	// If the other side has forgotten the common revision, it may know a node only under a later name.
-	if mayInfer && (record.Unlisted > r.common || first.Revision() != r.common) {
+	if mayInfer && (p.unlisted || first.Revision() != r.common) {
 		if err := p.infer(side, first.Tree().WithContext(ctx), r.common); err != nil {
 			return nil, err
 		}
@@ -166,6 +168,7 @@ func (r *rescuer) listPurges(context.Context) error {
 	if r.report.States == 0 {
 		return nil
 	}
+	r.report.UnlistedPurge = r.ofBucket.unlisted
 	for _, at := range r.ofBucket.paths() {
 		r.report.Conflicts = append(r.report.Conflicts, replay.Conflict{Name: at, Reason: replay.ReasonPurged})
 	}

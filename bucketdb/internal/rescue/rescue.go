@@ -28,6 +28,8 @@ type Report struct {
 	Conflicts []replay.Conflict
 	// Unsure are the destinations in which an import from further up was taken to have excluded something.
 	Unsure []string
+	// UnlistedPurge says that the bucket has a purge whose paths are not all known.
+	UnlistedPurge bool
 	// Forgotten has the bucket's revisions that the lost commits had forgotten, and Purged the paths that they had purged.
 	Forgotten []int64
 	Purged    []string
