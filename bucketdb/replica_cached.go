@@ -7,6 +7,8 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/objectstore"
@@ -91,6 +93,40 @@ func (r *Replica) openLocked(ctx context.Context, store objectstore.Store) error
 	}
 	cache.stamp()
 	return r.openBeside()
+}
+
+var errCacheReplaced = &stardust.Error{
+	Status: stardust.StatusUnavailable, Op: "track", Message: "the replica in the cache was made anew; restart this reader",
+}
+
+// refresh brings the cache up to date for a reader that is open, as another reader would. If the file was level with the
+// log already, it returns the log and its head. It may still lag afterwards, while another process writes to it.
+func (r *Replica) refresh(ctx context.Context, store objectstore.Store, report *Report) (*batchlog.Log, *batchlog.Batch, error) {
+	before, errBefore := r.Replica().Position(ctx)
+	b, err := bucket.Open(ctx, store)
+	if err := cmp.Or(errBefore, err); err != nil {
+		return nil, nil, err
+	}
+	head, err := b.Head(ctx)
+	if err != nil || head == nil || head.After == before {
+		return b.Log, head, err
+	}
+	options := r.options
+	options.Warning = nil // opening has told
+	other, err := OpenReplica(ctx, func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }, options)
+	if err != nil {
+		return nil, nil, err
+	}
+	file, errFile := os.Stat(other.Path)
+	now, errNow := r.Replica().Position(ctx)
+	err = errors.Join(errFile, errNow, other.Close())
+	if err == nil && !r.Owns(file) {
+		err = errCacheReplaced
+	}
+	if now != before {
+		report.Batches, report.Transactions, report.Revision = 1, now.Transaction-before.Transaction, now.Transaction
+	}
+	return nil, nil, err
 }
 
 // isOfReplica reports whether a new replica might not meet an error.

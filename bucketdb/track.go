@@ -37,17 +37,44 @@ type TrackOptions struct {
 // can begin while the bucket is unreachable. It waits out transient failures and
 // returns the permanent errors of [Pull], such as [DivergedError] and ErrDamaged.
 func Track(ctx context.Context, db *stardust.DB, from func(context.Context) (objectstore.Store, error), options *TrackOptions) error {
-	t := tracker{db: db, from: from}
-	if options != nil {
-		t.options = *options
+	t := tracker{db: db, from: from, options: options.normalize()}
+	return t.run(ctx, t.look)
+}
+
+func (o *TrackOptions) normalize() (options TrackOptions) {
+	if o != nil {
+		options = *o
 	}
-	if t.options.Every <= 0 {
-		t.options.Every = time.Second
+	if options.Every <= 0 {
+		options.Every = time.Second
 	}
-	if t.options.Sleep == nil {
-		t.options.Sleep = clock.Sleep
+	if options.Sleep == nil {
+		options.Sleep = clock.Sleep
 	}
-	return t.run(ctx)
+	return options
+}
+
+// Track is [Track] for a reader that is Held or in the cache. It holds one in the cache only while
+// it pulls, so other processes can use that too. Do not close the replica before it has returned.
+func (r *Replica) Track(ctx context.Context, from func(context.Context) (objectstore.Store, error), options *TrackOptions) error {
+	t := tracker{db: r.DB, from: from, options: options.normalize()}
+	if !r.isCached() {
+		return t.run(ctx, t.look)
+	}
+	var log *batchlog.Log
+	var level *batchlog.Batch // the head that the file was last found to have
+	return t.run(ctx, func(ctx context.Context, report *Report) error {
+		if level != nil {
+			if more, err := log.GoesOn(ctx, level); err != nil || !more {
+				return err
+			}
+		}
+		store, err := from(ctx)
+		if err == nil {
+			log, level, err = r.refresh(ctx, store, report)
+		}
+		return err
+	})
 }
 
 // tracker is one Track under way.
@@ -60,11 +87,11 @@ type tracker struct {
 	pull  *puller           // the last pull, if it succeeded
 }
 
-func (t *tracker) run(ctx context.Context) error {
+func (t *tracker) run(ctx context.Context, look func(context.Context, *Report) error) error {
 	o, reclaim := &t.options, reclaimer(t.db)
 	for idle := 0; ; {
 		var report Report
-		err := advise(t.look(ctx, &report), pullRights)
+		err := advise(look(ctx, &report), pullRights)
 		if err == nil && report.Forgot {
 			if err := reclaim(ctx); err != nil && ctx.Err() == nil && o.Problem != nil {
 				o.Problem(err)

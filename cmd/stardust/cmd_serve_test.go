@@ -131,6 +131,28 @@ func TestAReadOnlyServerFollowsItsBucket(t *testing.T) {
 	}
 }
 
+func TestAReadOnlyServerOfAURLShowsLaterCommits(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	bucket := "file://" + filepath.ToSlash(filepath.Join(dir, "bucket"))
+	must := func(args ...string) {
+		t.Helper()
+		if code, _, stderr := stardustCommand(t, dir, args...); code != ui.ExitOK {
+			t.Fatalf("%q: %s", args, stderr)
+		}
+	}
+	must("mkdir", "db", "first", "--upstream", bucket)
+	reader := serveSocket(t, bucket, "--read-only")
+	for _, name := range []string{"second", "third"} {
+		must("mkdir", "db", name, "--upstream", bucket) // as another machine, past the cache
+		kit.Eventually(t, name+" appears", func() bool {
+			code, _ := fetch(t, reader, "GET", "/v1/files/"+name+"/", "")
+			return code == http.StatusOK
+		})
+	}
+	must("mkdir", bucket, "beside", "--lock-timeout", "1m")
+}
+
 func TestAReplicaSaysWhileItCannotFollowAndGoesOn(t *testing.T) {
 	dir := t.TempDir()
 	must := func(args ...string) {

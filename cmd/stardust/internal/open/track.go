@@ -19,13 +19,13 @@ const (
 	firstRestart, lastRestart = time.Second, time.Minute
 )
 
-// Behind reports whether the file should follow --upstream and cannot. It may be called concurrently.
+// Behind reports whether the file should follow a bucket and cannot. It may be called concurrently.
 func (db *Database) Behind() bool { return db.behind.Load() }
 
-// track pulls from --upstream until the database is closed. After an error that ends a
+// track pulls from a URL until the database is closed. After an error that ends a
 // [bucketdb.Track], reads go on, and it begins anew with the credentials that there are then.
 // Closing the database returns such an error if nothing has succeeded since.
-func (o *Opener) track(ctx context.Context, db *Database) {
+func (o *Opener) track(ctx context.Context, db *Database, url string) {
 	log := o.ServiceLogger()
 	ctx, stop := context.WithCancel(ctx)
 	var failure error
@@ -44,11 +44,11 @@ func (o *Opener) track(ctx context.Context, db *Database) {
 	var work sync.WaitGroup
 	work.Go(func() {
 		for {
-			err := o.trackOnce(ctx, db, options)
+			err := o.trackOnce(ctx, db, url, options)
 			if ctx.Err() != nil {
 				return
 			}
-			failure = AboutStore(o.Upstream, err)
+			failure = AboutStore(url, err)
 			db.behind.Store(true)
 			log.Error("the file does not follow the bucket; trying again", "error", err)
 			if clock.Sleep(ctx, backoff.Wait(restarts)) != nil {
@@ -61,11 +61,11 @@ func (o *Opener) track(ctx context.Context, db *Database) {
 }
 
 // trackOnce is a Track with a store of its own.
-func (o *Opener) trackOnce(ctx context.Context, db *Database, options *bucketdb.TrackOptions) error {
-	store, end, err := o.openPrefix(ctx, o.Upstream, filestore.Options{MustExist: true}, upstreamRetries)
+func (o *Opener) trackOnce(ctx context.Context, db *Database, url string, options *bucketdb.TrackOptions) error {
+	store, end, err := o.openPrefix(ctx, url, filestore.Options{MustExist: true}, upstreamRetries)
 	if err != nil {
 		return err
 	}
 	from := func(ctx context.Context) (objectstore.Store, error) { return o.unlock(ctx, store, db.DB) }
-	return errors.Join(bucketdb.Track(ctx, db.DB, from, options), end())
+	return errors.Join(db.replica.Track(ctx, from, options), end())
 }

@@ -197,18 +197,15 @@ func (o *Opener) storeOnDemand(url string, db *Database) func(context.Context) (
 	}
 }
 
-// OpenToServe opens a database for others; see also Hold. One that is only read keeps up with --upstream
-// until it is closed, unless another process has the file open for writing.
+// OpenToServe opens a database for others; see also Hold. One that is only read keeps up with its URL or
+// --upstream until it is closed, unless another process has the named file open for writing.
 func (o *Opener) OpenToServe(ctx context.Context, file string, options *stardust.Options) (*Database, error) {
 	if !options.ReadOnly {
 		return o.openForJob(ctx, file, container.JobServe, options)
 	}
-	if o.UsesBucket(file) {
-		o.Notice("it does not follow later writes to the bucket; to see those, make a file with stardust clone --lazy, and use that with --upstream")
-	}
 	db, err := o.openToRead(ctx, file, options)
-	if err == nil && db.replica != nil && db.replica.Held {
-		o.track(ctx, db)
+	if err == nil && db.replica != nil && (db.replica.Held || o.UsesBucket(file)) {
+		o.track(ctx, db, cmp.Or(o.Upstream, file))
 	}
 	return db, err
 }
