@@ -9,7 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
+	"github.com/stardustdb/stardust/internal/salvage"
 	"github.com/stardustdb/stardust/internal/system"
 )
 
@@ -148,12 +150,23 @@ func (h *healer) store(from io.Reader) error {
 	return errors.Join(err, upload.Close())
 }
 
-// fromDirectory passes over what cannot be read: the copies may be elsewhere.
 func (h *healer) fromDirectory(ctx context.Context, dir string, skipped func(error)) error {
 	sizes := make(map[int64]bool)
 	for _, size := range h.wanted {
 		sizes[size] = true
 	}
+	return eachFile(ctx, dir, sizes, skipped, func(digest Digest, f *os.File, size int64) error {
+		if _, wanted := h.wanted[digest]; !wanted {
+			return nil
+		}
+		delete(h.wanted, digest)
+		return h.store(io.NewSectionReader(f, 0, size))
+	})
+}
+
+// eachFile calls fn with each file below a directory that has one of some sizes, or any if that is nil. It passes
+// over what cannot be read, since the copies may be elsewhere, and tells skipped unless that is nil.
+func eachFile(ctx context.Context, dir string, sizes map[int64]bool, skipped func(error), fn func(Digest, *os.File, int64) error) error {
 	skip := func(err error) error {
 		if err != nil && skipped != nil {
 			skipped(err)
@@ -169,7 +182,7 @@ func (h *healer) fromDirectory(ctx context.Context, dir string, skipped func(err
 			return skip(err)
 		}
 		info, err := entry.Info()
-		if err != nil || !sizes[info.Size()] {
+		if err != nil || sizes != nil && !sizes[info.Size()] {
 			return skip(err)
 		}
 		f, err := os.Open(path)
@@ -181,11 +194,31 @@ func (h *healer) fromDirectory(ctx context.Context, dir string, skipped func(err
 		if _, err := io.Copy(sum, f); err != nil {
 			return skip(err)
 		}
-		digest := Digest(sum.Sum(nil))
-		if _, wanted := h.wanted[digest]; !wanted {
-			return nil
-		}
-		delete(h.wanted, digest)
-		return h.store(io.NewSectionReader(f, 0, info.Size()))
+		return fn(Digest(sum.Sum(nil)), f, info.Size())
 	})
+}
+
+// copies returns the function with which a repair opens the copy of a payload.
+func (o *RepairOptions) copies(ctx context.Context) salvage.OpenFunc {
+	// The size of a payload may be lost too, so no file can be passed over.
+	files := sync.OnceValue(func() map[Digest]string {
+		paths := make(map[Digest]string)
+		_ = eachFile(ctx, o.Directory, nil, nil, func(digest Digest, f *os.File, _ int64) error { // what is not found is reported as lost
+			paths[digest] = f.Name()
+			return nil
+		})
+		return paths
+	})
+	return func(digest Digest) (io.ReadSeekCloser, error) {
+		if o.Database != nil {
+			reader, err := o.Database.Tree().WithContext(ctx).Open(digest)
+			if err == nil {
+				return reader, nil
+			}
+		}
+		if o.Directory == "" {
+			return nil, fs.ErrNotExist
+		}
+		return os.Open(files()[digest])
+	}
 }

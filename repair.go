@@ -197,6 +197,10 @@ type RepairOptions struct {
 	Logger *slog.Logger
 	// Encryption has the keys of an encrypted file.
 	Encryption *Encryption
+	// Database and Directory, if given, supply the content that the file has lost, as for [DB.Heal].
+	// If any is lost, all files below Directory may be read.
+	Database  *DB
+	Directory string
 
 	// hook, for tests, sees every change on its way to the disk.
 	hook container.Hook
@@ -228,6 +232,7 @@ func Repair(ctx context.Context, path string, options *RepairOptions) (*RepairRe
 	}
 	done, err := engine.Repair(ctx, path, engine.RepairOptions{
 		Credentials: credentials, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), Hook: o.hook,
+		Copies:   o.copies(ctx),
 		Progress: callback(o.Progress, func(p engine.SalvageProgress) SalvageProgress { return SalvageProgress(p) }),
 	})
 	if err != nil {

@@ -30,7 +30,7 @@ func repair(ctx context.Context, e *env, file, other string) error {
 		return err
 	}
 	b := e.NewBar("repair", 0)
-	report, err := stardust.Repair(ctx, file, &stardust.RepairOptions{Encryption: keys, Logger: e.Logger(), Progress: b.Salvage})
+	report, err := repairWith(ctx, e, file, other, &stardust.RepairOptions{Encryption: keys, Logger: e.Logger(), Progress: b.Salvage})
 	b.Done(0)
 	if hasCode(err, stardust.CodeNotLocal) {
 		return fmt.Errorf("%s has only a part of its content, and a repair would drop the rest: clone the bucket again; stardust salvage saves what was not pushed", ui.Quote(file))
@@ -51,6 +51,29 @@ func repair(ctx context.Context, e *env, file, other string) error {
 		e.Warn("only content is taken from %s, and no names or history; if it is a recent backup or bucket, restore from that instead", ui.Printable(open.Redacted(other)))
 	}
 	return lost
+}
+
+// repairWith salvages a file in its place, with the content of a copy if there is one that opens.
+func repairWith(ctx context.Context, e *env, file, other string, options *stardust.RepairOptions) (report *stardust.RepairReport, err error) {
+	info, errStat := os.Stat(other)
+	if errStat == nil && info.IsDir() && !open.IsBucket(other) {
+		options.Directory = other
+	}
+	if other == "" || options.Directory != "" {
+		return stardust.Repair(ctx, file, options)
+	}
+	copies := e.Opener
+	copies.TakesBuckets, copies.Upstream = true, ""
+	unopened := copies.Read(ctx, other, nil, func(s *open.Session) error {
+		options.Database = s.DB
+		report, err = stardust.Repair(ctx, file, options)
+		return nil
+	})
+	if unopened == nil {
+		return report, err
+	}
+	e.Warn("warning: the salvage goes on without the copy: %s", ui.Explain(unopened))
+	return stardust.Repair(ctx, file, options)
 }
 
 func warnStillRead(e *env, file string) {

@@ -10,7 +10,6 @@ import (
 	"github.com/stardustdb/stardust/internal/chunk"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/heap"
 	"github.com/stardustdb/stardust/internal/salvage"
 )
 
@@ -25,7 +24,7 @@ const (
 type rebuild struct {
 	found *salvage.Found
 	plan  *salvage.Plan
-	old   *heap.Heap
+	old   *salvage.Content
 	// pushes are the places of the old file, if the new one continues it there.
 	pushes []string
 

@@ -16,6 +16,7 @@ type RepairOptions struct {
 	Credentials *seal.Credentials // of an encrypted file
 	Logger      *slog.Logger
 	Progress    func(SalvageProgress) // may be nil
+	Copies      salvage.OpenFunc      // may be nil
 	Hook        container.Hook        // for tests
 }
 
@@ -43,7 +44,7 @@ func Repair(ctx context.Context, path string, o RepairOptions) (*Repaired, error
 	if err := wreck.CheckAside(aside); err != nil {
 		return nil, asideError(err)
 	}
-	b, err := planRebuild(ctx, path, wreck, o.Progress)
+	b, err := planRebuild(ctx, path, wreck, o.Copies, o.Progress)
 	if err != nil {
 		return nil, err
 	}

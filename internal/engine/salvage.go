@@ -39,7 +39,7 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.F
 		return nil, nil, &OpenError{from, err}
 	}
 	defer wreck.Close()
-	b, err := planRebuild(ctx, from, wreck, o.Progress)
+	b, err := planRebuild(ctx, from, wreck, nil, o.Progress)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -51,8 +51,8 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.F
 }
 
 // planRebuild reads a wreck, and works out what a new file will have.
-func planRebuild(ctx context.Context, path string, wreck *container.Wreck, progress func(SalvageProgress)) (b *rebuild, err error) {
-	b = &rebuild{report: progress, old: heap.New(wreck)}
+func planRebuild(ctx context.Context, path string, wreck *container.Wreck, copies salvage.OpenFunc, progress func(SalvageProgress)) (b *rebuild, err error) {
+	b = &rebuild{report: progress, old: salvage.NewContent(heap.New(wreck), copies)}
 	b.found, err = salvage.Read(ctx, wreck, func(done, total int64) {
 		b.progress.Read, b.progress.Size = done, total
 		b.step()

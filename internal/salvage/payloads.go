@@ -19,15 +19,10 @@ type Payload struct {
 	Chunks []digest.Digest
 }
 
-// Reader reads a chunk that was found and verifies it.
-type Reader interface {
-	Read(loc heap.Location, digest digest.Digest, data []byte) error
-}
-
 // payloads puts payloads together.
 type payloads struct {
 	*Found
-	reader Reader
+	content *Content
 	// ids are the row ids that a payload may have had, for those whose row is lost.
 	ids map[digest.Digest][]int64
 	// byID says which payload had a row id.
@@ -39,9 +34,9 @@ type payloads struct {
 	broken  map[digest.Digest]struct{} // payloads that existed but are incomplete
 }
 
-func newPayloads(f *Found, reader Reader) *payloads {
+func newPayloads(f *Found, content *Content) *payloads {
 	p := &payloads{
-		Found: f, reader: reader, ids: make(map[digest.Digest][]int64), byID: make(map[int64]digest.Digest),
+		Found: f, content: content, ids: make(map[digest.Digest][]int64), byID: make(map[int64]digest.Digest),
 		whole: make(map[digest.Digest]*Payload), used: make(map[digest.Digest]bool),
 		unnamed: make(map[int64][]digest.Digest), broken: make(map[digest.Digest]struct{}),
 	}
@@ -107,6 +102,9 @@ func (p *payloads) find(ctx context.Context, d digest.Digest) (*Payload, error) 
 		}
 	}
 	if found == nil {
+		found = p.borrow(d)
+	}
+	if found == nil {
 		p.broken[d] = struct{}{}
 		return nil, nil
 	}
@@ -115,6 +113,24 @@ func (p *payloads) find(ctx context.Context, d digest.Digest) (*Payload, error) 
 		p.used[c] = true
 	}
 	return found, nil
+}
+
+// borrow returns a payload from its copy, or nil. The chunks that the damaged file lacks then count as stored.
+func (p *payloads) borrow(d digest.Digest) *Payload {
+	pieces := p.content.cutCopy(d)
+	if pieces == nil {
+		return nil
+	}
+	found := &Payload{Digest: d}
+	for _, piece := range pieces {
+		if _, stored := p.Stored[piece.digest]; !stored {
+			p.Stored[piece.digest] = heap.Location{Size: piece.size}
+			p.content.borrowed[piece.digest] = origin{d, found.Size}
+		}
+		found.Chunks = append(found.Chunks, piece.digest)
+		found.Size += piece.size
+	}
+	return found
 }
 
 // single returns a payload that is empty or one chunk, whose digest is its own.
@@ -240,7 +256,7 @@ func (p *payloads) verify(ctx context.Context, found *Payload) (bool, error) {
 		}
 		loc := p.Stored[c]
 		data := make([]byte, loc.Size)
-		if err := p.reader.Read(loc, c, data); err != nil {
+		if err := p.content.Read(loc, c, data); err != nil {
 			if errors.Is(err, heap.ErrCorrupt) {
 				return false, nil
 			}

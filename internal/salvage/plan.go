@@ -48,8 +48,8 @@ type Plan struct {
 const orphansTogether = 4096
 
 // NewPlan works out what can be kept. It sets f.Doubt if the findings contradict each other.
-func NewPlan(ctx context.Context, f *Found, reader Reader) (*Plan, error) {
-	p := newPayloads(f, reader)
+func NewPlan(ctx context.Context, f *Found, content *Content) (*Plan, error) {
+	p := newPayloads(f, content)
 	e := newEvents(f, p.byID)
 	known := e.transactions()
 	p.hints(known)
