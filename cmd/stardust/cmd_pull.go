@@ -25,13 +25,18 @@ was pushed to just one remote, that one is used. Every chunk and every file's co
 is verified. An interrupted pull keeps its progress, and the next one resumes.
 
 If FILE and FROM each have commits that the other lacks, they have diverged. Nothing is
-changed then, and the error says where they diverged.
+changed then, and the error says where they diverged. But if FILE's own commits only
+record jobs that changed nothing, they are replayed without being asked for.
 
 --replay resolves that, as a rebase does in git. FILE gets FROM's commits, and then its
 own commits again, with new revisions. The old database stays as FILE.diverged. A file
 that both sides changed is kept twice, with FILE's version as NAME.conflict-XXXXXXXX.
 FROM's changes are never undone, with one exception: if both sides had a file and either
-has purged it, it stays purged.
+has purged it, it stays purged, with the other side's edits. The replay names such files.
+FILE is a new file afterwards, so restart its read-only servers, mounts and programs.
+
+A pull brings back the revisions that FILE has forgotten, if another machine pushed before
+FILE could. It says so; forget again then.
 
 --keep changes how much content FILE holds from now on; see stardust clone.`,
 		Example: `  stardust pull photos.stardust
@@ -41,15 +46,16 @@ has purged it, it stays purged.
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
+			options := bucketdb.PullOptions{Problem: e.Problem, Keep: keep.Keep, Plain: plain}
 			if replay {
-				return runReplay(ctx, e, args, bucketdb.PullOptions{Problem: e.Problem, Keep: keep.Keep, Plain: plain}, asJSON)
+				return runReplay(ctx, e, args, options, asJSON, true)
 			}
+			onlyRuns := false
 			err := e.WriteAlone(ctx, args[0], false, func(s *open.Session) error {
 				from, err := otherPlace(ctx, s.DB, args)
 				if err != nil {
 					return err
 				}
-				options := bucketdb.PullOptions{Problem: e.Problem, Keep: keep.Keep, Plain: plain}
 				if from.File != "" && options.Keep != 0 {
 					return ui.Usagef("--keep is for a bucket; %s is a file", ui.Quote(from.Text))
 				}
@@ -61,8 +67,13 @@ has purged it, it stays purged.
 						return err
 					}
 				}
-				return runPull(ctx, e, s.DB, from, asJSON, &options)
+				err = runPull(ctx, e, s.DB, from, asJSON, &options)
+				onlyRuns = !at.set && divergedByRuns(s.DB, err)
+				return err
 			})
+			if onlyRuns {
+				return runReplay(ctx, e, args, options, asJSON, false)
+			}
 			return ui.Stopped(ctx, err, "progress is saved; run the same command again to continue")
 		},
 		ValidArgsFunction: complete(e, completeFile, completeLocal),

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/stardustdb/stardust"
@@ -9,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -21,8 +23,14 @@ type replayed struct {
 	Original  string            `json:"original,omitempty"`
 }
 
-// runReplay is pull --replay.
-func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOptions, asJSON bool) error {
+// divergedByRuns reports whether an error is that of a file whose own commits only record runs.
+func divergedByRuns(db *stardust.DB, err error) bool {
+	diverged, ok := errors.AsType[*bucketdb.DivergedError](err)
+	return ok && replay.OnlyRuns(db, diverged.Revision)
+}
+
+// runReplay is pull --replay. Without keepOld, the file as it was is removed.
+func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOptions, asJSON, keepOld bool) error {
 	file := args[0]
 	var from open.Place
 	var keys *stardust.DB // closed, but its key may open the bucket
@@ -61,6 +69,9 @@ func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOpt
 	}
 	if report.StillRead {
 		warnStillRead(e, file)
+	}
+	if !keepOld && report.Original != "" && system.Remove(report.Original) == nil {
+		report.Original, report.Replayed = "", nil
 	}
 	return printReplayed(e, from, report, asJSON)
 }
@@ -102,7 +113,8 @@ func tellConflicts(e *env, say func(format string, args ...any), conflicts []rep
 		case c.Reason == replay.ReasonPurged:
 			say("conflict: %s: left out, since the other side has purged it, or removed it for good", name)
 		case c.Reason == replay.ReasonErased:
-			say("conflict: %s: the other side changed it, but this file has purged it, so a push erases it there too; export it from there first to keep it", name)
+			say("conflict: %s: the other side changed it, but this file has purged it, so a push erases it there too; "+
+				"to keep it, export it from there first, or within a day from a stardust clone --at a time before the push", name)
 		case c.Reason == replay.ReasonSpared:
 			say("conflict: %s: the other side put it at a path that you have purged; it stays, so purge it too if it must go", name)
 		case c.Reason == replay.ReasonTransaction && c.KeptAs == "":

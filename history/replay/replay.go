@@ -8,9 +8,11 @@ import (
 	"embed"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/readset"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // Report says what a replay did.
@@ -91,6 +93,21 @@ func Commits(ctx context.Context, from, to *stardust.DB, common int64) (*Report,
 		}
 	}
 	return r.report, nil
+}
+
+// OnlyRuns reports whether a database has commits after a revision, and all are known to do nothing but
+// record a run, as that of a job which found nothing to change. A replay of those meets no conflict.
+func OnlyRuns(db *stardust.DB, after int64) (only bool) {
+	changes := func(f stardust.Fact) bool {
+		return f.Entity != 0 || !tree.IsRunAttribute(f.Attribute) && f.Attribute != tree.AttributeAuthor
+	}
+	for t, err := range db.Transactions(after + 1) {
+		only = err == nil && !t.Forgotten && t.Run() != nil && !slices.ContainsFunc(t.Facts, changes)
+		if !only {
+			break
+		}
+	}
+	return only
 }
 
 // replayer is one replay under way.
