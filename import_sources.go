@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -44,6 +45,7 @@ func SourceInto(directory, local string) (ImportSource, error) {
 //
 // On Windows, C:\Users under /pc becomes /pc/Users. If that overlaps the path of another drive's source,
 // of this import or an earlier one, it becomes /pc/C/Users. A source stays where it was last imported.
+// On Windows and macOS, it also keeps the letter case that the tree has, if the disk ignores case.
 // So only [TransferReport.Destinations] has the final paths.
 func SourcesUnder(directory string, locals ...string) (sources []ImportSource, _ error) {
 	found, err := importer.Under(directory, locals)
@@ -66,6 +68,9 @@ func (v Tree) ImportSources(ctx context.Context, sources []ImportSource, options
 	given := make([]importer.Source, len(sources))
 	for i := range sources {
 		given[i] = importer.Source(sources[i])
+	}
+	if system.Windows || runtime.GOOS == "darwin" {
+		given = importer.Respell(given, v.WithContext(ctx).FS())
 	}
 	past, err := v.WithContext(ctx).pastOfDrives(given, &o)
 	if err != nil {

@@ -72,6 +72,16 @@ func TestAWholeDriveSparesTheOthersBeneathIt(t *testing.T) {
 	w.run(0, `import db P:\ --into /pc --delete --exclude P:\Q`)
 }
 
+func TestAFolderIsOneBackupInAnyLetterCase(t *testing.T) {
+	w := withDrives(t)
+	w.write("p/data/sub/s.txt", "s")
+	w.run(0, `import db P:\data P:\DATA P:\Data\sub --into /pc --delete`)
+	w.run(0, `import db Q:\data --into /pc --delete`)
+	w.run(0, `import db p:\DATA\SUB Q:\Data --into /pc --delete`, "2 unchanged")
+	w.run(0, `import db P:\data\P.TXT /pc/data`, "1 unchanged")
+	w.stores("/pc/Q/data/q.txt", "/pc/data/p.txt", "/pc/data/sub/s.txt")
+}
+
 func TestAFolderMayBeCalledLikeADrive(t *testing.T) {
 	w := withDrives(t)
 	w.write("p/Q/own.txt", "p")

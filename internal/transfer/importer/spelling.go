@@ -1,0 +1,100 @@
+package importer
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/stardustdb/stardust/internal/system"
+)
+
+// On a disk that ignores case, one folder can be typed in several ways. Each would get a path of its own
+// in the tree, and no export could write both to such a disk. So a source is spelled as the tree has it.
+
+// Respell gives each source the letter case that the tree, or an earlier source, has for its names. It
+// leaves out a source that turns out to repeat another.
+func Respell(sources []Source, tree fs.FS) (respelled []Source) {
+	known := spellings{tree, make(map[string]map[string]string)}
+	typed := make(map[[2]string]string) // the first Local that has led to a local path and one in the tree
+	for _, s := range sources {
+		local := s.Local
+		s.respell(known)
+		key := [2]string{filepath.Clean(s.Local), s.Path}
+		if typed[key] == "" || typed[key] == local { // checkLayout refuses the latter
+			respelled = append(respelled, s)
+			typed[key] = local
+		}
+	}
+	return respelled
+}
+
+// spellings has the names in directories of the tree, and those that sources will add, by their upper case.
+type spellings struct {
+	tree  fs.FS
+	names map[string]map[string]string
+}
+
+// of returns how a directory spells a name, or nothing if it lacks it.
+func (k spellings) of(directory, name string) string {
+	if _, err := fs.Lstat(k.tree, path.Join(".", directory, name)); err == nil {
+		return name
+	}
+	if k.names[directory] == nil {
+		k.names[directory] = make(map[string]string)
+		entries, _ := fs.ReadDir(k.tree, path.Join(".", directory)) // it may be yet to be made
+		for _, entry := range entries {
+			k.names[directory][strings.ToUpper(entry.Name())] = entry.Name()
+		}
+	}
+	return k.names[directory][strings.ToUpper(name)]
+}
+
+func (s *Source) respell(known spellings) {
+	local, top, names := s.ownNames()
+	if len(names) == 0 {
+		return
+	}
+	home := top // or that of its drive
+	if system.Windows && s.isMovable() {
+		for _, directory := range (drivePath{drive: driveOf(s.Local)}).directories() {
+			if known.of(path.Join(s.Under, directory), names[0]) != "" {
+				home = path.Join(s.Under, directory)
+			}
+		}
+	}
+	changed := false
+	for _, name := range names {
+		spelled := known.of(home, name)
+		if spelled == "" {
+			known.names[home][strings.ToUpper(name)] = name
+		} else if spelled != name && isOneFile(filepath.Join(local, name), filepath.Join(local, spelled)) {
+			name, changed = spelled, true
+		}
+		local, top, home = filepath.Join(local, name), path.Join(top, name), path.Join(home, name)
+	}
+	if changed {
+		s.Local, s.Path = local, top
+	}
+}
+
+// ownNames returns the names that Path has taken from Local, and the two directories above them.
+func (s *Source) ownNames() (local, top string, names []string) {
+	local, top = filepath.Clean(s.Local), s.Path
+	info, err := os.Stat(local)
+	if err != nil || s.Under == "" && info.IsDir() {
+		return local, top, nil
+	}
+	for len(names) <= s.Levels && top != "/" && filepath.Base(local) == path.Base(top) {
+		names = append([]string{path.Base(top)}, names...)
+		local, top = filepath.Dir(local), path.Dir(top)
+	}
+	return local, top, names
+}
+
+func isOneFile(a, b string) bool {
+	one, errOne := os.Lstat(a)
+	other, errOther := os.Lstat(b)
+	return errOne == nil && errOther == nil && os.SameFile(one, other)
+}
