@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"sync"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -18,11 +19,13 @@ import (
 type exportSource struct {
 	tree Tree
 	plan *payload.Plan // nil if the file has all content
+	// unplanned is held for a read with a plan of its own, since each takes memory.
+	unplanned *sync.Mutex
 }
 
 // newExportSource returns the source of one export. The caller closes its plan.
 func newExportSource(v Tree) exportSource {
-	return exportSource{v, v.db.engine().Payloads.NewPlan(v.context())}
+	return exportSource{v, v.db.engine().Payloads.NewPlan(v.context()), new(sync.Mutex)}
 }
 
 // expect returns the function that adds files to the plan, if there is one.
@@ -145,6 +148,12 @@ func (s exportSource) WriteContent(n *exporter.Node, to io.Writer) error {
 }
 
 func (s exportSource) writeContent(n *exporter.Node, to io.Writer) (err error) {
+	if n.Present && n.Old != nil { // it only seemed to be there
+		s.unplanned.Lock()
+		defer s.unplanned.Unlock()
+		_, err = s.tree.WriteReusing(to, n.Digest, n.Old)
+		return err
+	}
 	var done int64 // bytes
 	read, isPlanned := n.Coming.(*payload.PlannedRead)
 	if isPlanned {
@@ -160,14 +169,43 @@ func (s exportSource) writeContent(n *exporter.Node, to io.Writer) (err error) {
 			return err
 		}
 	}
-	stream, err := s.tree.Open(n.Digest)
+	_, err = s.tree.writeFrom(to, n.Digest, done)
+	return err
+}
+
+// WriteReusing writes a payload, and returns how many bytes that was. A file that leaves its content to a
+// bucket fetches only the chunks that old lacks, which is a similar local file or nil. Each chunk is verified.
+// It returns the errors of [Tree.Open] and [Reader.WriteTo], and is safe for concurrent use.
+func (v Tree) WriteReusing(to io.Writer, digest Digest, old io.ReaderAt) (done int64, err error) {
+	if err := v.enabled(); err != nil {
+		return 0, withOp(opExport, err)
+	}
+	var plan *payload.Plan
+	if old != nil {
+		plan = v.db.engine().Payloads.NewPlan(v.context())
+	}
+	if plan != nil {
+		defer plan.Close()
+		read := plan.NewRead(digest, nil, payload.Destination{Old: old})
+		plan.Add([]*payload.PlannedRead{read})
+		done, err = read.WriteTo(to)
+	}
 	if err != nil {
-		return err
+		return done, withOp(opExport, err)
+	}
+	rest, err := v.writeFrom(to, digest, done)
+	return done + rest, err
+}
+
+// writeFrom writes a payload from an offset on.
+func (v Tree) writeFrom(to io.Writer, digest Digest, offset int64) (int64, error) {
+	stream, err := v.Open(digest)
+	if err != nil {
+		return 0, err
 	}
 	defer stream.Close()
-	if _, err := stream.Seek(done, io.SeekStart); err != nil {
-		return err
+	if _, err := stream.Seek(offset, io.SeekStart); err != nil {
+		return 0, err
 	}
-	_, err = stream.WriteTo(to)
-	return err
+	return stream.WriteTo(to)
 }

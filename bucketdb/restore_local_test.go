@@ -43,6 +43,22 @@ func TestARestoreDownloadsNoChunkThatIsOnItsDisk(t *testing.T) {
 	restore("a file with two changes", 3*chunk.Max)
 }
 
+func TestARestoreOverARottedFileDownloadsWhatDiffers(t *testing.T) {
+	need.SlowUnderWine(t)
+	image := noise.Bytes(1, 4*chunk.Max)
+	files := fstest.MapFS{"disk": {Data: image, Mode: 0o644, ModTime: rescueEpoch}}
+	store, origin := &packBytes{packReads: packReads{Store: newStore()}}, newDB(t)
+	must(t, errOf(origin.Tree().Import(t.Context(), files, 0, nil)), errOf(Push(t.Context(), origin, store, nil)))
+	out, rotted := t.TempDir(), slices.Clone(image)
+	copy(rotted[len(image)/2:], "four")
+	local := filepath.Join(out, "disk")
+	must(t, os.WriteFile(local, rotted, 0o644), os.Chtimes(local, rescueEpoch, rescueEpoch))
+	mustRestore(t, lazyReader(t, cloneKeeping(t, store, KeepRead), store), out, &stardust.ExportOptions{Replace: true}, files)
+	if got := store.bytes.Load(); got > 2*chunk.Max {
+		t.Errorf("it took %d bytes", got)
+	}
+}
+
 func TestARestoreTrustsNoLocalChunk(t *testing.T) {
 	image := noise.Bytes(1, 2<<20)
 	files := fstest.MapFS{"a": {Data: image, Mode: 0o644, ModTime: rescueEpoch}, "b": {Data: image, Mode: 0o644}}

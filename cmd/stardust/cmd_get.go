@@ -65,13 +65,9 @@ func runGet(ctx context.Context, e *env, s *open.Session, path, local string, re
 	if err != nil {
 		return err
 	}
-	stream, err := s.Tree.Open(r.Digest)
-	if err != nil {
-		return err
-	}
-	defer stream.Close()
+	content := func(to io.Writer, old io.ReaderAt) (int64, error) { return s.Tree.WriteReusing(to, r.Digest, old) }
 	if local == "-" {
-		_, err := stream.WriteTo(e.Out)
+		_, err := content(e.Out, nil)
 		return err
 	}
 	directory, name, err := localPlace(local, localname.Unescape(r.Name))
@@ -87,7 +83,7 @@ func runGet(ctx context.Context, e *env, s *open.Session, path, local string, re
 	}
 	b := e.NewBar("get", r.Size)
 	kept, omitted := keep.filtered(&known)
-	err = saveLocal(stream, b, directory, name, kept, replace)
+	err = saveLocal(content, b, directory, name, kept, replace)
 	b.Done(b.Count())
 	if err == nil {
 		keep.noticeOmitted(e, omitted, "--replace")
@@ -129,9 +125,12 @@ func fileAt(s *open.Session, path string) (stardust.Record, error) {
 	return r, err
 }
 
+// contentFunc writes the bytes of a file. old reads the one that it replaces, or is nil.
+type contentFunc func(to io.Writer, old io.ReaderAt) (int64, error)
+
 // saveLocal writes a new file and then gives it its name. What a killed get
 // left behind is removed first.
-func saveLocal(from io.WriterTo, b *ui.Bar, directory, name string, kept *attributes.File, replace bool) (err error) {
+func saveLocal(content contentFunc, b *ui.Bar, directory, name string, kept *attributes.File, replace bool) (err error) {
 	root, err := os.OpenRoot(directory)
 	if err != nil {
 		return err
@@ -155,11 +154,21 @@ func saveLocal(from io.WriterTo, b *ui.Bar, directory, name string, kept *attrib
 	if old != nil && !system.IsRegular(old) {
 		old = nil // a link has no permissions to take over
 	}
+	write := func(w io.Writer) (int64, error) {
+		if old != nil {
+			similar, err := localfs.OpenRegular(root, name, old)
+			if err == nil { // or else all is fetched
+				defer similar.Close()
+				return content(w, similar)
+			}
+		}
+		return content(w, nil)
+	}
 	if kept.Type == attributes.Symlink {
-		return ui.About(ui.Quote(place), localfs.SaveLink(root, name, kept, from.WriteTo))
+		return ui.About(ui.Quote(place), localfs.SaveLink(root, name, kept, write))
 	}
 	return ui.About(ui.Quote(place), localfs.Save(root, name, old, kept, func(w io.Writer) error {
-		_, err := from.WriteTo(io.MultiWriter(w, b.Writer()))
+		_, err := write(io.MultiWriter(w, b.Writer()))
 		return err
 	}))
 }

@@ -62,12 +62,8 @@ func downloadObject(ctx context.Context, e *env, store objectstore.Store, path o
 	}
 	defer result.Body.Close()
 	b := e.NewBar("get", result.Meta.Size)
-	err = saveLocal(writerTo{contextReader(ctx, result.Body)}, b, directory, name, new(attributes.File), replace)
+	content := func(to io.Writer, _ io.ReaderAt) (int64, error) { return io.Copy(to, contextReader(ctx, result.Body)) }
+	err = saveLocal(content, b, directory, name, new(attributes.File), replace)
 	b.Done(b.Count())
 	return err
 }
-
-// writerTo lets a reader be copied from.
-type writerTo struct{ r io.Reader }
-
-func (w writerTo) WriteTo(to io.Writer) (int64, error) { return io.Copy(to, w.r) }

@@ -111,9 +111,11 @@ func (ex *exporter) announces(ctx context.Context, node *Node) bool {
 		same, _ = sameContent(ctx, ex.local, &Node{Name: node.Path, Size: node.Size, Digest: node.Digest}, info)
 	}
 	node.Present = same
-	if same || !ex.replace {
-		return same && node.Size >= worthReadingBack
+	if ex.replace {
+		node.Old = &readBack{root: ex.local, path: node.Path}
 	}
-	node.Old = &readBack{root: ex.local, path: node.Path}
-	return true
+	if same {
+		return node.Size >= worthReadingBack
+	}
+	return ex.replace
 }
