@@ -83,6 +83,8 @@ type ForgetReport struct {
 	// those still stored.
 	Chunks, ChunkBytes    int64
 	LeftChunks, LeftBytes int64
+	// ContentBytes is the size of the freed chunks before compression, also of those that only a bucket has.
+	ContentBytes int64
 }
 
 // RetainedRevision is a revision, and why it stays.
@@ -174,7 +176,7 @@ func newForgetReport(from *engine.ForgetReport) *ForgetReport {
 	gone := from.Freed
 	r := &ForgetReport{
 		Versions: gone.Versions, Payloads: gone.Payloads, PayloadBytes: gone.PayloadBytes,
-		Chunks: gone.Chunks, ChunkBytes: gone.ChunkBytes,
+		Chunks: gone.Chunks, ChunkBytes: gone.ChunkBytes, ContentBytes: gone.ContentBytes,
 		LeftChunks: from.LeftChunks, LeftBytes: from.LeftBytes, Series: newSeries(from.Series), Overridden: from.Overridden,
 	}
 	for i, path := range from.Deleted {

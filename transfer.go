@@ -47,6 +47,9 @@ type TransferReport struct {
 	Omitted Omitted
 	// Ownerless counts the files that an export was to give their owners, and that have none recorded.
 	Ownerless int64
+	// RemovedNewer counts the local files that an export removed, and that were modified after the last import
+	// of their directory. No backup may have them: an import that is killed early leaves no trace.
+	RemovedNewer int64
 	// Problems are the first 1000 things that failed, and after them the first
 	// 1000 that were skipped.
 	Problems []Problem
@@ -158,6 +161,7 @@ func newTransferReport(r *transfer.Report, warnings []error) *TransferReport {
 		Created: r.Created, Updated: r.Updated, Unchanged: r.Unchanged,
 		Moved: r.Moved, Removed: r.Removed, Skipped: r.Skipped, Failed: r.Failed, Revision: r.Revision,
 		OtherMetadata: r.OtherMetadata, Excluded: r.Excluded, Omitted: Omitted(r.Omitted), Ownerless: r.Ownerless,
+		RemovedNewer: r.RemovedNewer,
 	}
 	for _, p := range r.Problems {
 		report.Problems = append(report.Problems, newProblem(p))

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/localname"
@@ -159,13 +160,30 @@ func (v Tree) exportGuard(entity int64, o *ExportOptions, ownDirs []string, warn
 	}
 	g := &exporter.Guard{
 		Guards: guards, Database: cmp.Or(o.Source, v.db.engine().Container.Path()), Place: place,
-		Stored: stored, OwnDirs: ownDirs, Owns: v.db.Owns,
+		Stored: stored, OwnDirs: ownDirs, Owns: v.db.Owns, Imported: v.importTimes(),
 	}
 	runs, _ := v.db.UnfinishedRuns(v.at) // damage is the export's to find
 	for _, run := range runs {
 		g.Unfinished = append(g.Unfinished, transfer.LocalForm(run.Destination))
 	}
 	return g, nil
+}
+
+// importTimes returns a guard's Imported, as far as it can be read: damage is the export's to find.
+func (v Tree) importTimes() map[string]time.Time {
+	times := make(map[string]time.Time)
+	_ = v.db.view(v.context(), catalog.Live, true, func(view *catalog.View) error {
+		imports, err := tree.LastImports(view)
+		for _, one := range imports {
+			place := transfer.LocalForm(one.Path)
+			at, _, _ := view.Time(one.Revision)
+			if at.After(times[place]) {
+				times[place] = at
+			}
+		}
+		return err
+	})
+	return times
 }
 
 // ownDirs returns the given directories and the file's local buckets, as far as they exist.

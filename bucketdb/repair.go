@@ -26,6 +26,9 @@ type RepairReport struct {
 	Chunks, Bytes int64
 	// Base says that a snapshot of the file now stands for the damaged log.
 	Base bool
+	// Forgot says that the file had forgotten more than the bucket, which has now forgotten that too. Only
+	// a log with a hole is repaired from such a file.
+	Forgot bool
 	// Unread counts the batches at the log's end that could not be read, and that no snapshot stands for.
 	// A replica that has their commits can still push them.
 	Unread int64

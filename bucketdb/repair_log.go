@@ -21,12 +21,13 @@ func (r *repairer) mendLog(ctx context.Context) error {
 	// Only the check's own state says how a log ends whose last readable batch lies before a snapshot.
 	afterHead := c.Head == nil && c.LastNumber > 0 || c.Head != nil && c.Head.Number < min(c.LastNumber, c.State.Number())
 	fromFile := r.db != nil
-	if fromFile && c.Gapless {
+	if fromFile {
 		at, err := r.db.Position(ctx)
 		if err != nil {
 			return err
 		}
-		fromFile = at.Forgets <= c.State.Position.Forgets
+		fromFile = !c.Gapless || at.Forgets <= c.State.Position.Forgets
+		r.done.Forgot = !c.Gapless && c.Head != nil && at.Forgets > c.Head.After.Forgets
 	}
 	if fromFile && !(afterHead && c.Gapless) {
 		err := r.rebase(ctx)

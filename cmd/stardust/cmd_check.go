@@ -43,7 +43,8 @@ with the command to run next, and the exit code is then 1.
 --repair first replaces damaged content with intact content from COPY. That is another
 database, a bucket, or a directory with the original files. Without COPY, a clone uses
 the bucket that it came from. If damage remains, a salvaged copy replaces the database,
-and the original is kept as FILE.damaged.
+and the original is kept as FILE.damaged. Restart read-only servers, mounts and programs
+then, since they keep the old file open.
 
 If FILE-wal is missing or damaged, add --accept-missing-log to the repair. The commits
 that can no longer be read from it are then lost. All others are kept.
@@ -57,7 +58,10 @@ content. Without a cache it uses the bucket's newest intact snapshot.
 
 If the bucket has lost commits that the cache still has, that counts as damage too.
 --repair brings those commits back, but repeats no forget and no purge among them.
---accept-missing-log gives them up.`,
+Run your backups again afterwards. --accept-missing-log gives the commits up.
+
+A command that writes to a URL checks at its end that no object is lost. serve, mount and
+programs do not, so check their buckets regularly.`,
 		Example: `  stardust check photos.stardust
   stardust check --repair photos.stardust ~/Pictures
   stardust check s3://backups/home --read`,

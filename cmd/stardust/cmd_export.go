@@ -28,12 +28,14 @@ into the local directory DIR, which is created if missing.
 
 Identical files are left alone. Files that differ are reported, or overwritten with
 --replace. Each file is written atomically, and no name or link can cause a write
-outside DIR. --dry-run prints what would change.
+outside DIR. --dry-run prints what would change. It may miss that two names collide on a
+disk that ignores case; the export reports the pair, and get fetches the second.
 
 --delete makes DIR match PATH exactly. It removes nothing if some file could not be
 exported, or if the last import into PATH is unfinished. It never removes the database,
 its key files, or anything on another file system. Excluded files are not written, and
-are removed only with --delete-excluded.
+are removed only with --delete-excluded. It warns if it removes files that are newer than
+the last import, so try --dry-run first.
 
 New files and directories get their stored permissions, times and holes. Existing ones
 get their stored permissions and times with --replace-metadata.
@@ -113,14 +115,17 @@ func (t *transferFlags) runExport(ctx context.Context, e *env, s *open.Session, 
 	summed := sum(ctx, s, r.Entity, b)
 	options.Workers, options.Progress, options.Problem = t.workers, t.progress(b), t.problem(b)
 	options.Change = t.change(e, func(path string) string { return filepath.Join(to, path) }, options.DryRun)
-	verb := "Exported"
+	verb, removed := "Exported", "removed"
 	if options.DryRun {
-		verb = "Would export"
+		verb, removed = "Would export", "would remove"
 	}
 	report, err := s.Tree.Export(ctx, r.Entity, to, options)
 	summed()
 	b.Done(report.Bytes)
 	noticeMetadata(e, report, options)
+	if report.RemovedNewer > 0 {
+		e.Warn("warning: the export %s %s newer than the last recorded import, which no backup may have", removed, ui.Files(report.RemovedNewer))
+	}
 	return t.finish(ctx, e, verb, "to "+to, report, open.OnFullDisk(to, err))
 }
 

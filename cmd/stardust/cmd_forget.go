@@ -82,7 +82,8 @@ that if a program looks up content by its digest alone.
 
 The forgotten bytes stay in the file until compact, or --compact, erases them and
 returns the space. The next push repeats the forget in the bucket. There it can be
-undone for a day, so compact frees the space only after that day.`,
+undone for a day, so compact frees the space only after that day. For a URL, --json
+counts the bytes before compression.`,
 		Example: `  stardust forget photos.stardust --keep-last 3 --keep-daily 7 --keep-weekly 8 --dry-run
   stardust forget photos.stardust --keep-within 90d --keep-monthly -1 --save
   stardust forget homes.stardust --in /laptop2 --keep-daily 30 --save
@@ -322,8 +323,8 @@ func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
 		return ui.Stopped(ctx, err, "the history is valid, and a part of it may be forgotten; run the command again to finish")
 	}
 	f.noticeOrigin(ctx, e, s.DB)
-	if f.inBucket { // these count what the cache has
-		report.ChunkBytes, report.LeftBytes = 0, 0
+	if err := f.countInBucket(s.DB, report); err != nil {
+		return err
 	}
 	f.notice(e, report)
 	if f.json {

@@ -175,6 +175,9 @@ func checkOptions(b *ui.Bar, read bool) *bucketdb.CheckOptions {
 
 func (f *fsck) report(e *env, at open.Place, done *bucketdb.RepairReport) (err error) {
 	r := done.Left
+	if done.Forgot {
+		e.Warn("warning: only the file could stand for the missing commits, so the bucket has also forgotten the revisions that the file had forgotten")
+	}
 	if done.Unread > 0 {
 		e.Warn("warning: %s at the log's end could not be read; if a replica has later revisions than %d, push it or run check --repair on its machine",
 			ui.Plural(done.Unread, "batch", "batches"), r.Revision)

@@ -37,6 +37,7 @@ func newInfoCommand(e *env) *cobra.Command {
 					kept.Places = nil
 					noteUnfinished(cmd.Context(), e, s.DB)
 				}
+				noteQuietSeries(e, kept.Series)
 				if asJSON {
 					return e.PrintJSON(struct {
 						stardust.Info
@@ -60,6 +61,13 @@ func noteUnfinished(ctx context.Context, e *env, db *stardust.DB) {
 	size, _ := db.UnfinishedBytes(ctx) // damage is for a check to find
 	if size > 0 {
 		e.Notice("%s belong to unfinished uploads; stardust forget --unnamed frees that, once no machine is importing", ui.Size(size))
+	}
+}
+
+// noteQuietSeries keeps a job from passing for one that has stopped, if its newest run is older than a day.
+func noteQuietSeries(e *env, all []stardust.Series) {
+	if slices.ContainsFunc(all, func(s stardust.Series) bool { return e.Now().Sub(s.NewestTime) > 24*time.Hour }) {
+		e.Notice(unchangedJobs)
 	}
 }
 

@@ -33,6 +33,7 @@ directory.`,
 					return err
 				}
 				moved := filled{}
+				policies, _ := s.DB.Retentions() // one that cannot be read is applied by nobody
 				for _, given := range sources {
 					source := cleanPath(given)
 					err := moveNodes(s, source, d, replace)
@@ -41,6 +42,7 @@ directory.`,
 					}
 					_, name := splitPath(source)
 					moved.add(e, d.at(name), given)
+					warnOfPolicies(e, policies, absolute(source))
 				}
 				return nil
 			})
@@ -49,6 +51,15 @@ directory.`,
 	}
 	cmd.Flags().BoolVar(&replace, "replace", false, "replace an existing destination")
 	return cmd
+}
+
+// warnOfPolicies tells of those that no longer hold for what was moved away from a path.
+func warnOfPolicies(e *env, policies []stardust.ForgetOptions, from string) {
+	for _, policy := range policies {
+		if policy.In != "" && isAtOrBeneath(policy.In, from) {
+			e.Warn("warning: the policy of %s stays with that path, and keeps the earlier backups; forget --in PATH --save stores one for the new path", ui.Quote(policy.In))
+		}
+	}
 }
 
 func moveNodes(s *open.Session, source string, d destination, replace bool) error {

@@ -12,6 +12,19 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
+// countInBucket replaces the bytes that a report has counted in the cache by those of the content.
+func (f *forget) countInBucket(db *stardust.DB, report *stardust.PurgeReport) error {
+	if !f.inBucket {
+		return nil
+	}
+	info, err := db.Info()
+	report.ChunkBytes, report.LeftBytes = report.ContentBytes, info.ChunkBytes
+	if f.DryRun {
+		report.LeftBytes -= report.ContentBytes
+	}
+	return err
+}
+
 // describeForget says in one line when a forget reached a bucket, and what it took.
 func describeForget(f *bucketdb.Forget) string {
 	var ranges, parts []string

@@ -61,10 +61,12 @@ func checkSeries(e *env, cmd *cobra.Command, args []string) error {
 	return ui.Usagef("--series: %v; the series are %s", bad, strings.Join(ids, ", "))
 }
 
+const unchangedJobs = "a job that finds nothing to change records no run, so an old series need not have stopped; monitor the job's exit code"
+
 // noRule is the Rule of a series that no policy holds for.
 var noRule = retain.Policy{}.String()
 
-// describeSeries says in one line what a job has left, so that one that has stopped is noticed.
+// describeSeries says in one line what a job has left.
 func describeSeries(e *env, s *stardust.Series) string {
 	kind := "imports into"
 	if s.File {
@@ -120,6 +122,7 @@ func (f *forget) noticeSeries(e *env, all []stardust.Series) {
 		e.Notice("%d series look idle, and keep their last runs; end those whose jobs have stopped for good, and forget again: %s",
 			len(idle), f.command("--end-series", idle...))
 	}
+	e.Notice(unchangedJobs)
 	e.Notice("a job whose host or destination changes begins a series each time, unless it is run with --series NAME")
 }
 

@@ -222,6 +222,9 @@ func (r *replicating) replayed(report *bucketdb.ReplayReport) {
 		return
 	}
 	r.env.Warn("another machine has pushed to %s; replayed %s after its own", r.name(), ui.Plural(report.Replayed.Commits, "commit", "commits"))
+	if report.StillRead {
+		warnStillRead(r.env, r.file)
+	}
 	tellConflicts(r.env, r.env.Warn, report.Replayed.Conflicts)
 	if slices.ContainsFunc(report.Replayed.Conflicts, replay.Conflict.LeftOut) {
 		r.env.Warn("only %s has what was left out", ui.Quote(report.Original))

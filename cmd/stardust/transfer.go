@@ -172,6 +172,7 @@ type outcome struct {
 	Excluded      int64            `json:"excluded,omitempty"`
 	Omitted       stardust.Omitted `json:"omitted,omitzero"`
 	Ownerless     int64            `json:"ownerless,omitempty"`
+	RemovedNewer  int64            `json:"removedNewer,omitempty"`
 	Problems      []outcomeProblem `json:"problems,omitempty"`
 }
 
@@ -189,6 +190,7 @@ func newOutcome(r *stardust.TransferReport) outcome {
 		Created: r.Created, Updated: r.Updated, Unchanged: r.Unchanged,
 		Moved: r.Moved, Removed: r.Removed, Skipped: r.Skipped, Failed: r.Failed, Revision: r.Revision,
 		OtherMetadata: r.OtherMetadata, Excluded: r.Excluded, Omitted: r.Omitted, Ownerless: r.Ownerless,
+		RemovedNewer: r.RemovedNewer,
 	}
 	for _, p := range r.Problems {
 		o.Problems = append(o.Problems, outcomeProblem{

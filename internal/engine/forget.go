@@ -72,16 +72,22 @@ type ForgetReport struct {
 type Freed struct {
 	Versions, Payloads, PayloadBytes, Chunks, ChunkBytes int64
 	Shared, Spared                                       int64
+	ContentBytes                                         int64 // of the Chunks, before compression
 }
 
 func freedBy(f *catalog.Forgetting) Freed {
-	return Freed{f.Versions, int64(len(f.Payloads)), f.PayloadBytes, int64(len(f.Chunks)), f.ChunkBytes, f.Shared, int64(len(f.Spared))}
+	content := int64(0)
+	for i := range f.Chunks {
+		content += f.Chunks[i].Size
+	}
+	return Freed{f.Versions, int64(len(f.Payloads)), f.PayloadBytes, int64(len(f.Chunks)), f.ChunkBytes, f.Shared, int64(len(f.Spared)), content}
 }
 
 func (f Freed) plus(more Freed) Freed {
 	return Freed{
 		Versions: f.Versions + more.Versions, Payloads: f.Payloads + more.Payloads, PayloadBytes: f.PayloadBytes + more.PayloadBytes,
 		Chunks: f.Chunks + more.Chunks, ChunkBytes: f.ChunkBytes + more.ChunkBytes, Shared: f.Shared + more.Shared, Spared: f.Spared + more.Spared,
+		ContentBytes: f.ContentBytes + more.ContentBytes,
 	}
 }
 

@@ -40,6 +40,8 @@ type Report struct {
 	Omitted Omitted
 	// Ownerless counts the files that an export was to give their owners, and that have none recorded.
 	Ownerless int64
+	// RemovedNewer counts the removed local files that were modified after the last import of their directory.
+	RemovedNewer int64
 	// Problems are the first 1000 things that failed, and after them the first
 	// 1000 that were skipped.
 	Problems []Problem

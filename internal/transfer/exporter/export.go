@@ -62,7 +62,7 @@ func Export(ctx context.Context, from Source, entity int64, to string, options O
 		Collector: transfer.NewCollector(options.Options), from: localSource{from}, replaceMetadata: options.ReplaceMetadata,
 		replace: options.Replace || options.Delete || options.DeleteExcluded,
 		delete:  options.Delete || options.DeleteExcluded, deleteExcluded: options.DeleteExcluded,
-		rules: options.Exclude, sparse: options.Sparse, expect: options.Expect,
+		rules: options.Exclude, guard: options.Guard, sparse: options.Sparse, expect: options.Expect,
 		preserve: options.Preserve, links: make(map[linkGroup]*linkedNames),
 		to: to, spared: findSpared(options.Spare), modeless: make(modeless),
 		files: make(chan exportFile, 4*options.Workers), writing: semaphore.NewWeighted(allWrites),
@@ -83,6 +83,7 @@ type exporter struct {
 	replace bool
 	delete  bool
 	rules   *ignore.Rules
+	guard   *Guard // may be nil
 	// replaceMetadata gives what exists its stored permissions and times.
 	replaceMetadata bool
 	// deleteExcluded removes what rules exclude.

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/status"
 	"github.com/stardustdb/stardust/internal/transfer"
@@ -19,6 +20,8 @@ type Guard struct {
 	Stored fs.FS
 	// Unfinished are the places whose last import was cut short.
 	Unfinished []string
+	// Imported has the time of the last import into each place.
+	Imported map[string]time.Time
 	// OwnDirs are the local directories in which the database lives.
 	OwnDirs []string
 	// Owns reports whether a file is the database itself.
@@ -63,4 +66,20 @@ func (g *Guard) checkFinished() error {
 		}
 	}
 	return nil
+}
+
+// isNewer reports whether a local file at a path of the export was modified after the last import
+// of its directory. Without an import it is not. g may be nil.
+func (g *Guard) isNewer(path string, info fs.FileInfo) bool {
+	if g == nil {
+		return false
+	}
+	var last time.Time
+	for at := transfer.Join(g.Place, path); at != "."; {
+		at = transfer.ParentOf(at)
+		if g.Imported[at].After(last) {
+			last = g.Imported[at]
+		}
+	}
+	return !last.IsZero() && info.ModTime().After(last)
 }

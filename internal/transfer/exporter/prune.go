@@ -140,6 +140,7 @@ type pruneStep struct {
 	path      string
 	directory bool
 	entered   bool
+	newer     bool // than the last import
 	stays     bool // something in it stays
 	parent    int  // on the stack, or -1
 	// locked are the permissions of a read-only directory that was opened up, or zero.
@@ -232,6 +233,7 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 		return nil, nil
 	}
 	if !s.directory {
+		s.newer = p.guard.isNewer(transfer.Join(p.base, s.path), info)
 		return nil, nil
 	}
 	if info.Mode()&ownerAll != ownerAll && !p.Options.DryRun && in.root.Chmod(transfer.BaseOf(s.path), info.Mode()|ownerAll) == nil {
@@ -308,7 +310,12 @@ func (p *pruner) remove(s *pruneStep) error {
 			return err
 		}
 	}
-	p.Update(func(r *transfer.Report) { r.Removed++ })
+	p.Update(func(r *transfer.Report) {
+		r.Removed++
+		if s.newer {
+			r.RemovedNewer++
+		}
+	})
 	p.Changed(transfer.Change{Action: transfer.ActionRemoved, Path: transfer.Join(p.base, s.path), Directory: s.directory})
 	return nil
 }
