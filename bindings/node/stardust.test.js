@@ -415,6 +415,28 @@ withDatabase("atomically refuses a source that an earlier try has read", async (
   assert.equal(await db.readFile("/file", "utf8"), "fresh");
 });
 
+withDatabase("atomically never stores the rest of a source that a conflict has interrupted", async (db) => {
+  const outside = AsyncResource.bind(() => db.writeFile("/count", randomBytes(8)));
+  await outside();
+  const pieces = ["first", undefined, "rest"];
+  const taken = new EventEmitter();
+  function next() {
+    const value = pieces.shift();
+    if (value || pieces.length === 0) return Promise.resolve({ value, done: !value });
+    return new Promise(() => taken.emit("half"));
+  }
+  await assert.rejects(db.atomically(async (tx) => {
+    const { revision } = await db.stat("/count");
+    const isFirst = pieces.length === 3;
+    if (isFirst) await outside();
+    await tx.require("/count", revision);
+    tx.writeFile("/file", { [Symbol.asyncIterator]: () => ({ next }) });
+    if (isFirst) await once(taken, "half");
+    await tx.exists("/other");
+  }), { reason: "stale_revision" });
+  assert.equal(await db.exists("/file"), false);
+});
+
 withDatabase("a patch in a transaction is taken when it is given", async (db) => {
   const patch = {};
   await db.transaction((tx) => {

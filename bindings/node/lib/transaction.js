@@ -35,10 +35,10 @@ class Transaction extends Reader {
   #isOpen = true;
   #order = new Order();
   /**
-   * The library's streams that are being written.
-   * @type {Set<number>}
+   * The uploads that are under way, or have failed.
+   * @type {Set<Promise<void>>}
    */
-  #streams = new Set();
+  #uploads = new Set();
 
   /**
    * @param {number} batch
@@ -68,8 +68,9 @@ class Transaction extends Reader {
       return { value, revision };
     } finally {
       transaction.handle = 0;
-      await onPool(c.batch_release, batch);
-      for (const stream of transaction.#streams) await onPool(c.stream_close, stream); // their sources may never end
+      // A source may never end. The abort also ends the tries, since the next would take its rest for the whole file.
+      if (transaction.#uploads.size > 0) writer.abort();
+      await Promise.allSettled([onPool(c.batch_release, batch), ...transaction.#uploads]);
     }
   }
 
@@ -194,10 +195,10 @@ class Transaction extends Reader {
    * @param {api.ReadOptions} options
    */
   async #upload(path, pieces, terms, options) {
-    const stream = await outputAsync(c.batch_create_file_if_entity, this.live(), path, ...terms);
-    this.#streams.add(stream);
-    await this.#writer.upload(stream, this.handle === 0 ? [] : pieces, options); // if the batch has ended meanwhile, the finish fails
-    this.#streams.delete(stream);
+    const stored = outputAsync(c.batch_create_file_if_entity, this.live(), path, ...terms).then((stream) => this.#writer.upload(stream, pieces, options));
+    this.#uploads.add(stored);
+    await stored;
+    this.#uploads.delete(stored);
   }
 
   /** @type {api.Transaction["mkdir"]} */
