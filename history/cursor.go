@@ -17,8 +17,9 @@ const (
 	revisionMask = 1<<revisionBits - 1
 )
 
-// cursorOf returns the cursor of a revision. One that does not fit is its own.
-func cursorOf(db *stardust.DB, revision int64) (int64, error) {
+// Cursor returns the cursor of a revision; see [News.Cursor]. A revision that does not fit is its own cursor.
+// It returns the errors of [stardust.DB.Transactions], and is safe for concurrent use.
+func Cursor(db *stardust.DB, revision int64) (int64, error) {
 	if revision == 0 || revision > revisionMask {
 		return revision, nil
 	}
@@ -29,13 +30,14 @@ func cursorOf(db *stardust.DB, revision int64) (int64, error) {
 	return revision, nil
 }
 
-// revisionOf returns the revision of a cursor, and any other number as it is.
-func revisionOf(db *stardust.DB, cursor int64) (int64, error) {
+// RevisionOf returns the revision of a cursor, and any other number as it is. It returns StatusNotFound with
+// [stardust.CodeForgotten] if the database lacks the cursor's commit. It is safe for concurrent use.
+func RevisionOf(db *stardust.DB, cursor int64) (int64, error) {
 	if cursor&^(cursorMark-1) != cursorMark {
 		return cursor, nil
 	}
 	revision := cursor & revisionMask
-	own, err := cursorOf(db, revision)
+	own, err := Cursor(db, revision)
 	if err == nil && own != cursor {
 		err = &stardust.Error{
 			Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "wait",

@@ -64,7 +64,7 @@ type News struct {
 // must read the tree again. So it does for a cursor of another history. It returns StatusNotFound for a revision after the
 // latest, StatusCanceled when ctx ends, and StatusClosed. It is safe for concurrent use.
 func Wait(ctx context.Context, db *stardust.DB, after int64, timeout time.Duration, options *ChangesOptions) (News, error) {
-	after, err := revisionOf(db, after)
+	after, err := RevisionOf(db, after)
 	if err != nil {
 		return News{}, err
 	}
@@ -87,7 +87,7 @@ func Wait(ctx context.Context, db *stardust.DB, after int64, timeout time.Durati
 			return news, err
 		}
 		if len(news.Commits) > 0 || isLast {
-			news.Cursor, err = cursorOf(db, news.Revision)
+			news.Cursor, err = Cursor(db, news.Revision)
 			return news, err
 		}
 		if news.Revision == after {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -34,6 +35,8 @@ func (h *Handler) addChanges() {
 		Parameters: []*huma.Param{
 			pathParam(), headerParam("Last-Event-ID"),
 			queryParam("from", revisionSchema(), "The first revision; without it and Last-Event-ID, what is committed from now on."),
+			queryParam("cursors", &huma.Schema{Type: "boolean"},
+				"Give cursors as ids. A reconnection then fails with the code forgotten if the database has lost that commit, as by a restore."),
 		},
 		Responses: responses,
 	}, h.changes)
@@ -51,11 +54,16 @@ func (h *Handler) changes(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	next = max(next, since+1)
+	id, err := h.eventID(r, next-1)
+	if err != nil {
+		writeProblem(w, r, err)
+		return
+	}
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Accel-Buffering", "no") // a proxy's buffer would delay events
 	w.WriteHeader(http.StatusOK)
-	_, err = fmt.Fprintf(w, "id: %d\nevent: ready\ndata: {\"revision\":%d}\n\n", next-1, next-1)
+	_, err = fmt.Fprintf(w, "id: %d\nevent: ready\ndata: {\"revision\":%d}\n\n", id, next-1)
 	h.follow(w, r, next, err)
 }
 
@@ -85,6 +93,14 @@ func (h *Handler) follow(w http.ResponseWriter, r *http.Request, next int64, err
 	}
 }
 
+// eventID returns the id of the event of a revision.
+func (h *Handler) eventID(r *http.Request, revision int64) (int64, error) {
+	if flag(r, "cursors") {
+		return history.Cursor(h.db, revision)
+	}
+	return revision, nil
+}
+
 // firstChange returns the revision with which the client begins.
 func (h *Handler) firstChange(r *http.Request) (int64, error) {
 	if grant.From(r.Context()).At != 0 {
@@ -97,9 +113,10 @@ func (h *Handler) firstChange(r *http.Request) (int64, error) {
 	if text := r.Header.Get("Last-Event-ID"); text != "" {
 		last, err := strconv.ParseUint(text, 10, 62)
 		if err != nil {
-			return 0, badRequest("Last-Event-ID: give the id of an event, which is a revision")
+			return 0, badRequest("Last-Event-ID: give the id of an event, which is a revision or a cursor")
 		}
-		return int64(last) + 1, nil
+		revision, err := history.RevisionOf(h.db, int64(last))
+		return revision + 1, err
 	}
 	if from > 0 {
 		return from, nil
@@ -132,11 +149,13 @@ func (h *Handler) sendChanges(w http.ResponseWriter, r *http.Request, from int64
 		if len(c.Changes.List) == 0 {
 			continue
 		}
-		text, err := json.Marshal(newCommit(r.Context(), t, c.Changes))
+		text, errText := json.Marshal(newCommit(r.Context(), t, c.Changes))
+		id, errID := h.eventID(r, t.ID)
+		err = cmp.Or(errText, errID)
 		if err != nil {
 			return from, err, nil
 		}
-		if _, err := fmt.Fprintf(w, "id: %d\nevent: commit\ndata: %s\n\n", t.ID, text); err != nil {
+		if _, err := fmt.Fprintf(w, "id: %d\nevent: commit\ndata: %s\n\n", id, text); err != nil {
 			return from, nil, err
 		}
 	}

@@ -1880,6 +1880,8 @@ export interface operations {
             query?: {
                 /** @description The first revision; without it and Last-Event-ID, what is committed from now on. */
                 from?: number | string;
+                /** @description Give cursors as ids. A reconnection then fails with the code forgotten if the database has lost that commit, as by a restore. */
+                cursors?: boolean;
             };
             header?: {
                 "Last-Event-ID"?: string;

@@ -1,0 +1,49 @@
+package api_test
+
+import (
+	"bufio"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust/gateway/api"
+	"github.com/stardustdb/stardust/internal/testing/kit"
+)
+
+func follow(t *testing.T, base, lastID string) *http.Response {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, base+"/v1/changes/?cursors=true", nil)
+	kit.Must(t, err)
+	request.Header.Set("Last-Event-ID", lastID)
+	answer, err := http.DefaultClient.Do(request)
+	kit.Must(t, err)
+	t.Cleanup(func() { _ = answer.Body.Close() })
+	return answer
+}
+
+// firstCommit returns the id and the data of a stream's first commit.
+func firstCommit(answer *http.Response) (id, data string) {
+	lines := bufio.NewScanner(answer.Body)
+	for lines.Scan() && lines.Text() != "event: commit" {
+		id = strings.TrimPrefix(lines.Text(), "id: ")
+	}
+	lines.Scan()
+	return id, lines.Text()
+}
+
+func TestAStreamOfChangesRefusesACursorOfAnotherHistory(t *testing.T) {
+	own, other := serve(t, api.New(openDB(t), nil), nil), serve(t, api.New(openDB(t), nil), nil)
+	for _, base := range []string{own, other} {
+		do(t, http.MethodPut, base+"/v1/files/first", "")
+		do(t, http.MethodPut, base+"/v1/files/second", "")
+	}
+	cursor, _ := firstCommit(follow(t, own, "0"))
+	_, next := firstCommit(follow(t, own, cursor))
+	if !strings.Contains(next, "second") {
+		t.Errorf("after the cursor %s comes %q", cursor, next)
+	}
+	answer := follow(t, other, cursor)
+	if answer.StatusCode/100 != 4 || !strings.Contains(text(t, answer.Body, nil), `"forgotten"`) {
+		t.Errorf("the other history answers %s", answer.Status)
+	}
+}
