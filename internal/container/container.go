@@ -29,7 +29,8 @@ type Container struct {
 	stamps    stamps
 	reserve   reserve
 	sums      pageSums
-	reserved  int // bytes of each page that are ours
+	ledger    *ledger // nil unless it may write
+	reserved  int     // bytes of each page that are ours
 	identity  [16]byte
 	key       seal.Key   // of an encrypted file
 	keys      *seal.Keys // nil in a plain one

@@ -69,7 +69,7 @@ func (f *logFile) ReadAt(p []byte, off int64) (int, error) {
 	if read < frameSize {
 		return max(0, read-frameHeader), err
 	}
-	if !checkFrame(f.frame[:], before) {
+	if !checkFrame(f.frame[:], before) || !f.c.ledger.acceptsFrame(f.frame[:]) {
 		return 0, vfs.SystemError(fmt.Errorf("%w: frame %d of the write-ahead log does not match its checksum", ErrPage, n+1), sqlite3.IOERR_DATA)
 	}
 	return copy(p, f.frame[frameHeader:]), nil

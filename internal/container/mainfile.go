@@ -82,7 +82,7 @@ func (f *mainFile) readPage(p []byte, off int64) error {
 		if err := f.c.disk.claim.overtaken(); err != nil {
 			return vfs.SystemError(err, sqlite3.IOERR_READ)
 		}
-		if n == PageSize && f.c.sums.check(p, off) {
+		if n == PageSize && f.c.sums.check(p, off) && f.c.ledger.accepts(p, off) {
 			return nil
 		}
 		// The writer may have given an extent back since, and added another one.
@@ -173,8 +173,10 @@ func (f *mainFile) writePage(off int64) error {
 	if err != nil {
 		return err
 	}
-	f.c.sums.stamp(f.page[:], off)
-	return writeError(f.c.disk.writePage(at, f.page[:]))
+	return f.c.ledger.write(f.page[:], off, func() error {
+		f.c.sums.stamp(f.page[:], off)
+		return writeError(f.c.disk.writePage(at, f.page[:]))
+	})
 }
 
 // grow makes room for the database up to size.
@@ -226,7 +228,7 @@ func (c *Container) databaseSize(p []byte) (int64, error) {
 		if n, err := c.disk.readAt(p, at); n < PageSize && !isEOF(err) {
 			return 0, fmt.Errorf("read the first page of %s: %w", c.path, err)
 		}
-		if c.sums.check(p, 0) {
+		if c.sums.check(p, 0) && c.ledger.accepts(p, 0) {
 			return sqliteSize(p)
 		}
 	}

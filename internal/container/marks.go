@@ -16,6 +16,7 @@ func (c *Container) beginLog(header []byte) error {
 		c.log0.spent = c.log0.log
 	}
 	c.log0.log = mark{salts: salts}
+	c.ledger.beginLog(salts)
 	return c.writeBothNotes(SyncLog)
 }
 

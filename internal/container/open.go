@@ -203,6 +203,9 @@ func (c *Container) load() (damaged bool, size int64, err error) {
 	}
 	c.super, c.slot = *s, slot
 	c.identity, c.sums, c.reserved = s.identity, newPageSums(s.identity, c.keys), s.reservedBytes()
+	if !c.readOnly {
+		c.ledger = &ledger{content: PageSize - c.reserved}
+	}
 	c.trailerNote.Store(s.noteOffset())
 	c.pages.Store(&s.extents)
 	return damaged, size, nil

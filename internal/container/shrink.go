@@ -85,6 +85,7 @@ func (c *Container) TrimPages() ([]Extent, error) {
 	for n < len(list) && list[:n].capacity() < size {
 		n++
 	}
+	c.ledger.truncate(size)
 	// Salvage must not find old rows there, should the first page be lost.
 	unused := max(0, list[:n].capacity()-size)
 	if err := writeBlankPages(c.disk, c.sums, Extent{list[n-1].End() - unused, unused}, size); err != nil {
