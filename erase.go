@@ -24,6 +24,9 @@ type EraseOptions struct {
 	IfExists bool
 	// DryRun only reports. It works on a read-only database too, and never reports [StayInUse].
 	DryRun bool
+	// NoCompact leaves the bytes in the file, and reports [StayUncompacted]. Set it for many erases in a row,
+	// and call [DB.Compact] once after them.
+	NoCompact bool
 }
 
 // EraseReport says what an erase took, and what it left. Its lists are never nil.
@@ -52,6 +55,8 @@ const (
 	StayNamesake StayReason = "namesake"
 	// StayInUse means that a reader keeps bytes of erased or forgotten files. Erase again, with IfExists, once it has ended.
 	StayInUse StayReason = "in_use"
+	// StayUncompacted means that [EraseOptions.NoCompact] has left the bytes to the next [DB.Compact].
+	StayUncompacted StayReason = "uncompacted"
 )
 
 // Stay is something that an erase has left in the database's file.
@@ -71,8 +76,9 @@ type Stay struct {
 // file and log. It is [DB.Purge] of one literal path, followed by [DB.Compact]: no character is
 // a wildcard. All versions go, also those under other names. Check [EraseReport.Stays] for what is left.
 //
-// Its time grows with the database, and other writes wait for part of it. It also waits about three
-// seconds for readers of the erased content. It may be called concurrently, and in a guest.
+// The purge costs the history of what it takes. The compaction rewrites the tables while other writes wait.
+// Erases that run at the same time share one rewrite; see also [EraseOptions.NoCompact]. It waits about three
+// seconds for readers of the erased content. It may be called in a guest.
 //
 // It changes nothing, and returns StatusNotFound, if no revision has the path; and StatusInvalidArgument
 // for the root, or if a file that had the path is still there under another. After any other error of
@@ -89,7 +95,11 @@ func (db *DB) Erase(ctx context.Context, path string, options *EraseOptions) (*E
 		return nil, err
 	}
 	report := newEraseReport(purged, places)
-	if o.DryRun {
+	if o.NoCompact {
+		const message = "no revision has it, but its bytes stay in the database's file until the next compact"
+		report.Stays = append(report.Stays, Stay{Reason: StayUncompacted, Message: message})
+	}
+	if o.DryRun || o.NoCompact {
 		return report, nil
 	}
 	var inUse bool
@@ -107,25 +117,32 @@ func (db *DB) Erase(ctx context.Context, path string, options *EraseOptions) (*E
 	return report, nil
 }
 
-// purgePath purges one literal path. The report is empty if no revision has it.
-func (db *DB) purgePath(ctx context.Context, path string, o EraseOptions) (*PurgeReport, error) {
+// purgePath purges one literal path. The result is empty if no revision has it.
+func (db *DB) purgePath(ctx context.Context, path string, o EraseOptions) (erased engine.Erased, err error) {
 	const op = "erase"
-	path, err := runPath("path", path)
+	path, err = runPath("path", path)
 	if err != nil {
-		return nil, withOp(op, err)
+		return erased, withOp(op, err)
 	}
 	if path == "/" {
-		return nil, withOp(op, invalid("the root cannot be erased; to be rid of everything, remove the database's file"))
+		return erased, withOp(op, invalid("the root cannot be erased; to be rid of everything, remove the database's file"))
 	}
-	matches := func(other string, _ bool) bool { return other == path[1:] }
-	report, err := db.purge(ctx, op, ForgetOptions{DryRun: o.DryRun}, engine.ForgetOptions{Purge: matches, PurgeAll: true})
+	err = db.run(ctx, op, func(ctx context.Context) (err error) {
+		if !o.DryRun {
+			err = db.writable()
+		}
+		if err == nil {
+			erased, err = db.engine().Erase(ctx, path, o.DryRun)
+		}
+		return err
+	})
 	switch {
 	case !errors.Is(err, StatusNotFound):
-		return report, err
+		return erased, err
 	case o.IfExists:
-		return new(PurgeReport), nil
+		return engine.Erased{}, nil
 	}
-	return nil, withOp(op, notFound("no revision has the path %s; if it has expired, or an erase was cut short, compact erases its bytes", tree.Quote(path)))
+	return erased, withOp(op, notFound("no revision has the path %s; if it has expired, or an erase was cut short, compact erases its bytes", tree.Quote(path)))
 }
 
 // eraseForgotten compacts, and reports whether a reader has kept forgotten bytes in the file.
@@ -141,7 +158,7 @@ func (db *DB) eraseForgotten(ctx context.Context) (inUse bool, _ error) {
 	}
 }
 
-func newEraseReport(purged *PurgeReport, places []Place) *EraseReport {
+func newEraseReport(purged engine.Erased, places []Place) *EraseReport {
 	r := &EraseReport{
 		Paths: append([]string{}, purged.Paths...), Bytes: purged.ChunkBytes,
 		Stays: []Stay{}, Places: []string{}, Policies: append([]string{}, purged.Policies...),
@@ -159,7 +176,7 @@ func newEraseReport(purged *PurgeReport, places []Place) *EraseReport {
 	return r
 }
 
-func stayOf(r Remnant) Stay {
+func stayOf(r engine.Remnant) Stay {
 	stay := Stay{Reason: StayShared, Path: r.Path, Revision: r.Revision, Bytes: r.Bytes}
 	switch {
 	case r.Path == "":

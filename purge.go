@@ -7,6 +7,7 @@ import (
 	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/ignore"
 	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // PurgeReport says what a purge did, or would do.
@@ -65,12 +66,7 @@ func (db *DB) PurgeExcept(ctx context.Context, patterns []string, spared []int64
 		}
 	}
 	matches := func(path string, directory bool) bool { return rules.Match(localname.Unescape(path), directory) }
-	return db.purge(ctx, op, orZero(options), engine.ForgetOptions{Purge: matches, Spared: spared})
-}
-
-// purge is forget for engine options that have Purge.
-func (db *DB) purge(ctx context.Context, op string, o ForgetOptions, with engine.ForgetOptions) (*PurgeReport, error) {
-	report, err := db.forget(ctx, op, o, with)
+	report, err := db.forget(ctx, op, orZero(options), engine.ForgetOptions{Purge: &tree.Selection{Match: matches, Spared: spared}})
 	if err != nil {
 		return nil, err
 	}

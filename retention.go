@@ -114,10 +114,11 @@ type RetainedRevision struct {
 // Readers that have a payload open, in any process, can keep reading. The space is used again when the
 // database is opened next, or after Compact. Replicas forget the same with their next pull.
 //
-// It first checks all tables, and then forgets in short commits, the oldest revisions first. Other
-// writes go on. What they tag, pin or use meanwhile stays. After an error or a crash the history is
-// valid, but only a part may be forgotten: call it again. With Revision, Detach, DetachFrom or an
-// upstream it is one commit, for which other writes wait. So is [DB.EndSeries].
+// The file's holder checks all tables before its first forget, and again after a day. A forget
+// takes short commits, the oldest revisions first. Other writes go on. What they tag, pin or use
+// meanwhile stays. After an error or a crash the history is valid, but only a part may be forgotten:
+// call it again. With Revision, Detach, DetachFrom or an upstream it is one commit, for which other
+// writes wait. So is [DB.EndSeries].
 // It takes memory for each version and chunk it removes.
 //
 // It returns StatusInvalidArgument when the options keep nothing;

@@ -77,6 +77,7 @@ inDirectory("a guest erases a literal path", async (open, directory) => {
   assert.deepEqual([await db.readdir(), await isStored()], [["copy", "scan1.pdf"], false]);
   await assert.rejects(db.erase("/scan[1].pdf"), { code: "ENOENT" });
   assert.deepEqual((await db.erase("/scan[1].pdf", { ifExists: true })).paths, []);
+  assert.equal((await db.erase("/copy", { noCompact: true })).stays.at(-1).reason, "uncompacted");
 });
 
 inDirectory("a series is named and ended", async (open, directory) => {

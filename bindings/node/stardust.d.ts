@@ -161,6 +161,8 @@ export interface EraseOptions extends Abortable {
   /** Accepts a path that no revision has, and still erases what an expiry or an earlier erase has left. */
   ifExists?: boolean;
   dryRun?: boolean;
+  /** Leaves the bytes to the next compact, for many erases in a row. */
+  noCompact?: boolean;
 }
 
 /** What an erase took, and what it left. */
@@ -168,7 +170,7 @@ export interface Erased {
   paths: string[];
   bytes: number;
   /** What the database's file still has. The path and revision are those of another file. */
-  stays: { reason: "shared" | "unnamed" | "namesake" | "in_use"; message: string; path?: string; revision?: number; bytes?: number }[];
+  stays: { reason: "shared" | "unnamed" | "namesake" | "in_use" | "uncompacted"; message: string; path?: string; revision?: number; bytes?: number }[];
   /** The replicas, which keep their copies until a push and a gc. */
   places: string[];
   policies: string[];

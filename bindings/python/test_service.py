@@ -81,6 +81,14 @@ class Upkeep(Case):
         self.assertRaises(FileNotFoundError, db.erase, "/media/scan[1].pdf")
         self.assertEqual(db.erase("/media/scan[1].pdf", missing_ok=True)["paths"], [])
 
+    def test_one_compaction_serves_several_erases(self):
+        db = self.open()
+        secret = self.imported(db)
+        for path in "/media/scan[1].pdf", "/media/scan1.pdf":
+            self.assertEqual([stay["reason"] for stay in db.erase(path, compact=False)["stays"]], ["uncompacted"])
+        db.compact()
+        self.assertEqual((db.listdir("/media"), holders(os.path.dirname(self.path), secret)), ([], []))
+
     def test_an_erase_names_the_file_that_keeps_the_content(self):
         db = self.open()
         for path in "/a", "/b":

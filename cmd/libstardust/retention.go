@@ -93,6 +93,8 @@ func setEraseOption(o *stardust.EraseOptions, name string, value stardust.Value)
 		o.IfExists, ok = value.Bool()
 	case "dryRun":
 		o.DryRun, ok = value.Bool()
+	case "noCompact":
+		o.NoCompact, ok = value.Bool()
 	default:
 		return unknownOption(name)
 	}

@@ -817,16 +817,17 @@ stardust_result stardust_db_remove_retention(stardust_db db);
  * and waits about three seconds for readers of that content. cancel may be 0.
  * options is 0 or a document with
  *
- *   ifExists  true accepts a path that no revision has, and still compacts
- *   dryRun    true only reports
+ *   ifExists   true accepts a path that no revision has, and still compacts
+ *   dryRun     true only reports
+ *   noCompact  true leaves the bytes to the next compact, for many erases in a row
  *
  * The report has
  *
  *   paths     all names that went
  *   bytes     the stored size of the content that went
  *   stays     what the file still has; empty if nothing. Each has a message, and the
- *             reason shared, unnamed, namesake or in_use (docs/services.md). Some
- *             have another file's path and revision, and bytes
+ *             reason shared, unnamed, namesake, in_use or uncompacted
+ *             (docs/services.md). Some have another file's path and revision, and bytes
  *   places    the replicas, which keep their copies until a push and a gc
  *   policies  the paths whose policies went
  *

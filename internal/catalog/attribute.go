@@ -76,9 +76,7 @@ func (t *Tx) keptAttribute(a AttributeRow) (AttributeRow, error) {
 	if version >= shortVersion {
 		a.Until, a.Value = shortUntil(a.Until), shortValue(a.Value)
 	}
-	if version >= denseVersion && a.Name == commonName {
-		a.Name = ""
-	}
+	a.Name = shortName(a.Name, version)
 	return a, err
 }
 
@@ -87,6 +85,14 @@ const (
 	commonName   = "stardust/file"
 	shortenNames = `UPDATE main.attribute SET name = x'' WHERE name = CAST('` + commonName + `' AS BLOB);`
 )
+
+// shortName returns what stands for a name in tables of a version.
+func shortName(name string, version int64) string {
+	if version >= denseVersion && name == commonName {
+		return ""
+	}
+	return name
+}
 
 // longName returns the name that a column stands for.
 func longName(column []byte) string { return cmp.Or(string(column), commonName) }

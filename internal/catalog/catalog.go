@@ -57,6 +57,7 @@ type Catalog struct {
 	cache   cache
 	written endings
 	logged  endings
+	sharers *sharers    // nil if it is read-only
 	live    atomic.Bool // see live.go
 	oldest  bool        // the tables were of version 1 when they were opened
 }
@@ -69,6 +70,9 @@ func Open(dsn string, options Options) (*Catalog, error) {
 	}
 	c := &Catalog{dsn: dsn, options: options, packer: newPacker()}
 	c.written.restart(Live)
+	if !options.ReadOnly {
+		c.sharers = &sharers{blocks: make(map[int64]rowRange)}
+	}
 	c.readers = newPool(options.Readers, func() (*conn, error) { return c.connect(true) })
 	c.writer = newPool(1, func() (*conn, error) { return c.connect(false) })
 	if err := c.prepare(); err != nil {
@@ -167,6 +171,7 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 		return nil, errors.Join(translate(err), sq.Close())
 	}
 	made := &conn{sq: sq, stmts: make(map[string]*sqlite3.Stmt), packer: c.packer, damage: c.options.Damage, placed: c.options.Placed}
+	made.sharers = c.sharers
 	made.written, made.logged = &c.written, new(endings) // the writer's log may yet be rolled back
 	pragmas := c.options.Pragmas
 	if readOnly {

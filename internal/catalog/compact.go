@@ -11,8 +11,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// vacuumPart is the fraction of the pages that must be free for Vacuum to rewrite the
-// rest.
+// vacuumPart is the fraction of the pages that must be free for a Vacuum to be worth it.
 const vacuumPart = 8
 
 // Shorten gives tables of an older version the smaller indexes and rows, and leaves others as
@@ -43,33 +42,35 @@ func (c *Catalog) UsedPages(ctx context.Context) (pages int64, err error) {
 	return pages, err
 }
 
-// Vacuum rewrites the tables without their free pages, when these are many or, with erase,
-// when they may have bytes of forgotten rows, and reports whether it did. Nothing else is written meanwhile; reads go on. It
-// needs temporary disk space of the tables' size, and refuses tables that are damaged.
+// WorthVacuum reports whether the tables have many free pages or, with erase, may have bytes of forgotten rows.
+func (c *Catalog) WorthVacuum(ctx context.Context, erase bool) (worth bool, err error) {
+	err = c.Read(ctx, Live, func(v *View) error {
+		sparse, err := v.conn.number(`SELECT freelist_count * ? >= page_count FROM pragma_page_count, pragma_freelist_count`, int64(vacuumPart))
+		if err != nil {
+			return err
+		}
+		forgot, err := v.Setting(settingForgot)
+		worth = sparse != 0 || erase && forgot != ""
+		return err
+	})
+	return worth, err
+}
+
+// Vacuum rewrites the tables without their free pages. Nothing else is written meanwhile; reads go on. It
+// needs temporary disk space of the tables' size. They must be sound: it would drop the pages that one
+// which is out of date no longer leads to, and a salvage needs.
 //
 // The old pages stay in the file until the next [Catalog.Settle]. If they may have forgotten rows, mark is
 // not empty, and HoldsForgotten stays true until [Catalog.NoteErased] gets the mark.
-func (c *Catalog) Vacuum(ctx context.Context, erase bool) (done bool, mark string, err error) {
+func (c *Catalog) Vacuum(ctx context.Context) (mark string, err error) {
 	got, err := c.writer.borrow(ctx)
 	if err != nil {
-		return false, "", err
+		return "", err
 	}
 	defer c.writer.giveBack(got)
-	free, err := got.number(`PRAGMA freelist_count`)
-	if err != nil {
-		return false, "", err
-	}
-	all, err := got.number(`PRAGMA page_count`)
-	if err != nil {
-		return false, "", err
-	}
 	forgot, err := (&View{got, Live}).Setting(settingForgot)
-	if err != nil || free*vacuumPart < all && (forgot == "" || !erase) {
-		return false, "", err
-	}
-	// It would drop the pages that one which is out of date no longer leads to, and a salvage needs.
-	if err := (&View{got, Live}).FirstProblem(ctx); err != nil {
-		return false, "", err
+	if err != nil {
+		return "", err
 	}
 	before := got.sq.SetInterrupt(ctx)
 	defer got.sq.SetInterrupt(before)
@@ -90,7 +91,7 @@ func (c *Catalog) Vacuum(ctx context.Context, erase bool) (done bool, mark strin
 		mark = rand.Text() // a later forget or Vacuum replaces it
 		err = c.transact(got, func(t *Tx) error { return t.SetSetting(settingForgot, mark) })
 	}
-	return err == nil, mark, errors.Join(err, got.exec(`PRAGMA temp_store = MEMORY`))
+	return mark, errors.Join(err, got.exec(`PRAGMA temp_store = MEMORY`))
 }
 
 // HoldsForgotten reports whether unused parts of pages may have bytes of forgotten rows.

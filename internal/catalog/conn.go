@@ -17,6 +17,7 @@ type conn struct {
 	packer *packer // the catalog's
 	// written has the endings of the catalog's own commits, and logged those that were read from the log.
 	written, logged *endings
+	sharers         *sharers // the catalog's
 	// damage says which page was found damaged last, or is nil.
 	damage func() error
 	// placed says whether the file is still at its path, or is nil.

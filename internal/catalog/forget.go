@@ -23,8 +23,9 @@ import (
 //  4. Find the notes that go or get a new end (forget_notes.go).
 //  5. Remove the rows (forget_rows.go), and rewrite the transactions that wrote them (forget_log.go).
 //
-// The first four only read, and some read whole tables. The last reads only the rows around those
-// that go. So a forget can be planned on a snapshot, and made in short commits (forget_steps.go).
+// The first four only read. So a forget can be planned on a snapshot, and made in short commits
+// (forget_steps.go). No step reads more than the rows around those that go, except to find unnamed content.
+// So a page that is out of date could mislead them: the caller makes sure that the tables are sound.
 
 // Forgetting lists what is removed when all revisions but some are forgotten: the
 // versions that no kept revision shows, the payloads that only these versions
@@ -46,9 +47,10 @@ type Forgetting struct {
 	also     Also
 	versions []goneVersion // ascending
 	notes    []noteEnd
-	ofPurged map[int64]bool // the payloads of purged files
-	resumes  bool           // it is a step after the first
-	leaves   content        // what a step was to remove, or a later one, but stays
+	noted    map[string]span // the first and last transaction that wrote a note, of those that findVersions read
+	ofPurged map[int64]bool  // the payloads of purged files
+	resumes  bool            // it is a step after the first
+	leaves   content         // what a step was to remove, or a later one, but stays
 }
 
 // goneVersion is a version that goes.
@@ -112,13 +114,10 @@ func (f *Forgetting) changesHistory() bool {
 func (f *Forgetting) Empty() bool { return !f.changesHistory() && len(f.Payloads)+len(f.Chunks) == 0 }
 
 // Forgetting computes what would be removed if only some revisions were kept, and all after the
-// last of them. They ascend, and each is a transaction's and readable. It fails while rows that
-// say what is in use are damaged.
+// last of them. They ascend, and each is a transaction's and readable. Without any, all stay.
+// It fails while rows that say what is in use are damaged.
 func (v *View) Forgetting(keep []int64, except Exceptions, also Also) (*Forgetting, error) {
-	f := &Forgetting{keep: keep, also: also, ofPurged: make(map[int64]bool)}
-	if len(keep) == 0 { // nothing had been committed
-		f.keep = []int64{0}
-	}
+	f := &Forgetting{keep: keep, also: also, noted: make(map[string]span), ofPurged: make(map[int64]bool)}
 	if err := v.findGaps(f); err != nil {
 		return nil, err
 	}
@@ -135,7 +134,8 @@ func (v *View) Forgetting(keep []int64, except Exceptions, also Also) (*Forgetti
 // findGaps joins the existing gaps with the transactions that are not kept.
 func (v *View) findGaps(f *Forgetting) error {
 	old, err := v.Gaps()
-	if err != nil {
+	if err != nil || len(f.keep) == 0 {
+		f.gaps = old
 		return err
 	}
 	last := f.keep[len(f.keep)-1]
@@ -199,7 +199,7 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 }
 
 // changedAfterDropped returns the nodes that were changed or removed between a revision that goes
-// and the next kept one.
+// and the next kept one. It sets noted.
 func (v *View) changedAfterDropped(f *Forgetting) (map[int64]bool, error) {
 	entities := make(map[int64]bool)
 	read := int64(0) // the last transaction that was
@@ -212,8 +212,10 @@ func (v *View) changedAfterDropped(f *Forgetting) (map[int64]bool, error) {
 		next := f.gaps.KeptFrom(dropped)
 		err := v.Transactions(dropped+1, func(t *Transaction) bool {
 			for i := range t.Facts {
-				// A higher id was new in this transaction, which so ended no version of it.
-				if entity := t.Facts[i].Entity; entity != Root && entity < read {
+				entity, name := t.Facts[i].Entity, t.Facts[i].Attribute
+				if entity == Root {
+					f.noted[name] = span{cmp.Or(f.noted[name].from, t.ID), t.ID}
+				} else if entity < read { // a higher id was new in this transaction, which so ended no version of it
 					entities[entity] = true
 				}
 			}

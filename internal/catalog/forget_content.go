@@ -35,9 +35,6 @@ func (v *View) findContent(f *Forgetting, going map[int64]bool, except Exception
 			delete(going, id)
 		}
 	}
-	if err := v.confirmUnnamed(f, going); err != nil {
-		return err
-	}
 	if err := v.findPayloads(f, going); err != nil {
 		return err
 	}
@@ -57,7 +54,7 @@ func (v *View) findUnnamed(payloads map[int64]bool) error {
 		})
 }
 
-// namedStill reports whether a node or a kept version references a payload, by the indexes.
+// namedStill reports whether a node or a kept version references a payload.
 func (v *View) namedStill(f *Forgetting, payload int64) (named bool, err error) {
 	err = v.conn.query(`SELECT entity FROM node WHERE payload = ?`, func(s *sqlite3.Stmt) (bool, error) {
 		named = !f.also.Entities[s.ColumnInt64(0)]
@@ -71,34 +68,6 @@ func (v *View) namedStill(f *Forgetting, payload int64) (named bool, err error) 
 		return !named, nil
 	}, payload)
 	return named, err
-}
-
-// confirmUnnamed asks the tables themselves what namedStill asked their indexes: content goes
-// only if both agree. A disk that loses a write leaves an older page with a right checksum, and
-// nothing near an entry that such a page lacks would tell of it.
-func (v *View) confirmUnnamed(f *Forgetting, going map[int64]bool) error {
-	if len(going) == 0 {
-		return nil
-	}
-	first, last := bounds(going)
-	return v.conn.query(`SELECT payload, entity, revision, ?3 FROM node NOT INDEXED WHERE payload BETWEEN ?1 AND ?2
-		UNION ALL SELECT payload, entity, revision, until FROM version NOT INDEXED WHERE payload BETWEEN ?1 AND ?2`,
-		func(s *sqlite3.Stmt) (bool, error) {
-			payload := s.ColumnInt64(0)
-			if going[payload] && f.stays(s.ColumnInt64(1), s.ColumnInt64(2), s.ColumnInt64(3)) {
-				return false, corrupt("node %d has payload row %d, but the index does not say so", s.ColumnInt64(1), payload)
-			}
-			return true, nil
-		}, first, last, Live)
-}
-
-// bounds returns the least and the greatest of some ids.
-func bounds(ids map[int64]bool) (first, last int64) {
-	first = Live
-	for id := range ids {
-		first, last = min(first, id), max(last, id)
-	}
-	return first, last
 }
 
 // findPayloads lists the rows of the payloads that go.
@@ -119,9 +88,10 @@ func (v *View) findPayloads(f *Forgetting, going map[int64]bool) error {
 func (v *View) findChunks(f *Forgetting, going map[int64]bool, loose bool) error {
 	chunks := make(map[int64]bool)
 	if loose {
-		err := v.Chunks(0, func(c *Chunk) bool {
-			chunks[c.ID] = true
-			return true
+		// Most chunks are a payload's only one.
+		err := v.conn.query(`SELECT id FROM chunk EXCEPT SELECT chunk FROM payload`, func(s *sqlite3.Stmt) (bool, error) {
+			chunks[s.ColumnInt64(0)] = true
+			return true, nil
 		})
 		if err != nil {
 			return err
@@ -129,7 +99,7 @@ func (v *View) findChunks(f *Forgetting, going map[int64]bool, loose bool) error
 	}
 	// Two payloads that are the same one chunk would be one payload. So the chunk of a small
 	// file can be shared only with a manifest.
-	withSingles := loose
+	withSingles := false
 	for i := range f.Payloads {
 		p := &f.Payloads[i]
 		withSingles = withSingles || p.Chunk == 0 && p.Size > 0
@@ -200,30 +170,25 @@ func (v *View) eachUse(chunks map[int64]bool, singles bool, fn func(payload, chu
 	if len(chunks) == 0 {
 		return nil
 	}
-	first, last := bounds(chunks)
-	use := func(payload, chunk int64) {
-		if chunks[chunk] {
-			fn(payload, chunk)
-		}
-	}
-	err := v.conn.query(`SELECT payload, start, entries, crc FROM manifest`, func(s *sqlite3.Stmt) (bool, error) {
-		payload, start, encoded := s.ColumnInt64(0), s.ColumnInt64(1), s.ColumnRawBlob(2)
-		if segmentSum(payload, start, encoded).sum() != s.ColumnInt64(3) {
-			return false, corrupt("manifest of payload row %d: row checksum differs", payload)
-		}
-		entries, err := decodeEntries(encoded, start)
-		for _, e := range entries {
-			use(payload, e.Chunk)
-		}
-		return true, err
-	})
+	err := v.eachSharer(chunks, fn)
 	if err != nil || !singles {
 		return err
 	}
-	return v.conn.query(`SELECT id, chunk FROM payload WHERE chunk BETWEEN ? AND ?`, func(s *sqlite3.Stmt) (bool, error) {
-		use(s.ColumnInt64(0), s.ColumnInt64(1))
-		return true, nil
-	}, first, last)
+	for id := range chunks {
+		c, err := v.Chunk(id)
+		if err != nil {
+			return err
+		}
+		// Such a payload has its chunk's digest.
+		err = v.conn.query(`SELECT id FROM payload `+byDigest+` AND chunk = ?2`, func(s *sqlite3.Stmt) (bool, error) {
+			fn(s.ColumnInt64(0), id)
+			return true, nil
+		}, c.Digest[:], id)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // eachEntry calls fn with the row of every chunk of a payload.
@@ -240,6 +205,9 @@ func (v *View) eachEntry(p *Payload, fn func(chunk int64)) error {
 	}
 	return nil
 }
+
+// KeptFrom is [View.KeptFrom] after the forgetting.
+func (f *Forgetting) KeptFrom(revision int64) int64 { return f.gaps.KeptFrom(revision) }
 
 // Namer returns a version that references a payload and that a forgetting keeps, and whether there
 // is one. It prefers a present file.

@@ -26,7 +26,7 @@ func (r *rewriting) rewriteLog(c *changes) error {
 			continue
 		}
 		// Its facts stay, and may be very many. Only a record without any goes.
-		size, err := r.conn.number(`SELECT coalesce(max(length(record)), 0) FROM log WHERE id = ?`, g.first)
+		size, err := r.recordSize(g.first)
 		if err != nil {
 			return err
 		}

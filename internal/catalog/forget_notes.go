@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/ncruces/go-sqlite3"
@@ -15,28 +16,44 @@ type noteEnd struct {
 
 // findNotes finds the notes that no kept revision shows. Each kept note extends to the next kept
 // one, if no other value came in between. Notes about versions that go are left to forgetNotes.
+// The transaction that ended such a note, or began that next one, is among those of noted.
 func (v *View) findNotes(f *Forgetting) error {
-	if !f.changesHistory() {
-		return nil
+	for _, name := range slices.Sorted(maps.Keys(f.noted)) {
+		version, ofVersion := VersionOfNote(name)
+		if ofVersion && f.removes(version) {
+			continue
+		}
+		err := v.findEndsOfNote(f, name, f.noted[name])
+		if err != nil {
+			return err
+		}
 	}
-	var next NoteID // the next kept note
-	return v.conn.query(attributesOfEntity+`ORDER BY name DESC, revision DESC`, func(s *sqlite3.Stmt) (bool, error) {
+	return nil
+}
+
+// findEndsOfNote is findNotes for the values of one note that begin within a span, and those before it up to a kept one.
+func (v *View) findEndsOfNote(f *Forgetting, name string, within span) error {
+	version, err := v.conn.version()
+	if err != nil {
+		return err
+	}
+	next := int64(0) // the revision of the next kept value
+	return v.conn.query(attributesOfEntity+`AND name = ? AND revision <= ? ORDER BY revision DESC`, func(s *sqlite3.Stmt) (bool, error) {
 		a, err := scanAttribute(s, Root)
-		version, ofVersion := VersionOfNote(a.Name)
-		if err != nil || ofVersion && f.removes(version) {
-			return true, err
+		if err != nil {
+			return false, err
 		}
 		id := NoteID{a.Name, a.Revision}
 		if !f.keeps(a.Revision, a.Until) {
 			f.notes = append(f.notes, noteEnd{id, a.Until, true})
 			return true, nil
 		}
-		if next.Name == a.Name && a.Until != next.Revision && !f.keeps(a.Until, next.Revision) {
-			f.notes = append(f.notes, noteEnd{id, next.Revision, false})
+		if next != 0 && a.Until != next && !f.keeps(a.Until, next) {
+			f.notes = append(f.notes, noteEnd{id, next, false})
 		}
-		next = id
-		return true, nil
-	}, Root)
+		next = a.Revision
+		return a.Revision >= within.from, nil
+	}, Root, []byte(shortName(name, version)), within.until)
 }
 
 // forgetNotes gives notes their new values and ends, and removes those that go.

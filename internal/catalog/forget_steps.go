@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-
-	"github.com/ncruces/go-sqlite3"
 )
 
 // A forget of many revisions must not hold up other writes. So it is planned on a snapshot, and
@@ -15,7 +13,7 @@ import (
 //
 //   - Each step is a whole forget of some revisions, the oldest first. A forget that stops after
 //     any step leaves a valid history, and no content that a later forget would overlook.
-//   - A step removes only what the plan lists. Whole tables vouch for that.
+//   - A step removes only what the plan lists.
 //   - Of that, it leaves the content that has been used since the plan. Both the log and the
 //     indexes are asked, so one stale page cannot hide a use.
 //   - No step follows a forget that is not its own.
@@ -158,18 +156,10 @@ func (v *View) findDue(f *Forgetting) (*due, error) {
 
 // findLong sets long, and adds to weights.
 func (d *due) findLong(v *View) error {
-	sizes := make(map[int64]int)
-	err := v.conn.query(`SELECT id, length(record) FROM log WHERE length(record) >= ?`, func(s *sqlite3.Stmt) (bool, error) {
-		sizes[s.ColumnInt64(0)] = s.ColumnInt(1)
-		return true, nil
-	}, int64(longRecord))
-	slots := make(map[int64][]int) // that meet each
+	slots := make(map[int64][]int) // that meet each record
 	meet := func(revision, until int64) {
-		for _, id := range []int64{revision, until} {
-			if sizes[id] > 0 {
-				slots[id] = append(slots[id], d.of(until))
-			}
-		}
+		slots[revision] = append(slots[revision], d.of(until))
+		slots[until] = append(slots[until], d.of(until))
 	}
 	for _, version := range d.f.versions {
 		meet(version.Revision, version.until)
@@ -179,8 +169,15 @@ func (d *due) findLong(v *View) error {
 	}
 	d.long = make(map[int]map[int64]int)
 	for id, all := range slots {
+		size, err := v.recordSize(id)
+		if err != nil {
+			return err
+		}
+		if size < longRecord {
+			continue
+		}
 		last := slices.Max(all)
-		d.weights[last] += sizes[id] / recordInRow
+		d.weights[last] += size / recordInRow
 		for _, slot := range all {
 			if slot == last {
 				continue
@@ -188,10 +185,16 @@ func (d *due) findLong(v *View) error {
 			if d.long[slot] == nil {
 				d.long[slot] = make(map[int64]int)
 			}
-			d.long[slot][id] = sizes[id]
+			d.long[slot][id] = size
 		}
 	}
-	return err
+	return nil
+}
+
+// recordSize returns the stored bytes of a transaction's record, or zero if there is none.
+func (v *View) recordSize(id int64) (int, error) {
+	size, err := v.conn.number(`SELECT length(record) FROM log WHERE id = ?`, id)
+	return int(size), err
 }
 
 // divide joins the slots into steps.

@@ -182,6 +182,7 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 				t.Fatalf("tables that forgot have version %d", got)
 			}
 			checkPast(t, c, p, want, fmt.Sprintf("seed %d, round %d", seed, round))
+			read(t, c, Live, func(v *View) error { checkNotes(t, v, fmt.Sprint("seed ", seed)); return nil })
 		}
 		read(t, c, Live, func(v *View) error {
 			if _, found, err := v.Payload(unnamed); !found {
@@ -190,6 +191,26 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 			return nil
 		})
 		replayed(t, c, fmt.Sprintf("seed %d", seed))
+	}
+}
+
+// checkNotes reads all notes: each must be in a kept revision, and reach the next unless one lies between them.
+func checkNotes(t *testing.T, v *View, where string) {
+	t.Helper()
+	gaps, err := v.Gaps()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var last AttributeRow
+	err = v.AttributeRows(Root, "", func(a *AttributeRow) bool {
+		if gaps.KeptFrom(a.Revision) >= a.Until || last.Name == a.Name && last.Until != a.Revision && gaps.KeptFrom(last.Until) >= a.Revision {
+			t.Errorf("%s: the note %+v is left after %+v", where, a, last)
+		}
+		last = *a
+		return true
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -264,5 +285,36 @@ func replayed(t *testing.T, c *Catalog, where string) {
 	}
 	if got, want := tables(t, to), tables(t, c); got != want {
 		t.Errorf("%s: the log makes\n%s, the rows are\n%s", where, got, want)
+	}
+}
+
+func TestAForgetFindsEveryNoteThatGoes(t *testing.T) {
+	for seed := range uint64(10) {
+		c, random := openTest(t), rand.New(rand.NewPCG(seed, 9))
+		var ids []int64
+		set := map[string]bool{}
+		for round := range int64(6) {
+			write(t, c, func(tx *Tx) (err error) {
+				for id := 20*round + 1; id <= 20*round+20 && err == nil; id++ {
+					name := []string{"a", "b", commonName}[random.IntN(3)]
+					fact := Raw(Root, name, fmt.Append(nil, id))
+					set[name] = !set[name] || random.IntN(2) == 0
+					if !set[name] {
+						fact = Retract(Root, name)
+					}
+					ids, err = append(ids, id), tx.Apply(&Transaction{ID: id, Facts: []Fact{fact}})
+				}
+				return err
+			})
+			ids = slices.DeleteFunc(ids, func(id int64) bool { return id != 20*round+20 && random.IntN(2) == 0 })
+			write(t, c, func(tx *Tx) error {
+				f, err := tx.Forgetting(ids, Exceptions{}, Also{})
+				if err == nil {
+					err = tx.Forget(f)
+				}
+				checkNotes(t, &tx.View, fmt.Sprint("seed ", seed))
+				return err
+			})
+		}
 	}
 }

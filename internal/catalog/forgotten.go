@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
-
-	"github.com/stardustdb/stardust/internal/readset"
 )
 
 // ForgottenError is the error of a view of a revision that was forgotten.
@@ -141,49 +139,6 @@ func (v *View) KeptFrom(revision int64) (int64, error) {
 		revision = g.last + 1
 	}
 	return revision, err
-}
-
-// Revision is a transaction whose tree can be read.
-type Revision struct {
-	ID   int64
-	Time time.Time
-	// Same says that the tree is as in the readable revision before this one: the
-	// transactions since only said something about the database, such as a name of a
-	// revision. It is false for the oldest.
-	Same bool
-	// Emptied says that besides, nothing is left of what the transaction did, as after a purge.
-	Emptied bool
-}
-
-// Revisions returns the transactions whose trees can be read, the last one first.
-func (v *View) Revisions() (list []Revision, err error) {
-	all, err := v.Gaps()
-	if err != nil {
-		return nil, err
-	}
-	err = v.readableHeads(all, func(h *recordHead) { list = append(list, Revision{ID: h.id, Time: h.at, Same: h.about}) })
-	for i := range list {
-		r := &list[i] // so far at most its first fact is known
-		if r.Same = r.Same && i+1 < len(list); err != nil || !r.Same {
-			continue
-		}
-		// A transaction takes its id after those of its new nodes. That spares reading the records of an import.
-		var made Node
-		if made, _, err = v.At(r.ID).Node(r.ID - 1); err != nil || made.Revision == r.ID {
-			r.Same = false
-			continue
-		}
-		// Its own facts do not tell: a forget may have left none, while forgotten
-		// transactions before it hold the changes that only this revision shows.
-		err = v.Transactions(list[i+1].ID+1, func(t *Transaction) bool {
-			r.Same = !t.ofNodes()
-			r.Emptied = !slices.ContainsFunc(t.Facts, func(f Fact) bool {
-				return f.Entity != Root || f.Attribute != AttributeAuthor && f.Attribute != readset.NodesNote && f.Attribute != readset.Note
-			})
-			return r.Same && t.ID < r.ID
-		})
-	}
-	return list, err
 }
 
 // readableHeads calls fn with the heads of the transactions outside of the gaps, the last one

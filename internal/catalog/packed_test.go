@@ -165,7 +165,7 @@ func TestALongMessageIsNoNewTree(t *testing.T) {
 	apply(t, c, 3, Raw(Root, "stardust/message", bytes.Repeat([]byte("1"), 2*leastPacked)))
 	apply(t, c, 4, Raw(1, "note", bytes.Repeat([]byte("1"), 2*leastPacked)))
 	read(t, c, Live, func(v *View) error {
-		all, err := v.Revisions()
+		all, err := v.Revisions(Skim{}, nil)
 		if len(all) != 3 || all[0].Same || !all[1].Same {
 			t.Errorf("%+v", all)
 		}

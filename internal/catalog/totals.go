@@ -141,7 +141,20 @@ func (t *Tx) commitTotals() error {
 }
 
 // Recount makes the stored totals from the rows, in tables that may have them.
-func (c *Catalog) Recount(ctx context.Context) error { return c.Write(ctx, (*Tx).recount) }
+// Writes wait only if the totals are wrong or missing.
+func (c *Catalog) Recount(ctx context.Context) error {
+	right := false
+	err := c.Read(ctx, Live, func(v *View) error {
+		kept, found, _ := v.keptTotals() // damaged ones are not found
+		counted, err := v.addUp()
+		right = found && kept == counted
+		return err
+	})
+	if err != nil || right {
+		return err
+	}
+	return c.Write(ctx, (*Tx).recount)
+}
 
 func (t *Tx) recount() error {
 	if version, err := t.version(); err != nil || version <= denseVersion {
@@ -151,11 +164,7 @@ func (t *Tx) recount() error {
 	if err != nil {
 		return err
 	}
-	current := t.keepsTotals && totals == t.totals
 	t.totals, t.keepsTotals, t.conn.uncommitted = totals, true, Totals{}
-	if current {
-		return nil
-	}
 	return t.SetSetting(settingTotals, totals.text())
 }
 

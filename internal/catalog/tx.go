@@ -131,6 +131,7 @@ func (t *Tx) putSegment(payload int64, s *Segment) error {
 	if len(s.Entries) == 0 {
 		return nil
 	}
+	t.conn.sharers.add(payload, s.Entries)
 	entries := encodeEntries(nil, s.Entries)
 	return t.conn.exec(`INSERT INTO manifest(payload, start, entries, crc) VALUES(?, ?, ?, ?)`,
 		payload, s.Start, entries, segmentSum(payload, s.Start, entries).sum())

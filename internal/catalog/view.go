@@ -21,6 +21,9 @@ type View struct {
 // At returns a view of a revision that is readable, on the same snapshot of the tables.
 func (v *View) At(revision int64) *View { return &View{v.conn, revision} }
 
+// Reread has later queries read their pages from the file again.
+func (v *View) Reread() error { return v.conn.execAll(`PRAGMA shrink_memory`) }
+
 // Node returns the node of an entity, and whether there is one.
 func (v *View) Node(entity int64) (n Node, found bool, err error) {
 	scan := func(s *sqlite3.Stmt) (bool, error) {

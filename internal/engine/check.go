@@ -55,12 +55,11 @@ type checking struct {
 func (c *checking) run(ctx context.Context) error {
 	// A check nests one read in another. Running one check at a time leaves enough
 	// connections for that.
-	select {
-	case c.engine.checking <- struct{}{}:
-		defer func() { <-c.engine.checking }()
-	case <-ctx.Done():
-		return ctx.Err()
+	release, err := acquire(ctx, c.engine.checking)
+	if err != nil {
+		return err
 	}
+	defer release()
 	// Damage ends only the job that meets it. Any other error ends all three.
 	inner, end := context.WithCancelCause(ctx)
 	defer end(nil)

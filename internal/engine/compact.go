@@ -51,8 +51,14 @@ func (e *Engine) compact(ctx context.Context, o compactOptions, progress func(Co
 	if e.guest != nil {
 		return e.guest.compact(ctx, o, progress)
 	}
+	// One at a time, so that one rewrite of the tables serves all the erases that have waited for it.
+	release, err := acquire(ctx, e.compacting)
+	if err != nil {
+		return CompactReport{}, err
+	}
+	defer release()
 	c := compaction{engine: e, erase: !o.quick, unattended: o.unattended, progress: progress, punched: make(map[container.Extent]bool)}
-	err := e.withRoom(func() error { return c.run(ctx) })
+	err = e.withRoom(func() error { return c.run(ctx) })
 	return c.report, err
 }
 
@@ -160,7 +166,16 @@ func (c *compaction) rewriteTables(ctx context.Context) (mark string, err error)
 	if err != nil {
 		return "", err
 	}
-	c.report.Tables, mark, err = tables.Vacuum(ctx, c.erase)
+	worth, err := tables.WorthVacuum(ctx, c.erase)
+	if err != nil || !worth {
+		return "", err
+	}
+	err = c.engine.needSound(ctx)
+	if err != nil {
+		return "", err
+	}
+	mark, err = tables.Vacuum(ctx)
+	c.report.Tables = err == nil
 	return mark, err
 }
 

@@ -40,8 +40,11 @@ type Engine struct {
 	// Pace is that of its forgets. Tests change it before they make one.
 	Pace Pace
 
-	options  Options
-	checking chan struct{} // holds a token while a check is under way
+	options    Options
+	checking   chan struct{} // holds a token while a check is under way
+	compacting chan struct{} // the same for a compaction
+	proving    chan struct{} // the same for needSound
+	soundAt    time.Time     // when its last check began, or zero
 
 	guest       *guest       // nil unless another process holds the file
 	content     *heldContent // nil unless the file is live, and open for reading
@@ -69,7 +72,8 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 	}
 	e := &Engine{
 		File: f, Catalog: tables, Payloads: payload.New(tables, f.Heap, o.MemoryBudget, o.Logger),
-		Pace: Pace{StepRows: stepRows}, options: o, checking: make(chan struct{}, 1), inUse: new(inUse), needs: new(needs),
+		Pace: Pace{StepRows: stepRows}, options: o, inUse: new(inUse), needs: new(needs),
+		checking: make(chan struct{}, 1), compacting: make(chan struct{}, 1), proving: make(chan struct{}, 1),
 	}
 	e.Payloads.SetPins(func(row int64, change int) { c.CountPin(container.PinOpen, row, change) })
 	if o.ReadOnly && tables.IsLive() {

@@ -74,7 +74,7 @@ func (x *Expiry) forget(ctx context.Context, e *Engine, o ForgetOptions) error {
 		return err
 	}
 	x.InUse = x.Held > 0
-	if !o.Unnamed && len(released) == 0 && len(x.kept()) == len(x.Commits) {
+	if !o.Unnamed && len(released) == 0 && x.keepsAll() {
 		return nil
 	}
 	report, err := e.Forget(ctx, o)

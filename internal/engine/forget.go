@@ -32,11 +32,7 @@ type ForgetOptions struct {
 	// Revisions go whatever the policy says.
 	Revisions []int64
 	// Purge, if not nil, selects the paths that go from every revision.
-	Purge func(path string, directory bool) bool
-	// Spared are nodes that Purge leaves.
-	Spared []int64
-	// PurgeAll lets Purge take every node.
-	PurgeAll bool
+	Purge *tree.Selection
 	// Versions go from every revision.
 	Versions map[catalog.VersionID]bool
 	// Grace keeps the revisions that were the latest within this time.
@@ -96,11 +92,8 @@ func (f Freed) plus(more Freed) Freed {
 // Freed then counts at least a part of what went.
 func (e *Engine) Forget(ctx context.Context, o ForgetOptions) (*ForgetReport, error) {
 	f := forgetting{engine: e, options: o}
-	if o.DryRun {
-		return &f.report, e.Catalog.Read(ctx, catalog.Live, f.look)
-	}
 	err := f.run(ctx)
-	if err == nil {
+	if err == nil && !o.DryRun {
 		err = f.report.detaching.clear(e.Container)
 	}
 	return &f.report, err
@@ -118,8 +111,13 @@ type forgetting struct {
 	engine  *Engine
 	options ForgetOptions
 	report  ForgetReport
+	// keepsAll says that no revision goes, and the report needs no list of them.
+	keepsAll bool
+	// planned, if not nil, is called when a purge has its plan in the report.
+	planned func()
+	purge   *tree.Purge // that plan
 	gone    *catalog.Forgetting
-	keep    []int64 // the revisions that stay
+	keep    []int64 // the revisions that stay, with all after the last of them
 	also    catalog.Also
 	unnamed bool
 	origin  bool // the file forgets its origin
@@ -131,9 +129,13 @@ type forgetting struct {
 
 func (f *forgetting) run(ctx context.Context) error {
 	e := f.engine
-	// With one page out of date, a tag could seem absent, and content in use could pass for free.
-	if err := e.Catalog.Sound(ctx); err != nil {
-		return err
+	if f.options.DryRun {
+		return e.Catalog.Read(ctx, catalog.Live, f.look)
+	}
+	if e.guest == nil {
+		if err := e.needSound(ctx); err != nil {
+			return err
+		}
 	}
 	if err := e.UpdateNeeds(ctx); err != nil {
 		return err
@@ -150,9 +152,18 @@ func (f *forgetting) run(ctx context.Context) error {
 	return f.runAtOnce(ctx)
 }
 
-// runAtOnce plans within the one commit, while all other writes wait.
+// runAtOnce plans within the one commit, while all other writes wait. A purge has a plan by then, from which it
+// finds its nodes again.
 func (f *forgetting) runAtOnce(ctx context.Context) error {
 	e := f.engine
+	if err := e.needSound(ctx); err != nil {
+		return err
+	}
+	if f.options.Purge != nil {
+		if err := f.planPurge(ctx); err != nil {
+			return err
+		}
+	}
 	keepsFrom := int64(0)
 	if f.options.Policy.Empty() && !f.options.Stored && f.options.Revisions == nil {
 		keepsFrom = 1 // without rules every revision stays, so no reader of one has to wait
@@ -172,6 +183,22 @@ func (f *forgetting) runAtOnce(ctx context.Context) error {
 	return err
 }
 
+// planPurge looks at a snapshot, which makes no write wait.
+func (f *forgetting) planPurge(ctx context.Context) error {
+	e := f.engine
+	err := e.Catalog.Read(ctx, catalog.Live, f.look)
+	if err == nil {
+		f.purge = f.report.Purge
+		if f.planned != nil {
+			f.planned()
+		}
+	}
+	if tree.Refused(err) && (e.Queue.HasUpstream() || e.Catalog.IsLive()) {
+		return nil // the bucket may be ahead, so only the commit can refuse
+	}
+	return err
+}
+
 // plan determines what to remove, and plans the revision of a purge.
 func (f *forgetting) plan(p *commit.Plan) error {
 	err := f.look(&p.Tx().View)
@@ -185,6 +212,9 @@ func (f *forgetting) plan(p *commit.Plan) error {
 // remove removes the rows of what is gone.
 func (f *forgetting) remove(tx *catalog.Tx) error {
 	gone := f.gone
+	if err := tx.ExpectRows(int(gone.Versions) + len(gone.Payloads) + len(gone.Chunks)); err != nil {
+		return err
+	}
 	if err := f.engine.Depart(tx, gone.Payloads, gone.Chunks); err != nil {
 		return err
 	}
@@ -223,7 +253,7 @@ func (f *forgetting) look(v *catalog.View) error {
 	if f.options.unattended {
 		return nil
 	}
-	r.Remnants, err = findRemnants(v, f.gone, f.keep)
+	r.Remnants, err = findRemnants(v, f.gone)
 	if err != nil {
 		return err
 	}
@@ -236,14 +266,16 @@ func (f *forgetting) look(v *catalog.View) error {
 func (f *forgetting) decide(v *catalog.View) (err error) {
 	f.report = ForgetReport{}
 	r := &f.report
-	if r.Choice, err = f.engine.choose(v, &f.options); err != nil {
+	if f.keepsAll {
+		r.Choice = new(Choice)
+	} else if r.Choice, err = f.engine.choose(v, &f.options); err != nil {
 		return err
 	}
 	f.keep, f.unnamed = r.kept(), f.options.Unnamed
 	f.origin = r.detaching.takesOrigin()
 	f.also = catalog.Also{Versions: f.options.Versions, Notes: make(map[catalog.NoteID][]byte)}
 	if f.options.Purge != nil {
-		r.Purge, err = tree.FindPurge(v, f.options.Purge, f.options.Spared, f.options.PurgeAll)
+		r.Purge, err = tree.FindPurge(v, f.options.Purge, f.purge)
 		if err != nil {
 			return err
 		}
@@ -257,9 +289,10 @@ func (f *forgetting) decide(v *catalog.View) (err error) {
 			return err
 		}
 	}
-	if !f.options.unattended {
-		r.Deleted, err = r.findDeleted(v, f.also.Entities)
+	if f.options.unattended {
+		return nil
 	}
+	r.Deleted, err = r.findDeleted(v, f.also.Entities)
 	return err
 }
 

@@ -58,6 +58,9 @@ type decision struct {
 	Patient bool // see ForgetOptions
 	Mark    catalog.ForgetMark
 	Policy  int64 // the revision that stored it, or zero
+	// Rules and Skim say what was read for it.
+	Rules retain.Rules
+	Skim  catalog.Skim
 }
 
 // carriedOut says how far a decision was carried out.
@@ -113,7 +116,7 @@ func (f *forgetting) newDecision(ctx context.Context) (d *decision, err error) {
 		if err != nil {
 			return err
 		}
-		d = &decision{Keep: f.keep, Also: f.also, Unnamed: f.unnamed, Patient: f.options.Patient}
+		d = &decision{Keep: f.keep, Also: f.also, Unnamed: f.unnamed, Patient: f.options.Patient, Rules: f.report.Rules, Skim: f.report.skim}
 		for i, commit := range f.report.Commits {
 			if commit.Same && f.report.Reasons[i] == nil {
 				d.Joined = append(d.Joined, commit.ID)

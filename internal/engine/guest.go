@@ -243,6 +243,11 @@ func (g *guest) carryOut(ctx context.Context, d *decision) (result carriedOut, e
 		if !to.hello.TakesDecisions {
 			return errOldHolder
 		}
+		if !to.hello.Erases {
+			if err := g.engine.needSound(ctx); err != nil {
+				return err
+			}
+		}
 		answer, err := to.ask(ctx, &message{Op: opForget, Decision: d})
 		if err == nil {
 			result = answer.Forgot

@@ -134,7 +134,12 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 	case opNeeds:
 		err = e.storeNeeds(ctx, m.Reason, m.Needs)
 	case opForget:
-		answer.Forgot, err = e.carryOut(ctx, m.Decision)
+		err = e.vouchFor(ctx, m.Decision)
+		if err == nil {
+			answer.Forgot, err = e.carryOut(ctx, m.Decision)
+		}
+	case opErase:
+		answer.Erased, err = v.erase(ctx, call, m)
 	case opReserve:
 		e.KeepReserve()
 		return
@@ -143,7 +148,7 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 			v.excuse()
 		}
 		e.inUse.await(m.Awaited, e.options.Now())
-		answer.TakesContent = true
+		answer.TakesContent, answer.Erases = true, true
 		answer.Shared, answer.TakesEdits, answer.TakesDecisions, answer.LendsTurns = e.options.Shared, true, true, true
 	default:
 		err = fmt.Errorf("operation %d is unknown", m.Op)

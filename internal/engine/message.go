@@ -42,6 +42,8 @@ const (
 	// The readers of a live file send these, with Chunks, on a connection of their own.
 	opFetch  // answered with Data
 	opExpect // not answered
+	// opErase has Path, Author and Deadline. It is answered with Erased twice: with the plan and no Op, and with the result.
+	opErase
 )
 
 // message is what a guest and its holder send each other.
@@ -68,6 +70,8 @@ type message struct {
 	LendsTurns     bool
 	// TakesContent says of a holder that it knows a change's Contents, and the verbs after commit.List.
 	TakesContent bool
+	// Erases says of a holder that it knows opErase, and checks the tables for a Decision.
+	Erases bool
 	// Awaited has the payloads that the guest has published, and may yet name; see inUse.fresh.
 	Awaited map[digest.Digest]int64
 	Reason  string
@@ -78,6 +82,9 @@ type message struct {
 
 	Decision *decision
 	Forgot   carriedOut
+
+	Path, Author string
+	Erased       Erased
 
 	Turn      *turn
 	Write     *guestWrite

@@ -19,8 +19,8 @@ type Remnant struct {
 	Chunks, Bytes int64
 }
 
-// findRemnants says who keeps chunks of the files that a purge takes. Keep has the revisions that stay.
-func findRemnants(v *catalog.View, gone *catalog.Forgetting, keep []int64) (list []Remnant, err error) {
+// findRemnants says who keeps chunks of the files that a purge takes.
+func findRemnants(v *catalog.View, gone *catalog.Forgetting) (list []Remnant, err error) {
 	for _, row := range slices.Sorted(maps.Keys(gone.Keepers)) {
 		p, _, err := v.FindPayload(row)
 		if err != nil {
@@ -35,7 +35,7 @@ func findRemnants(v *catalog.View, gone *catalog.Forgetting, keep []int64) (list
 			r.Chunks++
 			r.Bytes += c.Size
 		}
-		if r.Path, r.Revision, err = findName(v, gone, keep, row); err != nil {
+		if r.Path, r.Revision, err = findName(v, gone, row); err != nil {
 			return nil, err
 		}
 		list = append(list, r)
@@ -45,7 +45,7 @@ func findRemnants(v *catalog.View, gone *catalog.Forgetting, keep []int64) (list
 
 // findName returns the path of a file that keeps a payload, or none. The revision is a kept one that
 // has it there, or zero if it is there now.
-func findName(v *catalog.View, gone *catalog.Forgetting, keep []int64, payload int64) (path string, revision int64, err error) {
+func findName(v *catalog.View, gone *catalog.Forgetting, payload int64) (path string, revision int64, err error) {
 	version, found, err := v.Namer(gone, payload)
 	if err != nil || !found {
 		return "", 0, err
@@ -55,8 +55,7 @@ func findName(v *catalog.View, gone *catalog.Forgetting, keep []int64, payload i
 		return "", 0, err
 	}
 	if !exists || now.Revision != version.Revision {
-		first, _ := slices.BinarySearch(keep, version.Revision)
-		revision = keep[first]
+		revision = gone.KeptFrom(version.Revision)
 		v = v.At(revision)
 	}
 	file, err := tree.Node(v, version.Entity)

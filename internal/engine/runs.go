@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -10,15 +11,12 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// readHistory returns the readable revisions, with their runs.
-func readHistory(v *catalog.View, rules retain.Rules) (history retain.History, err error) {
-	revisions, err := v.Revisions()
-	if err != nil {
-		return history, err
-	}
+// readHistory returns the readable revisions, with their runs. If the skim has left some out, listed is the
+// revision before the first of those.
+func readHistory(v *catalog.View, rules retain.Rules, skim catalog.Skim) (history retain.History, listed int64, err error) {
 	rows, err := tree.RunRows(v)
 	if err != nil {
-		return history, err
+		return history, 0, err
 	}
 	runs := make(map[int64]*retain.Run, len(rows))
 	for _, row := range rows {
@@ -28,42 +26,49 @@ func readHistory(v *catalog.View, rules retain.Rules) (history retain.History, e
 		}
 		history.PutBefore = append(history.PutBefore, row.PutBefore...)
 	}
-	for _, r := range slices.Backward(revisions) {
-		history.Commits = append(history.Commits, retain.Commit{ID: r.ID, Time: r.Time, Same: r.Same, Emptied: r.Emptied, Run: runs[r.ID]})
+	revisions, err := v.Revisions(skim, slices.Sorted(maps.Keys(runs)))
+	if err != nil {
+		return history, 0, err
 	}
-	if err := readChanged(v, history.Commits, rules); err != nil {
-		return history, err
+	slices.Reverse(revisions)
+	history.Commits = make([]retain.Commit, len(revisions))
+	for i, r := range revisions {
+		history.Commits[i] = retain.Commit{ID: r.ID, Time: r.Time, Same: r.Same, Emptied: r.Emptied, Run: runs[r.ID]}
+		if listed == 0 && i > 0 && r.Before != revisions[i-1].ID {
+			listed = revisions[i-1].ID
+		}
 	}
-	history.Replaced, err = readReplaced(v, history.Commits)
-	return history, err
+	history.Skimmed = listed != 0
+	if err := readChanged(v, history.Commits, revisions, rules); err != nil {
+		return history, 0, err
+	}
+	history.Replaced, err = readReplaced(v, history.Commits, revisions)
+	return history, listed, err
 }
 
 // readChanged notes in each commit under which policies of paths it changed something.
-func readChanged(v *catalog.View, commits []retain.Commit, rules retain.Rules) error {
+func readChanged(v *catalog.View, commits []retain.Commit, revisions []catalog.Revision, rules retain.Rules) error {
 	if len(rules.In) == 0 {
 		return nil
 	}
 	paths := tree.NewPastPaths(v)
-	before := int64(0)
 	for i := range commits {
 		commit := &commits[i]
 		if !commit.Same && !rules.Confines(commit.Run) {
-			err := paths.Changes(before, commit.ID, func(was, is string) { commit.Changed = rules.AddChange(commit.Changed, was, is) })
+			err := paths.Changes(revisions[i].Before, commit.ID, func(was, is string) { commit.Changed = rules.AddChange(commit.Changed, was, is) })
 			if err != nil {
 				return err
 			}
 		}
-		before = commit.ID
 	}
 	return nil
 }
 
 // readReplaced finds the versions from forgotten revisions that the first put to each path replaced.
-func readReplaced(v *catalog.View, commits []retain.Commit) (map[string]retain.Replaced, error) {
+func readReplaced(v *catalog.View, commits []retain.Commit, revisions []catalog.Revision) (map[string]retain.Replaced, error) {
 	all := make(map[string]retain.Replaced)
 	seen := make(map[string]bool)
-	before := int64(0)
-	for _, commit := range commits {
+	for i, commit := range commits {
 		var paths []string
 		if commit.Run != nil {
 			paths = commit.Run.Files
@@ -73,7 +78,7 @@ func readReplaced(v *catalog.View, commits []retain.Commit) (map[string]retain.R
 				continue
 			}
 			seen[path] = true
-			replaced, found, err := forgottenVersion(v, path, before)
+			replaced, found, err := forgottenVersion(v, path, revisions[i].Before)
 			if err != nil {
 				return nil, err
 			}
@@ -81,7 +86,6 @@ func readReplaced(v *catalog.View, commits []retain.Commit) (map[string]retain.R
 				all[path] = replaced
 			}
 		}
-		before = commit.ID
 	}
 	return all, nil
 }
@@ -103,7 +107,7 @@ func forgottenVersion(v *catalog.View, path string, revision int64) (r retain.Re
 // remark adds to the notes that a forget rewrites what later decisions must know: which runs have left
 // their series, and which jobs have put before. The newest mark has the latter, since that always stays.
 func (c *Choice) remark(v *catalog.View, notes map[catalog.NoteID][]byte) error {
-	if len(c.Ended) == 0 && len(c.kept()) == len(c.Commits) {
+	if len(c.Ended) == 0 && c.keepsAll() {
 		return nil
 	}
 	rows, err := tree.RunRows(v)

@@ -120,6 +120,9 @@ func keepAlive(call *holder.Call[message]) (end func()) {
 func (v *visit) lend(ctx context.Context, call *holder.Call[message], m *message) (revision int64, err error) {
 	e := v.engine
 	if m.Forgets {
+		if err := e.needSound(ctx); err != nil {
+			return 0, err
+		}
 		if err := e.UpdateNeeds(ctx); err != nil {
 			return 0, err
 		}

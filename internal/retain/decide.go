@@ -15,6 +15,8 @@ type History struct {
 	Replaced map[string]Replaced
 	// PutBefore is that of the last Decision that was carried out.
 	PutBefore []Key
+	// Skimmed says that Commits lacks some of the window, which have no run.
+	Skimmed bool
 }
 
 // Commit is a readable revision.

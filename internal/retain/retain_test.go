@@ -328,3 +328,21 @@ func TestPinsKeepAndOnlyFirmOnesRefuseADrop(t *testing.T) {
 		}
 	}
 }
+
+func TestASkimmedHistoryKeepsWhatAMissingChangeWould(t *testing.T) {
+	request := by(retain.Policy{Within: day})
+	request.Unattended, request.Rules.In = true, map[string]retain.Policy{"/b": {Within: 30 * day}}
+	var h history
+	before := h.commit(20*day, nil)
+	h.imports(10*day, "a", "/b")
+	h.commit(9*day, nil)
+	h.commit(time.Hour, nil)
+	h.commit(time.Minute, nil)
+	h.commit(time.Second, nil)
+	h.Commits[4].Changed = []string{"/b"}
+	whole := h.kept(t, request)
+	h.Commits, h.Skimmed = slices.Delete(h.Commits, 4, 5), true
+	if skimmed := h.kept(t, request); whole[0] != before || skimmed[0] != before {
+		t.Errorf("all commits keep %v, and some of them %v", whole, skimmed)
+	}
+}

@@ -44,7 +44,8 @@ func (d *decider) keepScopes() {
 	for _, scope := range sortedKeys(wider) {
 		policy, commits := d.Rules.policyOf(scope), wider[scope]
 		d.keepScope(policy, own[scope])
-		if len(commits) == len(own[scope]) {
+		mayLackChanges := d.Skimmed && scope != generalScope
+		if len(commits) == len(own[scope]) && !mayLackChanges {
 			continue
 		}
 		d.keepScope(policy, commits)

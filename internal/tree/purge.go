@@ -21,30 +21,54 @@ type Purge struct {
 	Notes map[catalog.NoteID][]byte
 	// Record is the next value of AttributePurged.
 	Record []byte
+
+	// The last revision and the last forget that it has seen.
+	after int64
+	mark  catalog.ForgetMark
 }
 
-// occupant is a node that had a path.
-type occupant struct {
-	path                string
-	parent              int64
-	file, matches, live bool
+// Selection says what a purge takes.
+type Selection struct {
+	// Match gets paths without a slash in front. What is beneath a match matches too.
+	Match func(path string, directory bool) bool
+	// Path, if not empty, is the one path that matches, with a slash in front. Match is not used then.
+	Path string
+	// Spared are nodes that stay, with all directories that they were in.
+	Spared []int64
+	// All lets it take every node. It must be set with Path.
+	All bool
 }
 
-// FindPurge finds the nodes whose path ever matched. Paths have no slash in front, and what is
-// beneath a match matches too. It refuses to take nothing, everything unless mayTakeAll, and a node that
-// lives on under a path that does not match. The spared nodes stay, with all directories that they were in.
-func FindPurge(v *catalog.View, match func(path string, directory bool) bool, spared []int64, mayTakeAll bool) (*Purge, error) {
-	swaps := newSwaps()
-	all, err := occupants(v, match, swaps)
+// FindPurge finds the nodes whose path ever matched. It refuses to take nothing, everything unless the
+// selection allows that, and a node that lives on under a path that does not match.
+//
+// It walks all paths, unless the selection has a Path, or earlier is its result with no forget since. Then it
+// costs what it takes, and what was named since.
+func FindPurge(v *catalog.View, of *Selection, earlier *Purge) (*Purge, error) {
+	match := of.Match
+	if of.Path != "" {
+		match = func(path string, _ bool) bool { return path == of.Path[1:] }
+	}
+	s, err := newSearch(v, match)
 	if err != nil {
 		return nil, err
 	}
 	p := &Purge{Entities: make(map[int64]bool)}
-	children := make(map[int64][]int64)
-	sameFile := swaps.sameFiles()
-	if err := addRemade(v, sameFile); err != nil {
+	p.after, err = v.LastRevision()
+	if err == nil {
+		p.mark, err = v.ForgetMark()
+	}
+	if err != nil {
 		return nil, err
 	}
+	if earlier != nil && earlier.mark != p.mark { // a pull may have brought revisions back
+		earlier = nil
+	}
+	if err := s.run(of, earlier); err != nil {
+		return nil, err
+	}
+	all, sameFile := s.all, s.swaps.sameFiles(s.remade)
+	children := make(map[int64][]int64)
 	var waiting []int64
 	for entity, places := range all {
 		for _, o := range places {
@@ -54,7 +78,7 @@ func FindPurge(v *catalog.View, match func(path string, directory bool) bool, sp
 			}
 		}
 	}
-	stays := withDirectories(spared, all)
+	stays := withDirectories(of.Spared, all)
 	paths := make(map[string]bool) // whether each matches
 	for ; len(waiting) > 0; waiting = waiting[1:] {
 		entity := waiting[0]
@@ -82,7 +106,7 @@ func FindPurge(v *catalog.View, match func(path string, directory bool) bool, sp
 	switch {
 	case len(paths) == 0:
 		return nil, Refuse(Missing, "no revision has a path that matches")
-	case len(p.Entities) == len(all) && !mayTakeAll:
+	case len(p.Entities) == len(all) && !of.All && earlier == nil:
 		return nil, Refuse(Invalid, "everything that the database ever had matches; to be rid of all of it, remove its file")
 	}
 	p.Paths = slices.Sorted(maps.Keys(paths))
@@ -146,40 +170,4 @@ func (p *Purge) findNamesakes(all map[int64][]occupant) {
 		}
 	}
 	p.Namesakes = slices.Sorted(maps.Keys(found))
-}
-
-// occupants returns every path that each node had in a readable revision. It shows swaps each path's history.
-func occupants(v *catalog.View, match func(path string, directory bool) bool, swaps *swaps) (map[int64][]occupant, error) {
-	type directory struct {
-		history PathHistory
-		prefix  string
-		matches bool
-	}
-	all := make(map[int64][]occupant)
-	for waiting := []directory{{history: Top(catalog.Root)}}; len(waiting) > 0; {
-		d := waiting[len(waiting)-1]
-		waiting = waiting[:len(waiting)-1]
-		for next, more := "", true; more; more = next != "" {
-			page, after, err := d.history.Children(v, next)
-			if err != nil {
-				return nil, err
-			}
-			for _, history := range page {
-				swaps.note(history)
-				path := d.prefix + history[0].Name
-				asFile, asDirectory := d.matches || match(path, false), d.matches || match(path, true)
-				for _, one := range history {
-					o := occupant{path, one.Parent, one.File, one.File && asFile || !one.File && asDirectory, one.Until == catalog.Live}
-					if known := all[one.Entity]; len(known) == 0 || known[len(known)-1] != o {
-						all[one.Entity] = append(known, o)
-					}
-				}
-				if len(history.directories()) > 0 {
-					waiting = append(waiting, directory{history, path + "/", asDirectory})
-				}
-			}
-			next = after
-		}
-	}
-	return all, nil
 }

@@ -39,10 +39,7 @@ func ParsePurgeRecord(note catalog.AttributeRow, lastPurge int64) (r PurgeRecord
 
 // record returns the next value of AttributePurged. shared are the former paths that a node which stays has had too.
 func (p *Purge) record(v *catalog.View, matches, shared map[string]bool) ([]byte, error) {
-	after, err := v.LastRevision()
-	if err != nil {
-		return nil, err
-	}
+	after := p.after
 	next := PurgeRecord{Paths: make(map[string]int64)}
 	for _, at := range p.Paths {
 		_, withDirectory := matches[path.Dir(at)]

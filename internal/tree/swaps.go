@@ -14,7 +14,7 @@ const remadePrefix = "stardust/remade/"
 // value is the entity that the file had first.
 func RemadeNote(entity int64) string { return remadePrefix + strconv.FormatInt(entity, 10) }
 
-// addRemade adds to the result of sameFiles what those notes say, in all kept revisions.
+// addRemade links the entities that those notes speak of, in all kept revisions.
 func addRemade(v *catalog.View, same map[int64][]int64) error {
 	return v.AttributeRows(catalog.Root, remadePrefix, func(note *catalog.AttributeRow) bool {
 		made, errMade := strconv.ParseInt(strings.TrimPrefix(note.Name, remadePrefix), 10, 64)
@@ -31,7 +31,8 @@ func addRemade(v *catalog.View, same map[int64][]int64) error {
 // removed, and has the content of the new file.
 type swaps struct {
 	taken map[arrival]handover
-	first map[int64]int64 // the first revision of each node
+	first map[int64]int64   // the first revision of each node
+	met   map[int64][]int64 // those that a node has taken a path from, or left one to
 }
 
 // arrival is a node that gets a path in a revision.
@@ -46,7 +47,7 @@ type handover struct {
 }
 
 func newSwaps() *swaps {
-	return &swaps{taken: make(map[arrival]handover), first: make(map[int64]int64)}
+	return &swaps{taken: make(map[arrival]handover), first: make(map[int64]int64), met: make(map[int64][]int64)}
 }
 
 // note looks for the commits in which a path went from one node to another.
@@ -62,13 +63,13 @@ func (s *swaps) note(history PathHistory) {
 		last := history[i-1]
 		if last.Entity != next.Entity && last.Until == next.Revision {
 			s.taken[arrival{next.Entity, next.Revision}] = handover{last.Entity, last.Removed, last.Digest, next.Digest}
+			s.met[last.Entity], s.met[next.Entity] = append(s.met[last.Entity], next.Entity), append(s.met[next.Entity], last.Entity)
 		}
 	}
 }
 
-// sameFiles returns, for each entity, those that its file had just before and after it.
-func (s *swaps) sameFiles() map[int64][]int64 {
-	same := make(map[int64][]int64)
+// sameFiles adds to some links, for each entity, those that its file had just before and after it.
+func (s *swaps) sameFiles(same map[int64][]int64) map[int64][]int64 {
 	for made, h := range s.taken {
 		if h.removed || h.brought == (digest.Digest{}) || s.first[made.entity] != made.revision {
 			continue

@@ -388,13 +388,15 @@ class Database(Writable):
         """Removes the stored policy, if there is one."""
         self._write(self._writable(), c.db_remove_retention)
 
-    def erase(self, path: Path, *, missing_ok: bool = False, dry_run: bool = False) -> Erased:
+    def erase(self, path: Path, *, missing_ok: bool = False, dry_run: bool = False, compact: bool = True) -> Erased:
         """Removes a file or directory from every revision, and its bytes from the database's file.
 
         The path is literal. The result's "stays" says what is left, and why. With missing_ok, a path that no
         revision has raises nothing, and what an expiry or an earlier erase has left is still erased.
+        For many erases in a row, pass compact=False, and call compact() once after them.
         """
-        with tree_path(path) as name, document({"ifExists": missing_ok, "dryRun": dry_run}) as given:
+        options = {"ifExists": missing_ok, "dryRun": dry_run, "noCompact": not compact}
+        with tree_path(path) as name, document(options) as given:
             handle = self._live() if dry_run else self._after_turns(self._writable())
             return cast(Erased, self._long(handle, c.db_erase, name, given))
 

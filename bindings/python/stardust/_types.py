@@ -67,7 +67,7 @@ class Key(TypedDict):
 
 
 class _Stay(TypedDict):
-    reason: Literal["shared", "unnamed", "namesake", "in_use"]
+    reason: Literal["shared", "unnamed", "namesake", "in_use", "uncompacted"]
     message: str
 
 

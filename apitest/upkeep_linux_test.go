@@ -1,0 +1,134 @@
+package apitest
+
+import (
+	"fmt"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/testing/access"
+	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/need"
+)
+
+// work is what the process has done.
+type work struct{ read, allocations int64 }
+
+func workOf(t *testing.T, job func()) work {
+	t.Helper()
+	var before, after runtime.MemStats
+	read := bytesRead(t)
+	runtime.ReadMemStats(&before)
+	job()
+	runtime.ReadMemStats(&after)
+	return work{bytesRead(t) - read, int64(after.Mallocs - before.Mallocs)}
+}
+
+// upkeepAmong returns the work of small jobs in a database with so many files, each of a commit of its own.
+func upkeepAmong(t *testing.T, files int) map[string]work {
+	t.Helper()
+	var minutes atomic.Int64
+	options := &stardust.Options{Shared: true, Now: func() time.Time { return time.Unix(1_900_000_000+60*minutes.Load(), 0) }}
+	path := filepath.Join(need.FastDir(t), "db")
+	holder, tree, err := stardust.OpenTree(path, options)
+	kit.Must(t, err)
+	defer holder.Close()
+	guest, err := stardust.Open(path, options)
+	kit.Must(t, err)
+	defer guest.Close()
+	put := func(name string, n int) {
+		_, err := tree.WithContext(stardust.WithAuthor(t.Context(), fmt.Sprint("a", n))).WriteFile(name, fmt.Append(nil, name, n), &stardust.PutOptions{Parents: true})
+		if err != nil {
+			t.Error(err)
+		}
+	}
+	kit.Must(t, holder.SetRetention(t.Context(), &stardust.ForgetOptions{KeepWithin: time.Hour}))
+	for i := range 40 {
+		minutes.Store(int64(i))
+		put("/old", i)
+	}
+	var callers sync.WaitGroup
+	for caller := range 200 {
+		callers.Go(func() {
+			for i := caller; i < files; i += 200 {
+				put(fmt.Sprint("/files/", i), i)
+			}
+		})
+	}
+	callers.Wait()
+	costs := make(map[string]work)
+	for i, caller := range []*stardust.DB{holder, holder, guest} { // the first pass checks all tables
+		who := []string{"", "the holder's", "a guest's"}[i]
+		minutes.Store(int64(70 + 10*i))
+		costs[who+" pass"] = workOf(t, func() { kit.Must(t, caller.Expire(t.Context(), nil)) })
+		costs[who+" erase"] = workOf(t, func() {
+			report, err := caller.Erase(t.Context(), fmt.Sprint("/files/", i), &stardust.EraseOptions{NoCompact: true})
+			if err != nil || report.Bytes == 0 || len(report.Stays) != 1 || report.Stays[0].Reason != stardust.StayUncompacted {
+				t.Fatalf("%s erase: %+v, %v", who, report, err)
+			}
+		})
+	}
+	oldest, err := holder.KeptFrom(1)
+	kit.Must(t, err)
+	if oldest.Revision() < 30 || oldest.Revision() > 35 {
+		t.Errorf("the oldest revision is %d", oldest.Revision())
+	}
+	delete(costs, " pass")
+	delete(costs, " erase")
+	return costs
+}
+
+func TestSmallUpkeepCostsWhatItRemoves(t *testing.T) {
+	need.NoRace(t)
+	few, many := upkeepAmong(t, 600), upkeepAmong(t, 6000)
+	for job, cost := range many {
+		t.Log(job, few[job], cost)
+		if cost.read > 3*few[job].read || cost.allocations > 2*few[job].allocations {
+			t.Errorf("%s takes %+v, and %+v among a tenth of the files", job, cost, few[job])
+		}
+	}
+}
+
+func TestManyErasesShareOneRewrite(t *testing.T) {
+	const erases = 8
+	var written atomic.Int64
+	options := withObjects()
+	access.SetHook(options, func(op container.Op, do func() error) error {
+		if op.Kind == container.OpWrite && !op.WAL {
+			written.Add(1)
+		}
+		return do()
+	})
+	db := openAt(t, filepath.Join(need.FastDir(t), "db"), options)
+	importTiny(t, db, "d", 5000)
+	together := func(callers int) int64 {
+		for i := range callers {
+			_, err := db.Tree().WriteFile(fmt.Sprint(i), fmt.Append(nil, "secret", i), nil)
+			kit.Must(t, err)
+			_, err = db.Erase(t.Context(), fmt.Sprint(i), &stardust.EraseOptions{NoCompact: true})
+			kit.Must(t, err)
+		}
+		written.Store(0)
+		var all sync.WaitGroup
+		for range callers {
+			all.Go(func() {
+				report, err := db.Compact(t.Context(), nil)
+				if err != nil || report.Unerased {
+					t.Errorf("%+v, %v", report, err)
+				}
+			})
+		}
+		all.Wait()
+		return written.Load()
+	}
+	together(1)
+	one, many := together(1), together(erases)
+	if many > 2*one {
+		t.Errorf("%d erases write %d times, and one %d", erases, many, one)
+	}
+}
