@@ -75,6 +75,8 @@ type ForgetReport struct {
 	// Overridden has the reasons, such as a reader or a share link, that would have kept
 	// [ForgetOptions.Revision].
 	Overridden []string
+	// LostPuts has the paths of deleted files that go, and that a run had put only once. One put is no [Series].
+	LostPuts []string
 
 	Versions     int64 // file and directory versions removed
 	Payloads     int64 // that go
@@ -179,6 +181,7 @@ func newForgetReport(from *engine.ForgetReport) *ForgetReport {
 		Versions: gone.Versions, Payloads: gone.Payloads, PayloadBytes: gone.PayloadBytes,
 		Chunks: gone.Chunks, ChunkBytes: gone.ChunkBytes, ContentBytes: gone.ContentBytes,
 		LeftChunks: from.LeftChunks, LeftBytes: from.LeftBytes, Series: newSeries(from.Series), Overridden: from.Overridden,
+		LostPuts: from.LostPuts,
 	}
 	for i, path := range from.Deleted {
 		r.Series[i].Deleted = path

@@ -24,6 +24,7 @@ func (f *forget) notice(e *env, report *stardust.PurgeReport) {
 		e.Warn("warning: --revision overrides a reason to keep it: %s", reason)
 	}
 	f.noticeSeries(e, report.Series)
+	f.warnOfLostPuts(e, report.LostPuts)
 	for _, path := range report.Policies {
 		e.Warn("warning: the policy of %s %s with its path; forget --in PATH --save stores one again", ui.Quote(path), f.tense("went", "would go"))
 	}
@@ -148,9 +149,11 @@ func (f *forget) printJSON(e *env, report *stardust.PurgeReport) error {
 		Remnants     []stardust.Remnant `json:"remnants,omitempty"`
 		Namesakes    []string           `json:"namesakes,omitempty"`
 		Policies     []string           `json:"policies,omitempty"`
+		LostPuts     []string           `json:"lostPuts,omitempty"`
 	}{
 		f.DryRun, report.Kept, report.Forgotten, report.Versions, report.Payloads, report.PayloadBytes,
 		report.Chunks, report.ChunkBytes, report.LeftBytes, nil, report.Paths, report.Series, report.Remnants, report.Namesakes, report.Policies,
+		report.LostPuts,
 	}
 	for _, r := range report.Revisions {
 		out.Revisions = append(out.Revisions, forgetFate{r.ID, r.Time, r.Reasons})

@@ -139,6 +139,19 @@ func (f *forget) noticeDeleted(e *env, s *stardust.Series) {
 		ui.Quote(s.Deleted), run, ui.Quote(s.ID), why, f.command("--path", patternOf(s.Deleted)))
 }
 
+// warnOfLostPuts tells of deleted files that their owner may believe a series to keep.
+func (f *forget) warnOfLostPuts(e *env, paths []string) {
+	if len(paths) == 0 {
+		return
+	}
+	what := ui.Quote(paths[0])
+	if len(paths) > 1 {
+		what += " and " + ui.Plural(int64(len(paths)-1), "other file", "other files")
+	}
+	e.Warn("warning: %s, deleted after a single put, %s for good; one put is no series, so give it --series NAME to keep it",
+		what, f.tense("went", "would go"))
+}
+
 // isOwn reports whether a path is a series' destination, or beneath it.
 func isOwn(s *stardust.Series, path string) bool {
 	return strings.HasPrefix(path+"/", strings.TrimSuffix(s.Destination, "/")+"/")

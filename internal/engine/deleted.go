@@ -43,6 +43,32 @@ func (c *Choice) findDeleted(v *catalog.View, purged map[int64]bool) ([]string, 
 	return deleted, err
 }
 
+// findLostPuts returns the sorted paths of the files that were put only once, and of which the last version goes
+// because they were deleted. It only informs the owner.
+func (c *Choice) findLostPuts(v *catalog.View, purged map[int64]bool) (lost []string, _ error) {
+	if len(c.LonePuts) == 0 || c.keepsAll() {
+		return nil, nil
+	}
+	paths, kept := tree.NewPastPaths(v), c.kept()
+	err := v.RemovedFiles(0, func(file *catalog.Version) (bool, error) {
+		next, _ := slices.BinarySearch(kept, file.Revision)
+		if !file.Removed || purged[file.Entity] || next == len(kept) || kept[next] < file.Until {
+			return true, nil
+		}
+		last, err := v.KeptBefore(file.Until)
+		if err != nil {
+			return false, err
+		}
+		path, err := paths.Join(file.Parent, file.Name, last)
+		if err == nil && c.LonePuts.Has(path) {
+			lost = append(lost, path)
+		}
+		return true, err
+	})
+	slices.Sort(lost)
+	return slices.Compact(lost), err
+}
+
 // keptForOthers returns the states that stay, ascending, without the runs of the series that are Alone.
 func (c *Choice) keptForOthers() (revisions []int64) {
 	alone := make(map[int64]bool)

@@ -58,8 +58,8 @@ type ForgetReport struct {
 	// Purge is nil unless paths were purged. Remnants is what then stays of their content.
 	Purge    *tree.Purge
 	Remnants []Remnant
-	// Deleted has what findDeleted returns for the Series. Expire leaves it nil.
-	Deleted []string
+	// Deleted has what findDeleted returns for the Series, and LostPuts what findLostPuts does. Expire leaves them nil.
+	Deleted, LostPuts []string
 	// LeftChunks and LeftBytes count the chunks still stored. Expire leaves them zero.
 	LeftChunks, LeftBytes int64
 }
@@ -293,6 +293,9 @@ func (f *forgetting) decide(v *catalog.View) (err error) {
 		return nil
 	}
 	r.Deleted, err = r.findDeleted(v, f.also.Entities)
+	if err == nil {
+		r.LostPuts, err = r.findLostPuts(v, f.also.Entities)
+	}
 	return err
 }
 

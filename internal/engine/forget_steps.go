@@ -152,6 +152,7 @@ func (r *ForgetReport) include(earlier *ForgetReport) {
 		return
 	}
 	r.Freed = earlier.plus(r.Freed)
+	r.LostPuts = slices.Compact(slices.Sorted(slices.Values(slices.Concat(earlier.LostPuts, r.LostPuts))))
 	var commits []retain.Commit
 	var reasons [][]string
 	now := 0

@@ -93,6 +93,8 @@ type Decision struct {
 	Ended map[string][]Key
 	// PutBefore has the jobs of which a single put is a series, since there was another.
 	PutBefore []Key
+	// LonePuts has the paths that were put to only once, as far as the history tells.
+	LonePuts LonePuts
 }
 
 // RefusedError says that a revision of Request.Drop cannot go.
@@ -141,6 +143,7 @@ func Decide(history History, request Request) (Decision, error) {
 	d.keepUnchanged()
 	d.decision.Series = d.describe(series)
 	d.decision.PutBefore = d.nextPutBefore(jobs, series)
+	d.decision.LonePuts = d.findLonePuts(jobs, series)
 	return d.decision, nil
 }
 

@@ -2,6 +2,7 @@ package retain
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
@@ -64,4 +65,25 @@ func (d *decider) nextPutBefore(jobs, series runsByJob) []Key {
 		dormant = append(dormant, j.key())
 	}
 	return append(dormant[max(0, len(dormant)-maxDormant):], staying...)
+}
+
+// LonePuts is a set of paths that no series protects, although a run has put to them.
+type LonePuts map[Key]bool
+
+// Has reports whether a path, with a slash in front, is among them.
+func (l LonePuts) Has(path string) bool { return l[job{kind: putsOfAll, path: path}.key()] }
+
+func (d *decider) findLonePuts(jobs, series runsByJob) LonePuts {
+	lone := maps.Clone(d.putBefore)
+	for j := range jobs {
+		if series[j] == nil {
+			lone[j.key()] = true
+		} else {
+			delete(lone, j.key())
+		}
+	}
+	for j := range d.ending {
+		delete(lone, j.key())
+	}
+	return lone
 }
