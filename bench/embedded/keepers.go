@@ -17,7 +17,7 @@ type keeper interface {
 	store
 	// age puts versions, each as a revision, during one day of the store's clock.
 	age(versions []*object)
-	// expire removes the versions of the first part of that day.
+	// expire removes the versions of the next part of that day.
 	expire(part time.Duration)
 	// forget removes all past versions.
 	forget()
@@ -27,6 +27,11 @@ type keeper interface {
 	versions(path string) int
 	// list reads the entries of a directory, and returns their number.
 	list(dir string) int
+	// erase removes a file with its past versions, and with compact also their bytes.
+	erase(path string, compact bool)
+	removeAll(dir string)
+	// guest returns the store as another process would open it.
+	guest(dir string) (k keeper, leave func())
 	backup(to string)
 	compact()
 }
@@ -41,18 +46,27 @@ func openKeeper(name, dir string, from time.Time) keeper {
 			BEGIN INSERT INTO past(name, content) VALUES(old.name, old.content); END`)
 		return s
 	}
-	k := new(ourKeeper)
+	k := &ourKeeper{ahead: new(atomic.Int64)}
 	k.ahead.Store(int64(time.Until(from)))
+	return k.open(dir, false)
+}
+
+func (k *ourKeeper) open(dir string, shared bool) *ourKeeper {
 	now := func() time.Time { return time.Now().Add(time.Duration(k.ahead.Load())) }
-	db, tree, err := stardust.OpenTree(filepath.Join(dir, "db"), &stardust.Options{Now: now})
+	db, tree, err := stardust.OpenTree(filepath.Join(dir, "db"), &stardust.Options{Now: now, Shared: shared})
 	check(err)
 	k.ours = ours{db, tree}
 	return k
 }
 
+func (k *ourKeeper) guest(dir string) (keeper, func()) {
+	g := (&ourKeeper{ahead: k.ahead}).open(dir, true)
+	return g, func() { check(g.Close()) }
+}
+
 type ourKeeper struct {
 	ours
-	ahead atomic.Int64 // of its clock, in nanoseconds
+	ahead *atomic.Int64 // of its clock, in nanoseconds
 }
 
 func (k *ourKeeper) age(versions []*object) {
@@ -89,14 +103,36 @@ func (k *ourKeeper) list(dir string) (n int) {
 	return n
 }
 
+func (k *ourKeeper) erase(path string, compact bool) {
+	must(k.Erase(context.Background(), path, &stardust.EraseOptions{NoCompact: !compact}))
+}
+
+func (k *ourKeeper) removeAll(dir string) { check(k.tree.RemoveAll(must(k.tree.Resolve(dir)).Entity)) }
+
 func (k *ourKeeper) backup(to string) { check(k.Backup(context.Background(), to, nil)) }
 func (k *ourKeeper) compact()         { must(k.Compact(context.Background(), nil)) }
 
 func (s sqlite) age(versions []*object) { s.put(versions...) }
 
 func (s sqlite) expire(part time.Duration) {
-	s.writer.exec(`DELETE FROM past WHERE id <= ?`, int64(dayVersions*part.Hours()/day.Hours()))
+	s.writer.exec(`DELETE FROM past WHERE id < (SELECT min(id) FROM past) + ?`, int64(dayVersions*part.Hours()/day.Hours()))
 }
+
+func (s sqlite) erase(path string, compact bool) {
+	s.writer.exec(`DELETE FROM file WHERE name = ?`, path)
+	s.writer.exec(`DELETE FROM past WHERE name = ?`, path)
+	if compact {
+		s.compact()
+	}
+}
+
+func (s sqlite) removeAll(dir string) {
+	s.writer.exec(`INSERT INTO past(name, content) SELECT name, content FROM file WHERE name > ? AND name < ?`, dir+"/", dir+"0")
+	s.writer.exec(`DELETE FROM file WHERE name > ? AND name < ?`, dir+"/", dir+"0")
+}
+
+// guest returns the same connection, since SQLite has no holder.
+func (s sqlite) guest(string) (keeper, func()) { return s, func() {} }
 
 func (s sqlite) forget() { s.writer.exec(`DELETE FROM past`) }
 

@@ -28,8 +28,14 @@ type scene struct {
 func scenes() []scene {
 	return []scene{
 		{"no upkeep", false, func(s *stage) { s.warm().beside(func() { pause(time.Second) }) }},
-		{"a pass expires ten minutes of a day's 50,000 versions", true, expires(10 * time.Minute)},
-		{"a pass expires all 50,000", true, expires(day + time.Minute)},
+		{"the first pass expires ten minutes of a day's 50,000 versions", true, expires(10 * time.Minute)},
+		{"the first pass expires all 50,000", true, expires(day + time.Minute)},
+		{"a later pass expires one minute", true, small(false, expiresAMinute)},
+		{"the same pass in a guest", true, small(true, expiresAMinute)},
+		{"a later pass expires one removal of 10,000 files", false, expiresARemoval},
+		{"`Erase` of one file, with `NoCompact`", true, small(false, erasesOne(false))},
+		{"the same erase in a guest", true, small(true, erasesOne(false))},
+		{"`Erase` of one file, with its compaction", true, small(false, erasesOne(true))},
 		{"`Forget` of 1,000 versions", false, forgets},
 		{"`Maintain` beside 16 busy callers", false, maintains},
 		{"the first large write after open", false, func(s *stage) {
@@ -114,6 +120,43 @@ func expires(part time.Duration) func(*stage) {
 			panic(fmt.Sprintf("%s kept %d versions of a file, and not about %d", s.name, left, want))
 		}
 	}
+}
+
+// small plays a job three times, in the holder or in a guest. The first pays for the check of all tables. The
+// second gives the CPU time, and the third the longest put.
+func small(inGuest bool, job func(k keeper, round int)) func(*stage) {
+	return func(s *stage) {
+		k := s.warm().keeper
+		if inGuest {
+			var leave func()
+			k, leave = k.guest(s.dir)
+			defer leave()
+		}
+		job(k, 0)
+		before := cpuTime()
+		job(k, 1)
+		s.figures[takesCPU] = milliseconds(cpuTime() - before)
+		s.beside(func() { job(k, 2) })
+	}
+}
+
+func expiresAMinute(k keeper, _ int) { k.expire(time.Minute) }
+
+func erasesOne(compact bool) func(keeper, int) {
+	return func(k keeper, round int) { k.erase(fmt.Sprintf("/series40000/000/file%06d", round), compact) }
+}
+
+func expiresARemoval(s *stage) {
+	s.put(overwrites(11, 10_000, "/removed", 10_000)...)
+	s.warm().expire(day + time.Minute)
+	s.removeAll("/removed")
+	s.beside(func() { s.expire(day + time.Minute) })
+}
+
+func cpuTime() time.Duration {
+	var used syscall.Rusage
+	check(syscall.Getrusage(syscall.RUSAGE_SELF, &used))
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }
 
 func forgets(s *stage) {

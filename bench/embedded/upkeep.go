@@ -17,6 +17,7 @@ import (
 // The figures of a scene.
 const (
 	takes      = "takes"
+	takesCPU   = "CPU"
 	longestPut = "longest put"
 	fileLength = "the file's length"
 	diskUse    = "its use of the disk"
@@ -56,6 +57,9 @@ func (u *upkeep) run(only string) {
 		}
 		if s.name != "no upkeep" {
 			fmt.Fprintf(&costs, "| %s | %s |\n", s.name, r.both(takes))
+		}
+		if r.both(takesCPU) != "- | -" {
+			fmt.Fprintf(&costs, "| its CPU time | %s |\n", r.both(takesCPU))
 		}
 		for _, what := range []string{fileLength, diskUse, logSize} {
 			for _, row := range []string{what + " at the start", what + " at the end"} {
