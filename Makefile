@@ -182,13 +182,14 @@ bench-backup:
 	tools/install-bench-peers.sh
 	$(GO) run ./bench -only backup -files 100000 -rounds $(ROUNDS) -page docs/benchmarks.md
 
-# The library beside SQLite, a directory, bbolt and Pebble. Then Python beside sqlite3, and Node beside a plain file.
+# The library beside SQLite, a directory, bbolt and Pebble. Then Python beside sqlite3, and Node beside better-sqlite3.
 bench-embedded: export STARDUST_LIBRARY = $(abspath $(BUILD)/$(SONAME))
 bench-embedded: shared
 	$(GO) run -C bench/embedded . -rounds $(ROUNDS)
 	PYTHONPATH=bindings/python python3 bench/embedded/calls.py
 	test -d bindings/node/node_modules || npm ci --prefix bindings/node
-	node bench/embedded/read.js
+	test -d bench/embedded/node_modules || npm install --no-save --prefix bench/embedded better-sqlite3@12.11.1
+	node bench/embedded/calls.js
 
 include tools/install.mk
 

@@ -4,6 +4,7 @@
 /** @import { KoffiFunction } from "koffi" */
 /** @import * as api from "../stardust" */
 
+const { setImmediate } = require("node:timers/promises");
 const { promisify } = require("node:util");
 const { StardustError } = require("./errors");
 const { Lane } = require("./lane");
@@ -92,21 +93,28 @@ async function withRequestAsync(request, use) {
   }
 }
 
-// A loop that awaits only answers from memory would starve the event loop. So one of this many goes to the pool.
-const AT_ONCE_IN_A_ROW = 256;
-let triedAtOnce = 0;
-
 /**
  * Makes a call that waits for nothing, and reports whether it has succeeded. If not, make it again on the pool.
  * @param {KoffiFunction} call
  * @param {unknown[]} values
  */
 function atOnce(call, ...values) {
-  triedAtOnce = (triedAtOnce + 1) % AT_ONCE_IN_A_ROW;
-  if (triedAtOnce === 0) return false;
   const result = call(...values);
   if (result !== 0) c.result_release(result);
   return result === 0;
+}
+
+const ANSWERS_IN_A_ROW = 256;
+let answers = 0;
+
+/**
+ * Returns an answer from memory, now and then a turn of the event loop later. A loop that awaits only such would starve it.
+ * @template T
+ * @param {T} answer
+ */
+function fairly(answer) {
+  answers = (answers + 1) % ANSWERS_IN_A_ROW;
+  return answers === 0 ? setImmediate(answer) : answer;
 }
 
 const pool = new Lane(); // koffi refuses more than a fixed number of calls at once
@@ -146,4 +154,4 @@ async function outputAsync(call, ...values) {
   return Number(out[0]);
 }
 
-module.exports = { atOnce, done, doneAsync, onPool, output, outputAsync, valueOf, withRequest, withRequestAsync };
+module.exports = { atOnce, done, doneAsync, fairly, onPool, output, outputAsync, valueOf, withRequest, withRequestAsync };

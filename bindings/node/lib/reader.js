@@ -5,7 +5,7 @@
 
 const { posix } = require("node:path");
 const { optionsOf, pageOf, text } = require("./arguments");
-const { atOnce, doneAsync, outputAsync } = require("./calls");
+const { atOnce, doneAsync, fairly, outputAsync } = require("./calls");
 const { NODE_SIZE, entriesOf, statsOf } = require("./entries");
 const { StardustError, aboutPath } = require("./errors");
 const { Owner } = require("./handles");
@@ -144,7 +144,7 @@ class Reader extends Owner {
   async readVersion(path) {
     const { bytes, version } = quickRoom;
     const isKnown = this.#quick && this.handle && atOnce(c.db_read_file, this.#quick, text(path, "path"), bytes, bytes.length, version);
-    if (isKnown && quickRoom.size() <= bytes.length) return quickRoom.file(true);
+    if (isKnown && quickRoom.size() <= bytes.length) return fairly(quickRoom.file(true));
     return this.atPath(path, async (handle) => {
       const lent = takeRoom();
       try {
@@ -168,7 +168,7 @@ class Reader extends Owner {
   /** @type {api.Reader["stat"]} */
   async stat(path) {
     const isKnown = this.#quick && this.handle && atOnce(c.stat, this.#quick, text(path, "path"), 0, quickRoom.bytes);
-    if (isKnown) return statsOf(quickRoom.bytes, path);
+    if (isKnown) return fairly(statsOf(quickRoom.bytes, path));
     const node = Buffer.allocUnsafe(NODE_SIZE);
     await this.atPath(path, (handle) => doneAsync(c.stat, handle, path, 0, node));
     return statsOf(node, path);

@@ -7,7 +7,7 @@
 /** @import { Writer } from "./writer" */
 
 const { bytesOf, conditionsOf, expectedOf, integer, isPieces, isStream, mkdirFlags, optionsOf, patchText, renameFlags, rmFlags, text, writeFlags, wrongValue } = require("./arguments");
-const { atOnce, doneAsync, onPool, outputAsync, withRequestAsync } = require("./calls");
+const { atOnce, doneAsync, fairly, onPool, outputAsync, withRequestAsync } = require("./calls");
 const { StardustError, aboutPath, closed } = require("./errors");
 const { Flag, c } = require("./library");
 const { Order } = require("./order");
@@ -158,7 +158,7 @@ class Transaction extends Reader {
       if (isPieces(data)) return this.#order.upload(path, data, (pieces) => this.#add(path, () => this.#upload(path, pieces, terms, all)));
       const bytes = bytesOf(data, all.encoding);
       const isHeld = this.#order.unfinished === 0 && this.#hold(path, bytes, terms);
-      return isHeld ? Promise.resolve() : this.#inTurn(path, () => this.#store(path, bytes, terms, all));
+      return isHeld ? Promise.resolve(fairly(undefined)) : this.#inTurn(path, () => this.#store(path, bytes, terms, all));
     } catch (error) {
       if (isStream(data)) data.on("error", () => {}); // one that nobody hears ends the process
       return this.#inTurn(path, () => Promise.reject(error));
@@ -185,7 +185,7 @@ class Transaction extends Reader {
     options.signal?.throwIfAborted();
     if (bytes.length > PIECE) return this.#upload(path, [bytes], terms, options);
     const isHeld = this.#hold(path, bytes, terms);
-    return isHeld || this.#writer.callOnPool(c.batch_write_file_if_entity, this.live(), path, bytes, bytes.length, ...terms);
+    return isHeld ? fairly(undefined) : this.#writer.callOnPool(c.batch_write_file_if_entity, this.live(), path, bytes, bytes.length, ...terms);
   }
 
   /**
