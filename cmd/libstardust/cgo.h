@@ -40,6 +40,13 @@ static inline void stardust_run_log(stardust_log_fn fn, uintptr_t context, stard
 	fn((void *)context, level, message);
 }
 
+/* Room for the release's version, which only Go knows. */
+enum { STARDUST_VERSION_ROOM = 64 };
+static inline char *stardust_version_room(void) {
+	static char room[STARDUST_VERSION_ROOM];
+	return room;
+}
+
 /* Strings that are there for good. */
 static inline const char *stardust_text_status(stardust_status status) {
 	switch (status) {

@@ -8,7 +8,11 @@ package main
 // #include "cgo.h"
 import "C"
 
-import "github.com/stardustdb/stardust/internal/release"
+import (
+	"unsafe"
+
+	"github.com/stardustdb/stardust/internal/release"
+)
 
 // main is never called: the package is built as a library.
 func main() {}
@@ -20,8 +24,12 @@ var table = newHandles()
 //export stardust_abi_version
 func stardust_abi_version() C.uint32_t { return C.STARDUST_ABI_VERSION }
 
-// versionText is never freed, since callers keep it.
-var versionText = C.CString(release.Version)
+// versionText lies in static memory, so that a caller's leak checker finds nothing of ours.
+var versionText = func() *C.char {
+	text := (*[C.STARDUST_VERSION_ROOM]C.char)(unsafe.Pointer(C.stardust_version_room()))
+	copy(charsOf(text[:len(text)-1]), release.Version)
+	return &text[0]
+}()
 
 //export stardust_library_version
 func stardust_library_version() *C.stardust_const_char { return versionText }
