@@ -215,7 +215,7 @@ export type WriteStreamOptions = ReadOptions & ExpectingNode & { flags?: WriteFl
 export type ReaddirOptions = { withFileTypes?: boolean; recursive?: boolean; encoding?: BufferEncoding | "buffer" | null };
 
 /** What the streams of fs have too. The close of a stream that writes is its end. */
-export type FileStream = { path: string; close(callback?: (error?: Error | null) => void): void };
+export type FileStream = { close(callback?: (error?: Error | null) => void): void };
 export type ReadStream = Readable & FileStream & { bytesRead: number };
 export type WriteStream = Writable & FileStream & { bytesWritten: number };
 

@@ -1,4 +1,4 @@
-// Files as Node's streams.
+// Files as Node's streams. They have no member path, which packages would take for that of a local file.
 "use strict";
 
 /** @import * as api from "../stardust" */
@@ -84,7 +84,7 @@ function readStream(path, open, { start = 0, end = Infinity, highWaterMark = HIG
       }, (error) => this.destroy(aboutPath(error, path)));
     },
   });
-  const stream = Object.assign(readable, { path, bytesRead: 0, close: closing(readable, () => readable.destroy()) });
+  const stream = Object.assign(readable, { bytesRead: 0, close: closing(readable, () => readable.destroy()) });
   return stream;
 }
 
@@ -124,7 +124,7 @@ function writeStream(database, path, writer, open, { highWaterMark = HIGH_WATER_
       });
     },
   });
-  const stream = Object.assign(writable, { path, bytesWritten: 0, close: closing(writable, () => writable.end()) });
+  const stream = Object.assign(writable, { bytesWritten: 0, close: closing(writable, () => writable.end()) });
   watch(stream, path, database, freeing(file, writer));
   return { stream, fate: () => fate };
 }
