@@ -42,8 +42,8 @@ const local = {
 const large = () => Readable.from(Array(5).fill(Buffer.alloc(32 << 10, "61")), { objectMode: false });
 const CONTENTS = [() => "6869", () => "", () => new Uint16Array([1, 2, 3]).subarray(1), () => ["68", "69"], () => Readable.from(["68", "69"]), large];
 
-/** Yields steps: what was picked, and a call on some files beneath a top directory. */
-function* generate(seed, appends) {
+/** Yields steps: what was picked, and a call on some files beneath a top directory. Those for a local one may append. */
+function* generate(seed, isLocal) {
   let state = seed * 7919;
   function pick(...all) {
     state = (state * 48271 + 11) % 2147483647;
@@ -53,10 +53,10 @@ function* generate(seed, appends) {
   for (let step = 0; step < STEPS; step++) {
     const picked = {
       a: path(), b: path(), directory: pick("", "/d", "/d/", "/d/s", "/a"), content: pick(...CONTENTS), encoding: pick("utf8", "hex", "utf16le", undefined),
-      flag: pick("w", undefined, "wx", ...appends ? ["a", "ax"] : []), recursive: pick(true, false), force: pick(true, false), start: pick(0, 1, 9), end: pick(2, 99, undefined),
+      flag: pick("w", undefined, "wx", ...isLocal ? ["a", "ax"] : []), recursive: pick(true, false), force: pick(true, false), start: pick(0, 1, 9), end: pick(2, 99, undefined),
     };
     const { a, b, directory, content, encoding, flag, recursive, force, start, end } = picked;
-    const isNested = a.startsWith(`${b}/`) || b.startsWith(`${a}/`); // a rename then has several reasons to fail
+    const isAmbiguous = isLocal && (a.startsWith(`${b}/`) || b.startsWith(`${a}/`)); // a nested rename has several reasons to fail
     const write = (files, top) => files.writeFile(top + a, content(), { flag, encoding });
     const appending = [
       (files, top) => files.appendFile(top + a, "2b", { flag, encoding }),
@@ -70,14 +70,14 @@ function* generate(seed, appends) {
       },
     ];
     const call = pick(
-      write, write, write, write, ...appends ? appending : [],
+      write, write, write, write, ...isLocal ? appending : [],
       (files, top) => files.readFile(top + a, { encoding }),
       async (files, top) => {
         const stream = files.createReadStream(top + a, { start, end, encoding });
         return [await text(stream), stream.bytesRead];
       },
       (files, top) => files.mkdir(top + a, { recursive }),
-      (files, top) => files.rename(top + a, top + b).catch(({ code }) => Promise.reject(refusal(isNested ? "any of its reasons" : code))),
+      (files, top) => files.rename(top + a, top + b).catch(({ code }) => Promise.reject(refusal(isAmbiguous ? "any of its reasons" : code))),
       (files, top) => files.rm(top + a, { recursive, force }),
       (files, top) => (force ? files.unlink(top + a) : files.rmdir(top + a)),
       async (files, top) => {
