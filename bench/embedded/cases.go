@@ -31,14 +31,15 @@ type benchmark struct {
 
 func datasets() []dataset {
 	const s = "SQLite"
+	first := benchmark{"read, the first time", firstRead, 0, s}
 	return []dataset{
 		{"1 KB", 10_000, 1000, false, []benchmark{
-			{"read, the first time", firstRead, 2, s},
+			{"read, the first time", firstRead, 1.3, s},
 			{"read again", read, 0.6, s},
 			{"read by digest, the first time", digestRead, 2, s},
 			{"read again beside a writer", besideWriter((*subject).readAgain), 1, s},
 			{"read again in another process", readElsewhere, 0, s},
-			{"read again in another process, beside a writer", besideWriter(readElsewhere), 2, s},
+			{"read again in another process, beside a writer", besideWriter(readElsewhere), 0.6, s},
 			{"stat", stat, 0.3, s},
 			{"put", put(400, 1, 1), 3, s},
 			{"overwrite", overwrite, 0, s},
@@ -50,15 +51,15 @@ func datasets() []dataset {
 			{"count up in 16 processes, exclusively", inWorkers(16, jobExclusive), 0, s},
 			{"count up in 16 processes, retrying", inWorkers(16, jobRetrying), 0, s},
 		}},
-		{"1 KB of text", 10_000, 1000, true, []benchmark{{"read again", read, 0.6, s}, {"put", put(200, 1, 1), 0, s}}},
-		{"1 KB among 100,000", 100_000, 1000, false, []benchmark{{"read again", read, 0, s}, {"put", put(200, 1, 1), 0, s}}},
-		{"10 KB among 600 MB, beyond the caches", 60_000, 10_000, false, []benchmark{{"read again", readAtRandom, 0, s}}},
+		{"1 KB of text", 10_000, 1000, true, []benchmark{first, {"read again", read, 0.6, s}, {"put", put(200, 1, 1), 0, s}}},
+		{"1 KB among 100,000", 100_000, 1000, false, []benchmark{first, {"read again", read, 0, s}, {"put", put(200, 1, 1), 0, s}}},
+		{"10 KB among 600 MB, beyond the caches", 60_000, 10_000, false, []benchmark{first, {"read again", readAtRandom, 0, s}}},
 		{"100 KB", 500, 100_000, false, []benchmark{
-			{"read, the first time", firstRead, 1.2, "limit"},
+			{"read, the first time", firstRead, 1.25, "limit"},
 			{"read again", read, 0.8, s},
 			{"put", put(100, 1, 1), 0, s},
 		}},
-		{"64 MiB", 2, 64 << 20, false, []benchmark{{"read again", read, 0, s}, {"put", put(1, 1, 1), 0, s}}},
+		{"64 MiB", 2, 64 << 20, false, []benchmark{first, {"read again", read, 0, s}, {"put", put(1, 1, 1), 0, s}}},
 	}
 }
 

@@ -48,19 +48,19 @@ func openKeeper(name, dir string, from time.Time) keeper {
 	}
 	k := &ourKeeper{ahead: new(atomic.Int64)}
 	k.ahead.Store(int64(time.Until(from)))
-	return k.open(dir, false)
+	return k.open(dir)
 }
 
-func (k *ourKeeper) open(dir string, shared bool) *ourKeeper {
+func (k *ourKeeper) open(dir string) *ourKeeper {
 	now := func() time.Time { return time.Now().Add(time.Duration(k.ahead.Load())) }
-	db, tree, err := stardust.OpenTree(filepath.Join(dir, "db"), &stardust.Options{Now: now, Shared: shared})
+	db, tree, err := stardust.OpenTree(filepath.Join(dir, "db"), &stardust.Options{Now: now, Shared: true})
 	check(err)
 	k.ours = ours{db, tree}
 	return k
 }
 
 func (k *ourKeeper) guest(dir string) (keeper, func()) {
-	g := (&ourKeeper{ahead: k.ahead}).open(dir, true)
+	g := (&ourKeeper{ahead: k.ahead}).open(dir)
 	return g, func() { check(g.Close()) }
 }
 

@@ -18,6 +18,12 @@ import (
 	"time"
 )
 
+// readmeRows and readmeStores select the README's table. The limit is the peer of one of its goals.
+const (
+	readmeRows   = `^(1 KB|10 KB.*|100 KB|64 MiB): (read, the first time|read again|.*process, beside a writer|overwrite|put|put, 16 callers|.*together)$`
+	readmeStores = `Stardust|SQLite|limit`
+)
+
 func main() {
 	dir := flag.String("dir", os.TempDir(), "where the stores are made; it must be on a disk")
 	only := flag.String("only", "", "a regular expression for the rows to measure")
@@ -28,7 +34,11 @@ func main() {
 	series := flag.Int("worker", 0, "be one of several processes, which writes this series into the store in -dir")
 	files := flag.Int("upkeep", 0, "measure upkeep among so many files, in Stardust and SQLite")
 	victim := flag.Bool("victim", false, "be the process that puts into the store in -dir until it is killed")
+	readme := flag.Bool("readme", false, "measure the rows of the README, in place of -only and -stores")
 	flag.Parse()
+	if *readme {
+		*only, *names = readmeRows, readmeStores
+	}
 	stores := slices.DeleteFunc(kinds(), func(k kind) bool { return !must(regexp.MatchString(*names, k.name)) })
 	if len(stores) == 0 || *rounds < 1 {
 		fmt.Fprintln(os.Stderr, "embedded: -stores matches no store, or -rounds is less than 1")
@@ -52,6 +62,7 @@ func main() {
 		check(pprof.StartCPUProfile(must(os.Create(*profile))))
 		defer pprof.StopCPUProfile()
 	}
+	fmt.Printf("%s\n\n", processor())
 	if *files > 0 {
 		u := upkeep{dir: *dir, files: *files, rounds: *rounds}
 		for _, k := range stores {
@@ -75,6 +86,20 @@ func main() {
 		}
 	}
 	fmt.Printf("\n%s", strings.Join(goals, ""))
+}
+
+// processor describes this machine's. SHA instructions change the figures by a factor of two or more.
+func processor() string {
+	info := must(os.ReadFile("/proc/cpuinfo"))
+	name, sha := runtime.GOARCH, "without"
+	found := regexp.MustCompile(`(?m)^model name\s*: (.*)`).FindSubmatch(info)
+	if found != nil {
+		name = string(found[1])
+	}
+	if regexp.MustCompile(`\b(sha_ni|sha2)\b`).Match(info) {
+		sha = "with"
+	}
+	return fmt.Sprintf("%s, %d cores, %s SHA instructions", name, runtime.NumCPU(), sha)
 }
 
 // compare prints the rows of a dataset, and returns a line for each goal.

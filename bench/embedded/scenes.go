@@ -6,6 +6,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"runtime/debug"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -123,7 +126,7 @@ func expires(part time.Duration) func(*stage) {
 }
 
 // small plays a job three times, in the holder or in a guest. The first pays for the check of all tables. The
-// second gives the CPU time, and the third the longest put.
+// second gives the CPU time, and the third the longest put. The memory is that of the first two.
 func small(inGuest bool, job func(k keeper, round int)) func(*stage) {
 	return func(s *stage) {
 		k := s.warm().keeper
@@ -132,10 +135,13 @@ func small(inGuest bool, job func(k keeper, round int)) func(*stage) {
 			k, leave = k.guest(s.dir)
 			defer leave()
 		}
+		debug.FreeOSMemory()
+		check(os.WriteFile("/proc/self/clear_refs", []byte("5"), 0)) // resets the peak
 		job(k, 0)
 		before := cpuTime()
 		job(k, 1)
 		s.figures[takesCPU] = milliseconds(cpuTime() - before)
+		s.figures[takesMemory] = peakMiB()
 		s.beside(func() { job(k, 2) })
 	}
 }
@@ -151,6 +157,11 @@ func expiresARemoval(s *stage) {
 	s.warm().expire(day + time.Minute)
 	s.removeAll("/removed")
 	s.beside(func() { s.expire(day + time.Minute) })
+}
+
+func peakMiB() float64 {
+	found := regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(must(os.ReadFile("/proc/self/status")))
+	return must(strconv.ParseFloat(string(found[1]), 64)) / 1024
 }
 
 func cpuTime() time.Duration {

@@ -16,12 +16,13 @@ import (
 
 // The figures of a scene.
 const (
-	takes      = "takes"
-	takesCPU   = "CPU"
-	longestPut = "longest put"
-	fileLength = "the file's length"
-	diskUse    = "its use of the disk"
-	logSize    = "the log"
+	takes       = "takes"
+	takesCPU    = "its CPU time"
+	takesMemory = "the process's peak memory, in MiB"
+	longestPut  = "longest put"
+	fileLength  = "the file's length"
+	diskUse     = "its use of the disk"
+	logSize     = "the log"
 )
 
 // upkeep plays scenes on Stardust and SQLite, each time on a new copy of a database.
@@ -58,8 +59,10 @@ func (u *upkeep) run(only string) {
 		if s.name != "no upkeep" {
 			fmt.Fprintf(&costs, "| %s | %s |\n", s.name, r.both(takes))
 		}
-		if r.both(takesCPU) != "- | -" {
-			fmt.Fprintf(&costs, "| its CPU time | %s |\n", r.both(takesCPU))
+		for _, row := range []string{takesCPU, takesMemory} {
+			if r.both(row) != "- | -" {
+				fmt.Fprintf(&costs, "| %s | %s |\n", row, r.both(row))
+			}
 		}
 		for _, what := range []string{fileLength, diskUse, logSize} {
 			for _, row := range []string{what + " at the start", what + " at the end"} {
