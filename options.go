@@ -19,7 +19,7 @@ type Options struct {
 	// Plugins are what the database offers beyond its core.
 	Plugins Plugins
 	// MemoryBudget bounds, in bytes, the total memory used by upload buffers, the caches
-	// of rows and verified chunks, and read-ahead. Zero means DefaultMemoryBudget. Each upload
+	// of rows, pages and verified chunks, and read-ahead. Zero means DefaultMemoryBudget. Each upload
 	// needs up to 4 MiB of it. Compression permanently reserves up to an eighth of it
 	// and is off below 20 MiB. A process takes more, since Go's heap grows before it is
 	// collected: about twice the budget and 50 MiB at the peak. Where memory is limited

@@ -347,6 +347,9 @@ func TestTheFormatIsAsDocumented(t *testing.T) {
 		func(s *sqlite3.Stmt) { settings["totals"] = s.ColumnText(0) })
 	rows(t, c, `SELECT name, value, crc FROM setting`, func(s *sqlite3.Stmt) {
 		name, value := s.ColumnBlob(0, nil), s.ColumnBlob(1, nil)
+		if string(name) == "plain" { // any count
+			settings["plain"] = fmt.Sprint(s.ColumnInt64(1))
+		}
 		if string(value) != settings[string(name)] || rowSum('s', name, value) != s.ColumnInt64(2) {
 			t.Errorf("setting %s: %s", name, value)
 		}

@@ -5,13 +5,16 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,6 +22,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/plant"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -186,6 +191,111 @@ func TestEveryReaderSeesWhatWasAcknowledged(t *testing.T) {
 	}
 }
 
+func TestACommitElsewhereDropsOnlyTheRowsThatItChanges(t *testing.T) {
+	need.NotOnWindows(t, need.NoGuests)
+	path := newPath(t)
+	db, tree := openAt(t, path, nil)
+	write(t, tree, "/calm", "calm")
+	write(t, tree, "/a/f", "first")
+	readOnly, reader := openAt(t, path, &stardust.Options{ReadOnly: true})
+	uncached, _ := openAt(t, path, &stardust.Options{ReadOnly: true, MemoryBudget: 1})
+	for _, c := range []struct {
+		name     string
+		commit   func() error
+		dropsAll bool
+	}{
+		{"an overwrite", func() error { return errorOf(tree.WriteFile("/a/f", []byte("second"), nil)) }, false},
+		{"a move of a directory", func() error { return errorOf(tree.Rename("/a", "/b", nil)) }, false},
+		{"two moves", func() error {
+			return cmp.Or(errorOf(tree.Rename("/b/f", "/b/g", nil)), errorOf(tree.Rename("/b", "/a", nil)))
+		}, false},
+		{"a removal", func() error { return tree.Delete("/a", &stardust.DeleteOptions{Recursive: true}) }, false},
+		{"a purge", func() error { return errorOf(db.Purge(t.Context(), []string{"/a/f"}, nil)) }, true},
+		{"a compaction", func() error { return errorOf(db.Compact(t.Context(), nil)) }, true},
+		{"a new file", func() error { return errorOf(tree.WriteFile("/a/f", nil, &stardust.PutOptions{Parents: true})) }, false},
+	} {
+		wantContent(t, reader, "/calm", "calm")
+		questions := questionsAbout(readOnly)
+		ok(t, c.commit())
+		wantSameAnswers(t, c.name, readOnly, uncached, questions)
+		_, err := reader.WithContext(catalog.AtOnce(t.Context())).Resolve("/calm")
+		if errors.Is(err, catalog.ErrWouldWait) != c.dropsAll {
+			t.Errorf("after %s, a look at another file in memory: %v", c.name, err)
+		}
+	}
+}
+
+// questionsAbout returns a question for each watched path, and has a database cache the answers.
+func questionsAbout(db *stardust.DB) (questions []string) {
+	for _, path := range watched {
+		r, _ := db.Tree().Resolve(path) // a missing path is asked for too
+		questions = append(questions, fmt.Sprintf("%s %d %d %v", path, r.Revision, r.Entity, r.Digest))
+		look(db, questions[len(questions)-1])
+	}
+	return questions
+}
+
+func wantSameAnswers(t *testing.T, after string, db, uncached *stardust.DB, questions []string) {
+	t.Helper()
+	for _, question := range questions {
+		got, want := look(db, question), look(uncached, question)
+		if got != want {
+			t.Errorf("after %s it sees\n%s, want\n%s", after, got, want)
+		}
+	}
+}
+
+// Release 0.6 counts no commits. Some of its commits are followed by one that is counted.
+func TestNoReadIsStaleBesideAWriterThatCountsNothing(t *testing.T) {
+	need.BeforeRelease(t)
+	dir := kit.Release(t, "c762c764")
+	run := func(name string, args ...string) {
+		cmd := exec.CommandContext(t.Context(), name, args...)
+		cmd.Dir = dir
+		kit.Run(t, cmd)
+	}
+	run("go", "build", "-o", "release", "./cmd/stardust")
+	path := filepath.Join(dir, "db")
+	put := func(at, content string) {
+		db, tree := openAt(t, path, nil)
+		write(t, tree, at, content)
+		ok(t, db.Close())
+	}
+	put("/a/g", "first")
+	readOnly, _ := openAt(t, path, &stardust.Options{ReadOnly: true})
+	uncached, _ := openAt(t, path, &stardust.Options{ReadOnly: true, MemoryBudget: 1})
+	for round := range 2 {
+		put("/a/f", fmt.Sprint("round ", round))
+		for _, line := range []string{
+			"put db LICENSE /a/f", "forget db --keep-last 1", "compact db", "mv --replace db /a/f /a/g", "forget db --path /a/g", "put db go.mod /a/g",
+		} {
+			questions := questionsAbout(readOnly)
+			run("./release", strings.Fields(line)...)
+			if round > 0 {
+				put("/other", line)
+			}
+			wantSameAnswers(t, line, readOnly, uncached, questions)
+		}
+	}
+}
+
+func TestManyFirstReadsDelayNoErase(t *testing.T) {
+	path := newPath(t)
+	db, tree := openAt(t, path, nil)
+	write(t, tree, "/secret", "secret")
+	_, readOnly := openAt(t, path, &stardust.Options{ReadOnly: true})
+	for i := range 1000 {
+		wantCode(t, errorOf(tree.ReadFile(strconv.Itoa(i))), "not_found")
+		wantCode(t, errorOf(readOnly.ReadFile(strconv.Itoa(i))), "not_found")
+	}
+	report, err := db.Erase(t.Context(), "/secret", nil)
+	if err != nil || len(report.Stays) > 0 {
+		t.Errorf("the erase: %+v, %v", report, err)
+	}
+	wantCode(t, errorOf(tree.ReadFile("/secret")), "not_found")
+	wantCode(t, errorOf(readOnly.ReadFile("/secret")), "not_found")
+}
+
 // Each batch moves the directory away, spoils the file in it, and makes both anew. A reader that joined
 // the old directory with the new state of its file would read "spoiled".
 func TestReadsBesideCommitsSeeOneSnapshot(t *testing.T) {
@@ -228,8 +338,9 @@ func TestAMissedInvalidationIsCaught(t *testing.T) {
 	const catalog = "../../internal/catalog/"
 	for name, bug := range map[string]plant.Bug{
 		"a changed node":  {File: catalog + "apply.go", Right: "t.noteChange(n)", Wrong: ""},
-		"a forget":        {File: catalog + "catalog.go", Right: "changes != t.changed.accounted", Wrong: "false"},
-		"another process": {File: catalog + "cache.go", Right: "known && stamp == m.stamp", Wrong: "known"},
+		"a forget":        {File: catalog + "catalog.go", Right: "conn.sq.TotalChanges()-changes != t.changed.accounted", Wrong: "false"},
+		"another process": {File: catalog + "follow.go", Right: "known && stamp == from.stamp", Wrong: "known"},
+		"a logged node":   {File: catalog + "follow.go", Right: "rows.addNode(&n)", Wrong: "_ = n"},
 	} {
 		t.Run(name, func(t *testing.T) { bug.Check(t, "TestEveryReaderSeesWhatWasAcknowledged") })
 	}

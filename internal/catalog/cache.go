@@ -12,7 +12,7 @@ import (
 //   - A commit of this catalog drops the nodes that it changes, and the latest revision. If it does anything but apply
 //     transactions and add content, it drops everything. SQLite counts the changed rows, so no new kind
 //     of write can be overlooked. It drops them before it becomes visible, and keeps them out until then.
-//   - Any commit of another process drops everything. It shows as a change of [Options.Stamp].
+//   - A commit of another process shows as a change of [Options.Stamp], and drops the same (follow.go).
 //
 // Absence is never kept, so new rows concern nobody. Each drop begins a new epoch. A [Lookup] that
 // ends in the epoch in which it began has seen one snapshot; any other is made again without the cache.
@@ -84,9 +84,11 @@ type changed struct {
 func (c *changed) any() bool { return c.all || len(c.keys) > 0 }
 
 // noteChange is told of a node's row before it is changed or removed.
-func (t *Tx) noteChange(n *Node) {
-	t.changed.add(childKey(n.Parent, n.Name))
-	t.changed.add(nodeKey(n.Entity))
+func (t *Tx) noteChange(n *Node) { t.changed.addNode(n) }
+
+func (c *changed) addNode(n *Node) {
+	c.add(childKey(n.Parent, n.Name))
+	c.add(nodeKey(n.Entity))
 }
 
 func (c *changed) add(k key) {
@@ -112,17 +114,18 @@ type cache struct {
 	rows       map[key]*cachedRow
 	used, lent int64
 	committing changed
-	stamp      Stamp
+	of         state // in a catalog that is read-only
 }
 
 // SetBudget lets the cache keep rows. Call it before the first [Catalog.Look].
 func (c *Catalog) SetBudget(b Budget) { c.cache.budget = b }
 
-// DropCache returns the cache's memory to its budget, and reports whether it had any.
+// DropCache returns the memory of cached rows and pages to the budget, and reports whether there was any.
 func (c *Catalog) DropCache() bool {
 	m := &c.cache
+	lent := c.express.drop()
 	m.mu.Lock()
-	lent := m.lent
+	lent += m.lent
 	m.rows, m.used, m.lent = nil, 0, 0
 	m.mu.Unlock()
 	if lent > 0 {
@@ -150,8 +153,13 @@ func (m *cache) remove(k key) {
 func (m *cache) setCommitting(c changed) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.epoch.Add(1)
 	m.committing = c
+	m.drop(c)
+}
+
+// drop begins a new epoch without some rows. m.mu is held.
+func (m *cache) drop(c changed) {
+	m.epoch.Add(1)
 	if c.all {
 		m.rows, m.used = nil, 0
 	}
@@ -160,18 +168,20 @@ func (m *cache) setCommitting(c changed) {
 	}
 }
 
-// observe drops everything unless a stamp is known to be the one that the rows were read under.
-func (m *cache) observe(stamp Stamp, known bool) {
+func (m *cache) state() state {
 	m.mu.RLock()
-	same := known && stamp == m.stamp
-	m.mu.RUnlock()
-	if same {
-		return
-	}
+	defer m.mu.RUnlock()
+	return m.of
+}
+
+// advance takes the cache from one state to another, unless it has left the first.
+func (m *cache) advance(from, to *state, c changed) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.epoch.Add(1)
-	m.rows, m.used, m.stamp = nil, 0, stamp
+	if m.of == *from {
+		m.of = *to
+		m.drop(c)
+	}
 }
 
 // add keeps rows that were read in an epoch, unless that is over. When it is full, random rows make way.

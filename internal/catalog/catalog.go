@@ -55,6 +55,7 @@ type Catalog struct {
 	digests digestFilter
 	log     logWatch
 	cache   cache
+	express express
 	written endings
 	logged  endings
 	sharers *sharers    // nil if it is read-only
@@ -241,13 +242,10 @@ func (v *View) endSnapshot(err error) error {
 // Write calls fn with a Tx and commits what it wrote, durably, when it returns
 // nil; otherwise nothing is written. The view of the next Write has it.
 func (c *Catalog) Write(ctx context.Context, fn func(*Tx) error) error {
-	got, err := c.writer.borrow(ctx)
-	if err != nil {
-		return err
-	}
-	defer c.writer.giveBack(got)
-	c.log.bound(ctx, got)
-	return c.transact(got, fn)
+	return c.withWriter(ctx, func(got *conn) error {
+		c.log.bound(ctx, got)
+		return c.transact(got, fn)
+	})
 }
 
 // transact runs fn in one transaction, which is durable when it returns nil. Tables of
@@ -274,9 +272,13 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	if err == nil {
 		err = t.commitTotals()
 	}
+	t.changed.all = t.changed.all || conn.sq.TotalChanges()-changes != t.changed.accounted
+	if err == nil && !t.changed.all && t.changed.accounted > 0 {
+		err = t.countPlain()
+	}
 	commits := err == nil && (t.raisedTo != removedVersion || conn.sq.TotalChanges() != changes)
 	if commits {
-		err = c.commit(t, conn.sq.TotalChanges()-changes)
+		err = c.commit(t)
 		if err == nil && t.raisedTo != 0 && c.options.Upgraded != nil {
 			c.options.Upgraded(int(t.raisedFrom), int(t.raisedTo))
 		}
@@ -308,9 +310,8 @@ func (c *Catalog) eraseFailed(conn *conn, cause error) error {
 	return cause
 }
 
-// commit commits a Tx that has changed so many rows, and keeps the cache true.
-func (c *Catalog) commit(t *Tx, changes int64) error {
-	t.changed.all = t.changed.all || changes != t.changed.accounted
+// commit commits a Tx, and keeps the cache true.
+func (c *Catalog) commit(t *Tx) error {
 	if t.changed.any() {
 		c.cache.setCommitting(t.changed)
 		defer c.cache.setCommitting(changed{})
@@ -326,6 +327,7 @@ func (c *Catalog) commit(t *Tx, changes int64) error {
 // catalog must not be used afterwards.
 func (c *Catalog) Close() error {
 	conns := append(c.readers.drain(), c.writer.drain()...)
+	c.express.drop()
 	var errs []error
 	for i, got := range conns {
 		if i == len(conns)-1 && !c.options.ReadOnly && c.options.Placed != nil {

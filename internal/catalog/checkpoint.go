@@ -83,16 +83,15 @@ func (c *Catalog) Settle(ctx context.Context, fn func() error) (done bool, err e
 	if err != nil || !ended {
 		return false, err
 	}
-	got, err := c.writer.borrow(ctx)
-	if err != nil {
-		return false, err
-	}
-	defer c.writer.giveBack(got)
-	done, err = got.drainLog(ctx, sqlite3.CHECKPOINT_TRUNCATE, settleTimeout)
-	if err != nil || !done {
-		return false, err
-	}
-	return true, fn()
+	err = c.withWriter(ctx, func(got *conn) error {
+		drained, err := got.drainLog(ctx, sqlite3.CHECKPOINT_TRUNCATE, settleTimeout)
+		if err != nil || !drained {
+			return err
+		}
+		done = true
+		return fn()
+	})
+	return done, err
 }
 
 // awaitOldReads reports whether the reads end in time that began before the last commit. Writes go on
@@ -100,15 +99,14 @@ func (c *Catalog) Settle(ctx context.Context, fn func() error) (done bool, err e
 func (c *Catalog) awaitOldReads(ctx context.Context) (ended bool, _ error) {
 	first := 0 // the frames that the log had at the beginning
 	for range settleTimeout / settlePoll {
-		got, err := c.writer.borrow(ctx)
-		if err != nil {
-			return false, err
-		}
-		frames, copied, err := got.sq.WALCheckpoint("main", sqlite3.CHECKPOINT_PASSIVE)
-		c.writer.giveBack(got)
-		first = cmp.Or(first, frames)
-		if err != nil || copied >= first || frames < first { // Settle reports an error; a shorter log has begun anew
-			return true, nil
+		err := c.withWriter(ctx, func(got *conn) error {
+			frames, copied, err := got.sq.WALCheckpoint("main", sqlite3.CHECKPOINT_PASSIVE)
+			first = cmp.Or(first, frames)
+			ended = err != nil || copied >= first || frames < first // Settle reports an error; a shorter log has begun anew
+			return nil
+		})
+		if err != nil || ended {
+			return ended, err
 		}
 		err = clock.Sleep(ctx, settlePoll)
 		if err != nil {

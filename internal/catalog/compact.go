@@ -63,11 +63,14 @@ func (c *Catalog) WorthVacuum(ctx context.Context, erase bool) (worth bool, err 
 // The old pages stay in the file until the next [Catalog.Settle]. If they may have forgotten rows, mark is
 // not empty, and HoldsForgotten stays true until [Catalog.NoteErased] gets the mark.
 func (c *Catalog) Vacuum(ctx context.Context) (mark string, err error) {
-	got, err := c.writer.borrow(ctx)
-	if err != nil {
-		return "", err
-	}
-	defer c.writer.giveBack(got)
+	err = c.withWriter(ctx, func(got *conn) (err error) {
+		mark, err = c.vacuum(ctx, got)
+		return err
+	})
+	return mark, err
+}
+
+func (c *Catalog) vacuum(ctx context.Context, got *conn) (mark string, _ error) {
 	forgot, err := (&View{got, Live}).Setting(settingForgot)
 	if err != nil {
 		return "", err

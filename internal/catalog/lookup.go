@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -30,6 +31,7 @@ type Lookup struct {
 	catalog *Catalog
 	ctx     context.Context //nolint:containedctx // of the one call that it serves
 	view    View            // has no connection until a row is missing
+	pooled  *conn           // is borrowed beside the express too, so that Close waits
 	cached  bool            // it may use the cache
 	last    *cachedRow      // of the node that it found last
 	read    []keyedRow      // from the tables
@@ -57,11 +59,12 @@ func (c *Catalog) Look(ctx context.Context, at int64, fn func(*Lookup) error) er
 		epoch := c.cache.epoch.Load()
 		l := &Lookup{catalog: c, ctx: ctx, view: View{at: at}, cached: cached}
 		err := l.run(fn)
-		if c.options.ReadOnly {
-			c.cache.observe(c.options.Stamp())
-		}
-		if !cached || c.cache.epoch.Load() == epoch {
+		current := !c.options.ReadOnly || c.observe(ctx)
+		if current && c.cache.epoch.Load() == epoch {
 			c.cache.add(epoch, l.read)
+			return err
+		}
+		if !cached {
 			return err
 		}
 	}
@@ -69,10 +72,15 @@ func (c *Catalog) Look(ctx context.Context, at int64, fn func(*Lookup) error) er
 
 func (l *Lookup) run(fn func(*Lookup) error) (err error) {
 	defer func() {
-		if l.view.conn != nil {
-			err = l.view.endSnapshot(err)
-			l.catalog.readers.giveBack(l.view.conn)
+		if l.pooled == nil {
+			return
 		}
+		if l.view.conn == l.pooled {
+			err = l.view.endSnapshot(err)
+		} else {
+			l.catalog.express.giveBack()
+		}
+		l.catalog.readers.giveBack(l.pooled)
 	}()
 	if l.view.at != Live {
 		_, err = l.row(key{kind: ofRevision, a: l.view.at}, func(v *View, _ *cachedRow) (bool, error) { return true, v.readable() })
@@ -91,9 +99,13 @@ func (l *Lookup) View() (_ *View, err error) {
 	if IsAtOnce(l.ctx) {
 		return nil, ErrWouldWait
 	}
-	l.view.conn, err = l.catalog.readers.borrow(l.ctx)
+	l.pooled, err = l.catalog.readers.borrow(l.ctx)
 	if err != nil {
 		return nil, err
+	}
+	l.view.conn = cmp.Or(l.catalog.borrowExpress(), l.pooled)
+	if !l.view.conn.sq.GetAutocommit() {
+		return &l.view, nil
 	}
 	return &l.view, l.view.conn.exec(`BEGIN`)
 }

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -141,13 +142,14 @@ func (t *Tx) commitTotals() error {
 }
 
 // Recount makes the stored totals from the rows, in tables that may have them.
-// Writes wait only if the totals are wrong or missing.
+// It mends the count of plain commits too. Writes wait only if one of the two is wrong.
 func (c *Catalog) Recount(ctx context.Context) error {
 	right := false
 	err := c.Read(ctx, Live, func(v *View) error {
 		kept, found, _ := v.keptTotals() // damaged ones are not found
+		_, damage := v.Setting(settingPlain)
 		counted, err := v.addUp()
-		right = found && kept == counted
+		right = found && kept == counted && damage == nil
 		return err
 	})
 	if err != nil || right {
@@ -165,7 +167,7 @@ func (t *Tx) recount() error {
 		return err
 	}
 	t.totals, t.keepsTotals, t.conn.uncommitted = totals, true, Totals{}
-	return t.SetSetting(settingTotals, totals.text())
+	return cmp.Or(t.SetSetting(settingTotals, totals.text()), t.RemoveSetting(settingPlain))
 }
 
 // totals compares the setting with the rows.

@@ -1,0 +1,113 @@
+package catalog
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ncruces/go-sqlite3"
+)
+
+// countedBudget lends up to a limit.
+type countedBudget struct{ lent, limit int64 }
+
+func (b *countedBudget) Lend(_, more int64) bool {
+	fits := b.lent+more <= b.limit
+	if fits {
+		b.lent += more
+	}
+	return fits
+}
+
+func (b *countedBudget) Return(bytes int64) { b.lent -= bytes }
+
+// lookInTables calls fn within each of enough lookups to open the express.
+func lookInTables(t *testing.T, c *Catalog, fn func(*View) error) {
+	t.Helper()
+	for range expressPeriod {
+		err := c.Look(t.Context(), Live, func(l *Lookup) error {
+			v, err := l.View()
+			if err != nil {
+				return err
+			}
+			return fn(v)
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestAKeptSnapshotIsTheLatestAndDelaysNoCheckpoint(t *testing.T) {
+	c := openTest(t)
+	c.SetBudget(&countedBudget{limit: 1 << 30})
+	last := int64(0)
+	commit := func() {
+		last += 2
+		apply(t, c, last, Raw(Root, "note", fmt.Append(nil, last)))
+	}
+	wantLatest := func(v *View) error {
+		got, err := v.LastRevision()
+		if got != last {
+			t.Fatalf("it sees revision %d, not %d", got, last)
+		}
+		return err
+	}
+	lookInTables(t, c, wantLatest)
+	if c.express.conn.sq.TxnState("main") != sqlite3.TXN_READ {
+		t.Fatal("it keeps no snapshot")
+	}
+	commit()
+	lookInTables(t, c, wantLatest)
+	write(t, c, func(tx *Tx) error { // lookups within a write
+		lookInTables(t, c, wantLatest)
+		return tx.Apply(&Transaction{ID: last + 2})
+	})
+	last += 2
+	lookInTables(t, c, wantLatest)
+	lookInTables(t, c, func(v *View) error { // writes within lookups
+		defer write(t, c, func(tx *Tx) error { return tx.SetSetting("filler", fmt.Sprint(c.express.lookups)) })
+		return wantLatest(v)
+	})
+	if c.express.conn.sq.TxnState("main") != sqlite3.TXN_NONE {
+		t.Error("it keeps a snapshot that a write has overtaken")
+	}
+	lookInTables(t, c, wantLatest)
+	done, err := c.Settle(t.Context(), func() error { return nil })
+	if !done || err != nil {
+		t.Errorf("the log was not emptied: %v", err)
+	}
+}
+
+func TestCachedPagesStayWithinTheirLoan(t *testing.T) {
+	const rows = 4000 // of a page each
+	c, budget := openTest(t), &countedBudget{limit: 3 * expressStep}
+	c.SetBudget(budget)
+	write(t, c, func(tx *Tx) (err error) {
+		for i := 0; i < rows && err == nil; i++ {
+			err = tx.SetSetting(fmt.Sprint(i), strings.Repeat("x", 3000))
+		}
+		return err
+	})
+	next := 0
+	readNext := func(v *View) error {
+		next++
+		_, err := v.Setting(fmt.Sprint(next))
+		return err
+	}
+	for next < rows {
+		lookInTables(t, c, readNext)
+	}
+	used, _, err := c.express.conn.sq.Status(sqlite3.DBSTATUS_CACHE_USED, false)
+	if err != nil || used > budget.lent || used < 2*expressStep {
+		t.Errorf("pages take %d bytes of a loan of %d: %v", used, budget.lent, err)
+	}
+	budget.limit = 0
+	lookInTables(t, c, func(v *View) error {
+		c.DropCache() // while it is in use
+		return readNext(v)
+	})
+	if budget.lent != 0 || c.express.conn != nil {
+		t.Errorf("it keeps %d bytes, and the connection %p", budget.lent, c.express.conn)
+	}
+}
