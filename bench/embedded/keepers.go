@@ -70,10 +70,13 @@ type ourKeeper struct {
 }
 
 func (k *ourKeeper) age(versions []*object) {
-	inCrowd(busyFiles, versions, func(o *object) {
+	put := func(o *object) {
 		k.ahead.Add(int64(day) / int64(len(versions)))
 		k.put(o)
-	})
+	}
+	const alone = 1000 // a crowd's commits share their times, and each of the first minutes must have some
+	inCrowd(1, versions[:alone], put)
+	inCrowd(busyFiles, versions[alone:], put)
 }
 
 func (k *ourKeeper) expire(part time.Duration) {
