@@ -30,6 +30,7 @@ func workOf(t *testing.T, job func()) work {
 }
 
 // upkeepAmong returns the work of small jobs in a database with so many files, each of a commit of its own.
+// The file whose versions expire has half as many later ones.
 func upkeepAmong(t *testing.T, files int) map[string]work {
 	t.Helper()
 	var minutes atomic.Int64
@@ -57,6 +58,9 @@ func upkeepAmong(t *testing.T, files int) map[string]work {
 		callers.Go(func() {
 			for i := caller; i < files; i += 200 {
 				put(fmt.Sprint("/files/", i), i)
+				if i%2 == 0 {
+					put("/old", files+i)
+				}
 			}
 		})
 	}

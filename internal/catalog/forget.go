@@ -176,8 +176,12 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 	for id := range f.also.Versions {
 		entities[id.Entity] = true
 	}
+	through := Live // all later versions stay
+	if len(f.keep) > 0 && len(f.also.Entities)+len(f.also.Versions) == 0 {
+		through = f.keep[len(f.keep)-1]
+	}
 	for _, entity := range slices.Sorted(maps.Keys(entities)) {
-		all, err := v.wholeHistory(entity, last)
+		all, err := v.historyThrough(entity, through, last)
 		if err != nil {
 			return err
 		}
@@ -229,18 +233,18 @@ func (v *View) changedAfterDropped(f *Forgetting) (map[int64]bool, error) {
 	return entities, nil
 }
 
-// wholeHistory returns the versions of a node, the oldest first. It refuses versions that do not
-// follow each other, or reach beyond the last revision, as a page that is out of date leaves them.
-func (v *View) wholeHistory(entity, last int64) (all []Version, err error) {
+// historyThrough returns the versions of a node, the oldest first, up to the first one after a revision. It refuses
+// versions that do not follow each other, or reach beyond the last revision, as a page that is out of date leaves them.
+func (v *View) historyThrough(entity, through, last int64) (all []Version, err error) {
 	err = v.History(entity, func(one *Version) bool {
 		all = append(all, *one)
-		return true
+		return one.Revision <= through
 	})
 	if err != nil {
 		return nil, err
 	}
 	for i, one := range all {
-		leads := one.Removed || one.Until == 0
+		leads := one.Removed || one.Until == 0 || one.Revision > through
 		if i+1 < len(all) {
 			next := all[i+1].Revision
 			leads = one.Until == next || one.Removed && one.Until < next
