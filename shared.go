@@ -97,7 +97,7 @@ func openOrJoin(path string, o Options) (db *DB, err error) {
 	locked, known := errors.AsType[*container.LockedError](err)
 	if known && unjoined != nil && container.AcceptsGuests(path, o.rank()) {
 		message := "its holder admits other processes, but has not answered this one; it may be stopped or overloaded"
-		return nil, &Error{Status: StatusConflict, Code: CodeInUse, Op: "open", Message: message, Err: fmt.Errorf("%w (%v)", locked, unjoined)}
+		return nil, &Error{Status: StatusConflict, Code: CodeInUse, Op: "open", Message: message, Err: fmt.Errorf("%w (%s)", locked, unjoined.Error())}
 	}
 	return db, err
 }
