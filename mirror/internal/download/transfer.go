@@ -91,7 +91,8 @@ func (t *transfer) copyAll(ctx context.Context, front *worker) error {
 	defer cancel()
 	var helpers sync.WaitGroup
 	err := t.work(ctx, front, t.front, func() {
-		for t.ranged && t.left() > 1 && !t.draft.IsRead() && t.d.lend() {
+		left := t.left() // counted once, or a quick helper would keep the next from starting
+		for started := int64(0); t.ranged && left > 1 && started < left && !t.draft.IsRead() && t.d.lend(); started++ {
 			front.helped = true
 			helpers.Go(func() {
 				defer t.d.giveBack()
