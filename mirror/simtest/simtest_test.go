@@ -92,6 +92,7 @@ func report(t *testing.T, r simtest.Result) {
 
 // A seed decides everything: two runs have the same trace, line for line.
 func TestASeedReproducesItsTrace(t *testing.T) {
+	need.BeforeRelease(t) // beside other work, Go preempts a goroutine that the system has kept waiting
 	need.NoRace(t)
 	if raced {
 		t.Skip("the race detector orders goroutines at random")
