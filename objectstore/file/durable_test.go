@@ -143,6 +143,18 @@ func TestOnlyOldTemporaryFilesAreRemoved(t *testing.T) {
 	}
 }
 
+func TestOpenSparesTheTimeMarkerThatAnotherProcessIsMaking(t *testing.T) {
+	dir := t.TempDir()
+	name, marked := dir+"/.stardust/tmp/marker", time.Unix(1_600_000_000, 0)
+	write(t, name, "1600000000")
+	errTime := os.Chtimes(name, marked, marked)
+	open(t, dir, nil)
+	_, err := os.Stat(name)
+	if errTime != nil || err != nil {
+		t.Fatal(errTime, err)
+	}
+}
+
 func TestDamagedAttributesAreAnErrorUntilRewritten(t *testing.T) {
 	for _, damage := range []string{"", "{", `{"path":"other","versions":[]}`, "\x00\x00\x00\x00"} {
 		dir := t.TempDir()

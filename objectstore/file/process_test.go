@@ -80,9 +80,9 @@ func TestConditionsHoldBetweenProcesses(t *testing.T) {
 		}
 		workers = append(workers, worker)
 	}
-	for _, worker := range workers {
+	for i, worker := range workers {
 		if err := worker.Wait(); err != nil {
-			t.Fatalf("a process failed: %v", err)
+			t.Fatalf("a process failed: %v\n%s", err, &outputs[i])
 		}
 	}
 	want := strconv.Itoa(processes * increments)

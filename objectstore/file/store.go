@@ -137,7 +137,9 @@ func (s *Store) removeOldTemps() {
 		entries, err := dir.ReadDir(1000)
 		for _, entry := range entries {
 			name := tempDir + "/" + entry.Name()
-			if info, err := s.root.Lstat(name); err == nil && info.ModTime().Before(oldest) {
+			info, err := s.root.Lstat(name)
+			// Another process may be about to install the time marker, which only looks old.
+			if err == nil && info.ModTime().Before(oldest) && info.ModTime().Unix() != markerTime {
 				_ = s.root.RemoveAll(name) // a file, or the folder of an ended upload
 			}
 		}
