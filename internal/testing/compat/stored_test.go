@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -166,23 +167,37 @@ func (p program) checkLazyClone() {
 	p.run(upstream, "check", "lazy.db")
 }
 
-// checkMirror serves a mirror's directory over an empty upstream, so that what is read can
-// only be a local copy.
+// checkMirror serves a mirror's directory over an upstream that is down, and then over an
+// empty one, so that what is read can only be a local copy.
 func (p program) checkMirror() {
-	upstream := p.t.TempDir()
-	flags := []string{
-		"--upstream", upstream, "--dir", filepath.Join(p.dir, "mirror"),
-		"--identity", readLines(p.t, filepath.Join(p.dir, "mirror-identity"))[0],
+	down := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}))
+	p.t.Cleanup(down.Close)
+	empty := p.t.TempDir()
+	flags := []string{"--dir", filepath.Join(p.dir, "mirror"), "--identity", readLines(p.t, filepath.Join(p.dir, "mirror-identity"))[0]}
+	p.run(slices.Concat([]string{"mirror", "verify", "--upstream", empty}, flags)...)
+	serve := func(t *testing.T, upstream string) string {
+		inner := p
+		inner.t = t
+		options := []string{"--upstream", upstream, "--bucket", "mirror", "--scan-interval=-1s", "--anonymous", "--listen"}
+		return inner.serve(slices.Concat([]string{"mirror", "serve"}, flags, options)...) + "/mirror/"
 	}
-	p.run(append([]string{"mirror", "verify"}, flags...)...)
-	url := p.serve(slices.Concat([]string{"mirror", "serve"}, flags, []string{"--scan-interval=-1s", "--anonymous", "--listen"})...)
-	if status, answer := request(p.t, http.MethodPut, url+"/mirror/new", "written later"); status != http.StatusOK {
-		p.t.Fatalf("PUT: %d %s", status, answer)
-	}
-	must(p.t, os.Remove(filepath.Join(upstream, "new")))
-	for path, want := range map[string]string{"docs/note.txt": "second\n", "new": "written later"} {
-		if status, got := request(p.t, http.MethodGet, url+"/mirror/"+path, ""); string(got) != want {
-			p.t.Errorf("%s: %d %s, want %q", path, status, got, want)
+	mustRead := func(t *testing.T, url, want string) {
+		status, got := request(t, http.MethodGet, url, "")
+		if string(got) != want {
+			t.Errorf("%s: %d %s, want %q", url, status, got, want)
 		}
 	}
+	p.t.Run("read", func(t *testing.T) {
+		url := serve(t, "s3://down?region=us-east-1&path-style=true&anonymous=true&endpoint="+down.URL)
+		mustRead(t, url+"docs/note.txt", "second\n")
+	})
+	url := serve(p.t, empty) + "new"
+	status, answer := request(p.t, http.MethodPut, url, "written later")
+	if status != http.StatusOK {
+		p.t.Fatalf("PUT: %d %s", status, answer)
+	}
+	must(p.t, os.Remove(filepath.Join(empty, "new")))
+	mustRead(p.t, url, "written later")
 }
