@@ -44,7 +44,7 @@ func (m model) apply(t *testing.T, dir string, b Batch) {
 				return err
 			}
 			text, err := os.ReadFile(at)
-			if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+			if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.EISDIR) {
 				return nil // its removal is a change, too
 			}
 			rel, _ := filepath.Rel(dir, at)
