@@ -129,7 +129,7 @@ func TestChildTransacts(t *testing.T) {
 // transactor is a running TestChildTransacts.
 type transactor struct {
 	cmd *exec.Cmd
-	in  io.Writer
+	in  io.WriteCloser
 	out *bufio.Scanner
 }
 
@@ -145,12 +145,22 @@ func (w *transactor) kill() {
 	_ = w.cmd.Wait()
 }
 
+// lastWords lets the process end, and returns its output from the line that was read last.
+func (w *transactor) lastWords() string {
+	_ = w.in.Close() // it may be dead
+	words := w.out.Text()
+	for w.out.Scan() {
+		words += "\n" + w.out.Text()
+	}
+	return words
+}
+
 // run has the process make a transaction, and reports whether that may have been committed.
 func (w *transactor) run(seed uint64, killed bool) (a attempt, counts bool, err error) {
 	_, err = fmt.Fprintln(w.in, seed)
 	w.out.Scan()
 	if err := cmp.Or(err, json.Unmarshal(w.out.Bytes(), &a.Steps)); err != nil {
-		return a, false, fmt.Errorf("%q: %w", w.out.Text(), err)
+		return a, false, fmt.Errorf("%w; the process says:\n%s", err, w.lastWords())
 	}
 	if killed {
 		for range seed % 2000 { // so that it dies at various points of its commit
@@ -162,7 +172,7 @@ func (w *transactor) run(seed uint64, killed bool) (a attempt, counts bool, err 
 	w.out.Scan()
 	outcome := w.out.Text()
 	if outcome != codeOf(nil) && outcome != stardust.CodeStaleRevision {
-		err = fmt.Errorf("the commit says %q", outcome)
+		err = fmt.Errorf("the commit says:\n%s", w.lastWords())
 	}
 	return a, outcome == codeOf(nil), err
 }

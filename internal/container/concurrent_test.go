@@ -3,9 +3,12 @@ package container
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // Readers run while a writer commits, checkpoints and adds extents; some use their own
@@ -64,4 +67,42 @@ func readOnce(c *Container) (err error) {
 		err = fmt.Errorf("a torn snapshot: %s", got)
 	}
 	return err
+}
+
+// No lock keeps an opener's first look at a path apart from the process that creates the file.
+func TestAFileThatAppearsIsNoDanglingLink(t *testing.T) {
+	dir := need.FastDir(t)
+	for round := range 300 {
+		path := filepath.Join(dir, fmt.Sprint(round))
+		made := make(chan error, 1)
+		go func() { made <- os.WriteFile(path, nil, 0o600) }()
+		for len(made) == 0 {
+			_, err := resolve(path)
+			if err != nil {
+				t.Fatalf("round %d: %v", round, err)
+			}
+		}
+		err := <-made
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// Nor does one keep a writer from growing the file between an opener's looks at its length and at its superblock.
+func TestAFileThatGrowsIsNotTruncated(t *testing.T) {
+	path := filepath.Join(need.FastDir(t), "db")
+	table(t, path)
+	conn := connect(t, openTest(t, path, Options{}))
+	defer conn.Close()
+	reader := openTest(t, path, Options{ReadOnly: true})
+	before := reader.super.tail
+	grow := sync.OnceFunc(func() { run(t, conn, `INSERT INTO t (b) VALUES (zeroblob(1000000)); PRAGMA wal_checkpoint`) })
+	_, size, err := reader.loadWith(func(p []byte, off int64) (int, error) {
+		grow()
+		return reader.disk.readAt(p, off)
+	})
+	if err != nil || reader.super.tail <= before || size < reader.super.tail {
+		t.Fatalf("it has %d bytes and promises %d, after %d: %v", size, reader.super.tail, before, err)
+	}
 }

@@ -66,7 +66,8 @@ func resolve(path string) (string, error) {
 	}
 	real, err := system.Resolve(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		if _, lerr := os.Lstat(path); lerr == nil {
+		_, noLink := os.Readlink(path) // another process may just have made a file there
+		if noLink == nil {
 			return "", fmt.Errorf("open %s: the symbolic link leads nowhere: %w", path, err)
 		}
 		var dir string
@@ -185,13 +186,17 @@ func openFile(path string, readOnly bool) (*os.File, os.FileMode, error) {
 
 // load reads the superblock and compares it with the file.
 func (c *Container) load() (damaged bool, size int64, err error) {
+	return c.loadWith(c.disk.readAt)
+}
+
+func (c *Container) loadWith(read slotReader) (damaged bool, size int64, err error) {
 	if size, err = c.disk.size(); err != nil {
 		return false, 0, err
 	}
 	if size == 0 {
 		return false, 0, ErrEmpty
 	}
-	s, slot, damaged, err := readSuperblock(c.disk.readAt, c.keys)
+	s, slot, damaged, err := readSuperblock(read, c.keys)
 	if err != nil {
 		if size < headSize && errors.Is(err, ErrDamaged) {
 			err = fmt.Errorf("%w: it has only %d bytes", ErrTruncated, size)
@@ -199,6 +204,10 @@ func (c *Container) load() (damaged bool, size int64, err error) {
 		return false, 0, err
 	}
 	if size < s.tail {
+		now, _ := c.disk.size()
+		if now > size { // a writer has lengthened it, and then promised more
+			return c.loadWith(read)
+		}
 		return false, 0, &ShortError{s.tail, fmt.Sprintf("it has %d bytes, and at least %d are missing", size, s.tail-size)}
 	}
 	c.super, c.slot = *s, slot
