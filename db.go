@@ -55,6 +55,8 @@ func (db *DB) Objects() Objects { return Objects{db.Tree()} }
 // are still open return StatusClosed from then on, but close them all the same.
 // A second Close returns StatusClosed.
 //
+// A holder also waits for a guest's exclusive batch that has its turn, for at most 30 seconds.
+//
 // Close does not wait for long calls to finish: imports, exports, checks and backups
 // stop at their next step and return StatusClosed. A ReadFrom or WriteTo that is inside
 // its caller's reader or writer is not waited for; it returns StatusClosed once that

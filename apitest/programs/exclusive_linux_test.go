@@ -69,6 +69,27 @@ func TestAKilledOwnerFreesItsTurn(t *testing.T) {
 	}
 }
 
+// TestChildHoldsTheFile does so until it is killed.
+func TestChildHoldsTheFile(t *testing.T) {
+	openAt(t, childPath(t), &stardust.Options{Shared: true})
+	fmt.Println("open")
+	bufio.NewScanner(os.Stdin).Scan()
+}
+
+func TestAnExclusiveBatchStillChecksItsReadsAfterATakeover(t *testing.T) {
+	path := newPath(t)
+	holder := startTalker(t, "TestChildHoldsTheFile", path)
+	_, tree := openAt(t, path, &stardust.Options{Shared: true})
+	write(t, tree, "count", "0")
+	b := tree.NewBatch(exclusive)
+	ok(t, increment(b))
+	waiting := make(chan error)
+	go func() { waiting <- errorOf(tree.Exclusively(increment)) }()
+	ok(t, cmp.Or(holder.Process.Kill(), <-waiting))
+	wantCode(t, errorOf(b.Commit()), stardust.CodeStaleRevision)
+	wantContent(t, tree, "count", "1")
+}
+
 func TestOnlyAStoppedOwnerLosesItsTurn(t *testing.T) {
 	need.NoRace(t)
 	t.Parallel() // it only waits

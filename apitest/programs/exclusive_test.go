@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -96,20 +97,38 @@ func TestCloseEndsAnExclusiveBatchAndTheWaitsForIt(t *testing.T) {
 	wantCode(t, errorOf(b.Commit()), "closed")
 }
 
-func TestAnExclusiveBatchStillChecksItsReadsAfterATakeover(t *testing.T) {
+func TestAHolderThatClosesLetsAGuestsExclusiveBatchFinish(t *testing.T) {
 	need.NotOnWindows(t, need.NoGuests)
-	path, shared := newPath(t), &stardust.Options{Shared: true}
-	holder, _ := openAt(t, path, shared)
-	_, tree := openAt(t, path, shared)
+	const programs, runs = 4, 15
+	path := newPath(t)
+	db, tree := openAt(t, path, nil)
 	write(t, tree, "count", "0")
-	b := tree.NewBatch(exclusive)
-	ok(t, increment(b))
-	waiting := make(chan error)
-	go func() { waiting <- errorOf(tree.Exclusively(increment)) }()
-	ok(t, holder.Close())
-	ok(t, <-waiting)
-	wantCode(t, errorOf(b.Commit()), stardust.CodeStaleRevision)
-	wantContent(t, tree, "count", "1")
+	ok(t, db.Close())
+	var all errgroup.Group
+	for range programs {
+		all.Go(func() (err error) {
+			for i := 0; i < runs && err == nil; i++ {
+				err = countOnce(path)
+			}
+			return err
+		})
+	}
+	ok(t, all.Wait())
+	_, tree = openAt(t, path, nil)
+	wantContent(t, tree, "count", strconv.Itoa(programs*runs))
+}
+
+// countOnce is a short program, which may be the holder or a guest.
+func countOnce(path string) error {
+	db, tree, err := stardust.OpenTree(path, &stardust.Options{Shared: true, LockTimeout: time.Minute})
+	if err != nil {
+		return err
+	}
+	_, err = tree.Exclusively(func(b *stardust.Batch) error {
+		defer time.Sleep(time.Millisecond) // in which the holder may close
+		return increment(b)
+	})
+	return errors.Join(err, db.Close())
 }
 
 func TestNoReaderWaitsForAForgetThatIsInTheLine(t *testing.T) {

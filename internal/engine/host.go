@@ -25,10 +25,15 @@ func (e *Engine) AcceptGuests(admits container.Rank, explain func(error) error) 
 	if e.Catalog.IsLive() {
 		readers = (&visit{engine: e, explain: explain}).fetch
 	}
-	return holder.Listen(e.Container, admits, e.version(), readers, func(excuse func()) (holder.Handler[message], func()) {
-		v := &visit{engine: e, explain: explain, excuse: excuse, served: e.Serve(), drafts: make(map[uint64]*guestDraft)}
+	lent := new(loans)
+	server, err := holder.Listen(e.Container, admits, e.version(), readers, func(excuse func()) (holder.Handler[message], func()) {
+		v := &visit{engine: e, explain: explain, loans: lent, excuse: excuse, served: e.Serve(), drafts: make(map[uint64]*guestDraft)}
 		return v.handle, v.end
 	})
+	if err == nil {
+		server.Drain = lent.drain
+	}
+	return server, err
 }
 
 // visit is the holder's side of one guest's connection. A guest may write the file itself, so
@@ -36,6 +41,7 @@ func (e *Engine) AcceptGuests(admits container.Rank, explain func(error) error) 
 type visit struct {
 	engine         *Engine
 	explain        func(error) error
+	loans          *loans // of all guests
 	excuse, served func()
 	receipted      atomic.Bool // the guest has asked for a receipt before
 	turns          sync.Map    // the *commit.Turn of each of its batches that has one, by number

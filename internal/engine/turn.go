@@ -19,7 +19,7 @@ const (
 )
 
 // Turn is a batch's right to make the next commit, in the holder or in a guest. It may be lost at any
-// time, as when the holder ends. The commit then waits like any other write.
+// time, as when the holder is killed. The commit then waits like any other write.
 type Turn interface {
 	// Within returns the context for the turn's commit, which ends the turn.
 	Within(context.Context) context.Context
@@ -135,6 +135,14 @@ func (v *visit) lend(ctx context.Context, call *holder.Call[message], m *message
 		}
 		defer t.End()
 		write = t.Commit
+		if m.Patience == 0 {
+			if !v.loans.out.TryRLock() { // the guest asks the next holder, once this one has hung up
+				t.End()
+				<-ctx.Done()
+				return 0, ctx.Err()
+			}
+			defer v.loans.out.RUnlock()
+		}
 		if m.NewTurn != 0 {
 			v.turns.Store(m.NewTurn, t)
 			defer v.turns.Delete(m.NewTurn)
@@ -152,6 +160,24 @@ func (v *visit) lend(ctx context.Context, call *holder.Call[message], m *message
 		return 0, err
 	}
 	return v.commit(ctx, planned, write)
+}
+
+// loans lets a guest's exclusive transaction finish before its holder leaves.
+type loans struct {
+	out sync.RWMutex // shared while an exclusive turn is lent
+}
+
+// drain refuses new exclusive turns. It waits for the present one as long as a write would.
+func (l *loans) drain() {
+	returned := make(chan struct{})
+	go func() {
+		l.out.Lock() // for good
+		close(returned)
+	}()
+	select {
+	case <-returned:
+	case <-time.After(commit.MaxWait):
+	}
 }
 
 // turnFor waits for the turn that an opTurn asks for, unless its batch has it already.
@@ -175,22 +201,26 @@ func (v *visit) lentTurn(number uint64) *commit.Turn {
 // awaitPlan returns the write that a guest has planned, or nil if it has none. It returns commit.ErrLate
 // if the guest of an exclusive turn falls silent.
 func awaitPlan(ctx context.Context, call *holder.Call[message], exclusive bool) (*guestWrite, error) {
-	for {
+	// Periods are counted, so that a pause of this process is not taken for the guest's silence.
+	for silence := time.Duration(0); silence < silenceLimit; {
 		patient, cancel := ctx, func() {}
 		if exclusive {
-			patient, cancel = context.WithTimeout(ctx, silenceLimit)
+			patient, cancel = context.WithTimeout(ctx, alivePeriod)
 		}
 		m, err := call.Receive(patient)
 		cancel()
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
-			return nil, commit.ErrLate
+			silence += alivePeriod
 		case err != nil:
 			return nil, err
 		case m.Op != opAlive:
 			return m.Write, nil
+		default:
+			silence = 0
 		}
 	}
+	return nil, commit.ErrLate
 }
 
 // withDeadline is context.WithDeadline, for which the zero time is none.

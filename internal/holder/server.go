@@ -16,6 +16,9 @@ const acceptRetry = 100 * time.Millisecond
 
 // Server accepts guests.
 type Server struct {
+	// Drain, unless it is nil, is called by Shutdown before it disconnects the guests. Set it before that.
+	Drain func()
+
 	withdraw func()
 	stop     context.CancelFunc
 	work     sync.WaitGroup
@@ -136,6 +139,9 @@ func (s *Server) Shutdown(ctx context.Context) {
 		}
 	}
 	s.ending.Do(func() {
+		if s.Drain != nil {
+			s.Drain()
+		}
 		s.withdraw()
 		s.stop()
 		s.work.Wait()
