@@ -1,5 +1,6 @@
 """The storage, with the real Django and Pillow. The tests of cmd/libstardust run it on the installed wheel."""
 
+import asyncio
 import io
 import multiprocessing
 import pathlib
@@ -188,6 +189,17 @@ def test_the_view_serves_ranges(storage, asked, status, body, sent):
     response = served(storage.save("a.txt", ContentFile(b"0123456789")), range=asked)
     assert (response.status_code, response.body, response.get("Content-Range")) == (status, body, sent)
     assert int(response.get("Content-Length", 0)) == len(body)
+
+
+def test_the_view_reads_no_block_before_asgi_asks_for_it(storage):
+    async def send():
+        return [(len(block), body._left) async for block in response]
+
+    block = stardust.django._BLOCK
+    response = serve(RequestFactory().get("/"), storage.save("a", ContentFile(bytes(block + 1))))
+    body = response.file_to_stream
+    assert asyncio.run(send()) == [(block, 1), (1, 0)]
+    response.close()
 
 
 def test_the_view_knows_a_file_by_its_content(storage):

@@ -1,5 +1,6 @@
 """fsspec's own tests, and the calls of the file system. The tests of cmd/libstardust run them on the installed wheel."""
 
+import contextlib
 import gzip
 import os
 import pickle
@@ -275,6 +276,27 @@ def test_creating_a_file_relies_on_no_earlier_look(fs, monkeypatch):
     with pytest.raises(FileExistsError):
         fs.pipe_file("/a", b"second", mode="create")
     assert fs.cat("/a") == b"first"
+
+
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_putting_a_new_file_relies_on_no_earlier_look(fs, in_transaction):
+    class Rival(fsspec.Callback):
+        def set_size(self, _):
+            fsspec.filesystem("stardust", database="db").pipe("/a", b"first")
+
+    with pytest.raises(FileExistsError), fs.transaction if in_transaction else contextlib.nullcontext():
+        fs.put_file(__file__, "/a", Rival(), "create")
+    fs.put(__file__, "/b", mode="create")
+    assert (fs.cat("/a"), fs.size("/b")) == (b"first", os.path.getsize(__file__))
+
+
+def test_the_root_is_emptied_and_stays(fs):
+    for clear in fs.get_mapper("/").clear, lambda: fs.rm("/**", recursive=True), lambda: fs.rm("/", recursive=True, maxdepth=2):
+        fs.pipe({"/.a": b"", "/d[1]/b": b""})
+        with pytest.raises(IsADirectoryError):
+            fs.rm("/")
+        clear()
+        assert fs.ls("/") == []
 
 
 def test_a_walk_and_a_glob_read_one_revision(fs, monkeypatch):

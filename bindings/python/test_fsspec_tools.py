@@ -9,6 +9,7 @@ import fsspec
 import pandas
 import pyarrow
 import pyarrow.dataset
+import pyarrow.fs
 import pyarrow.parquet
 import pytest
 import xarray
@@ -110,6 +111,22 @@ def test_an_exception_stores_no_part_of_a_parquet_file(fs):
         writer.write_table(table)
         raise KeyError
     assert fs.cat("f") == b"old"
+
+
+@pytest.mark.parametrize("name", ["f", "f.gz"])
+def test_an_exception_stores_no_part_of_a_stream_of_pyarrow(fs, name):
+    arrow = pyarrow.fs.PyFileSystem(pyarrow.fs.FSSpecHandler(fs))
+    whole = arrow.open_output_stream(name)
+    try:
+        raise StopIteration
+    except StopIteration:
+        with whole:
+            whole.write(b"old")
+    with pytest.raises(KeyError), arrow.open_output_stream(name) as stream:
+        stream.write(b"half")
+        raise KeyError
+    with arrow.open_input_stream(name) as stream:
+        assert stream.read() == b"old"
 
 
 def test_a_finally_of_pandas_stores_no_part_of_a_file(fs, monkeypatch):

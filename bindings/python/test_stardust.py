@@ -204,7 +204,9 @@ class History(Case):
         local = between.astimezone().replace(tzinfo=None)
         for moment in between, between.astimezone(timezone(timedelta(hours=-7))), local, first, in_microseconds:
             self.assertEqual(self.db.as_of(moment).read_text("/f"), "old", moment)
-        self.assertEqual(self.db.as_of(local.date() + timedelta(days=1)).read_text("/f"), "new")
+        tomorrow = local.date() + timedelta(days=1)
+        self.db.set_tag(str(tomorrow), between)
+        self.assertEqual([self.db.as_of(day).read_text("/f") for day in (tomorrow, str(tomorrow))], ["new", "old"])
         self.refused(FileNotFoundError, self.db.as_of, between - timedelta(days=1))
 
     def test_keys(self) -> None:

@@ -70,7 +70,7 @@ class Turns(Case):
         async def write():
             while not begun.is_set():
                 await asyncio.sleep(0)
-            self.assertRaisesRegex(ValueError, "exclusive", count, self.db)
+            self.assertRaisesRegex(ValueError, "another task's exclusive", count, self.db)
 
         async def both():
             await asyncio.gather(own(), write())

@@ -32,6 +32,8 @@ def has_reached_a_library(error: BaseException) -> bool:
     """Reports whether the library that has called this package is handling an exception, or was given it in an __exit__."""
     handler = error.__traceback__ and error.__traceback__.tb_frame
     frame: FrameType | None = caller()
+    if _instruction(caller()) == "WITH_EXCEPT_START":  # an __exit__ in C, as of pyarrow's streams, has no frame
+        return True
     while frame and str(frame.f_globals.get("__name__")).startswith(_LIBRARIES):
         if frame is handler or frame.f_code.co_name == "__exit__" and _has(frame, error):
             return True
@@ -45,4 +47,8 @@ def _has(frame: FrameType, error: BaseException) -> bool:
 
 def is_called_by(frame: FrameType) -> bool:
     """Reports whether a frame has called this package itself, and not by leaving the with statement of a wrapper."""
-    return caller() is frame and not dis.opname[frame.f_code.co_code[frame.f_lasti]].startswith("WITH_")
+    return caller() is frame and not _instruction(frame).startswith("WITH_")
+
+
+def _instruction(frame: FrameType) -> str:
+    return dis.opname[frame.f_code.co_code[frame.f_lasti]]

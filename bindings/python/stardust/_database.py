@@ -491,7 +491,7 @@ def _name_of(revision: Revision) -> int | bytes:
         exact = revision.astimezone(timezone.utc).replace(tzinfo=None).isoformat(timespec="microseconds")
         revision = exact + "999Z"  # the end of that microsecond: commits have nanoseconds
     elif isinstance(revision, date):
-        revision = revision.isoformat()
+        revision = f"{revision.ctime()[:3]} {revision.isoformat()}"  # with its weekday, since no tag has a space
     return text(revision, "revision") if isinstance(revision, str) else integer(revision, "revision")
 
 

@@ -111,6 +111,8 @@ class Edits:
         kinds = {one: self._kind(one, details) for one, details in expand(self.fs, path, recursive and not whole, maxdepth).items()}
         if not recursive:
             _refuse_directories(kinds)
+        if kinds.pop("/", None) and whole:  # the root is emptied, and stays
+            kinds = {"/" + node["name"]: node["kind"] for node in self.batch.scandir("/")}
         for one in reversed(kinds):  # what is in a directory comes before it
             if kinds[one] == "file":
                 self._step().remove(one)

@@ -55,10 +55,17 @@ class Writable(View):
         own.writes += 1
         if not _turns and not _begun.get():
             return
-        mine = [one for one, thread in _turns.copy().items() if thread is this_thread() or one in entered.get()]
-        mine += [one for one in _open_ones(_begun.get()) if one not in _turns]
-        if any(one._handle and one._database._opening.real_path == self._opening.real_path for one in mine):
+        mine = [one for one in entered.get() if one in _turns] + [one for one in _open_ones(_begun.get()) if one not in _turns]
+        if any(map(self._waits_for, mine)):
             raise invalid("this write would wait for its caller's exclusive transaction; make it on tx, or after the transaction")
+        if any(self._waits_for(one) for one, thread in _turns.copy().items() if thread is this_thread()):
+            raise invalid(
+                "this write would block the thread of another task's exclusive transaction, and wait for that; "
+                "await nothing in the transaction, or write in asyncio.to_thread",
+            )
+
+    def _waits_for(self, turn: Transaction) -> bool:
+        return bool(turn._handle) and turn._database._opening.real_path == self._opening.real_path
 
 
 def _open_ones(references: tuple[weakref.ref[Transaction], ...]) -> list[Transaction]:

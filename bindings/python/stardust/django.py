@@ -14,8 +14,9 @@ from contextlib import contextmanager, suppress
 from datetime import datetime, timezone
 from tempfile import SpooledTemporaryFile
 from types import TracebackType
-from typing import IO, Any, Iterator, Mapping, cast
+from typing import IO, Any, AsyncIterator, Iterator, Mapping, cast
 
+from asgiref.sync import sync_to_async  # type: ignore[import]
 from django.conf import settings  # type: ignore[import]
 from django.core.exceptions import ImproperlyConfigured, SuspiciousFileOperation  # type: ignore[import]
 from django.core.files import File  # type: ignore[import]
@@ -247,7 +248,7 @@ def _content(request: Any, node: Stat, file: IO[bytes], etag: str) -> Any:
     sent = part or range(size)
     file.seek(sent.start)
     body = _Body(file, 0 if request.method == "HEAD" else len(sent))
-    response = FileResponse(body, filename=re.sub(r"[\x00-\x1f\x7f]", "_", node["name"]), status=206 if part else 200)
+    response = _Response(body, filename=re.sub(r"[\x00-\x1f\x7f]", "_", node["name"]), status=206 if part else 200)
     response.block_size = _BLOCK
     response["Content-Length"] = len(sent)
     if part:
@@ -262,6 +263,20 @@ def _range(header: str, size: int) -> range | None:
     if first and not (last and int(last) < int(first)):
         return range(size)[int(first):int(last) + 1 if last else None]
     return range(max(size - int(last), 0), size) if last and not first and size else None
+
+
+class _Response(FileResponse):  # type: ignore[misc]
+    """Reads one block at a time under ASGI too, where Django's own reads all before it sends the first."""
+
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        blocks = self.streaming_content
+        if self.is_async:  # a middleware has replaced the content
+            async for block in blocks:
+                yield block
+            return
+        read = sync_to_async(lambda: next(blocks, None))
+        while (block := await read()) is not None:
+            yield block
 
 
 class _Body:

@@ -217,10 +217,14 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
             _, sources, targets = copies(LocalFileSystem(), source, rpath, self._is_target_directory, recursive, maxdepth)
             super().put(sources, normalize(targets), **options, **({"callback": callback} if callback else {}))
 
-    def put_file(self, lpath: Any, rpath: Any, *more: Any, mode: str = "overwrite", **options: Any) -> None:
+    def put_file(self, lpath: Any, rpath: Any, callback: Any = None, mode: str = "overwrite", **options: Any) -> None:
+        """Stores a local file. With the mode create, its commit requires that the name is free."""
         if mode == "create" and self._kind_of_target(rpath):
             raise FileExistsError(rpath)
-        super().put_file(lpath, rpath, *more, **options)
+        if os.path.isdir(lpath):
+            self.makedirs(rpath, exist_ok=mode != "create")
+        else:
+            super().put_file(lpath, rpath, **options, **({"callback": callback} if callback else {}), must_be_new=mode == "create")
 
     def _is_target_directory(self, path: str) -> bool:
         return self._kind_of_target(path) == "directory"
@@ -332,8 +336,11 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         file.compress(compr[codec])
         return file
 
-    def _open(self, path: str, mode: str = "rb", autocommit: bool = True, behind_output: bool = False, **_: object) -> Any:
+    def _open(
+        self, path: str, mode: str = "rb", autocommit: bool = True, behind_output: bool = False, must_be_new: bool = False, **_: object,
+    ) -> Any:
         path = self._strip_protocol(path)
+        mode = "xb" if must_be_new else mode  # fsspec's put_file always asks for wb
         writes = raw_mode(mode) != "rb"
         if writes and not autocommit and self._intrans:
             return self.transaction.open(path, mode, behind_output)
@@ -369,7 +376,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         self._edit(lambda edits: edits.rm_file(self._strip_protocol(path)))
 
     def rm(self, path: str | list[str], recursive: bool = False, maxdepth: int | None = None) -> None:
-        """Removes files, and with recursive also directories, in one commit."""
+        """Removes files, and with recursive also directories, in one commit. The root is emptied, and stays."""
         self._edit(lambda edits: edits.rm(path, recursive, maxdepth))
 
     def touch(self, path: str, truncate: bool = True, **options: Any) -> None:
