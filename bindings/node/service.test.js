@@ -8,6 +8,7 @@ const { randomBytes } = require("node:crypto");
 const fs = require("node:fs/promises");
 const { tmpdir } = require("node:os");
 const { dirname, join } = require("node:path");
+const { finished } = require("node:stream/promises");
 const { test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { promisify } = require("node:util");
@@ -132,9 +133,11 @@ for (const role of ["holder", "guest"]) {
     const outside = AsyncResource.bind((call) => call());
     const refusal = { code: "ERR_INVALID_ARG_VALUE", message: /exclusive transaction/ };
     const elsewhere = await Database.temporary();
+    const early = db.createWriteStream("/f");
     let waiting;
     await db.transaction(async (tx) => {
       for (const write of [
+        () => finished(early.end("text")),
         () => db.writeFile("/f", ""), () => other.writeFile("/f", ""), () => db.createWriteStream("/f"), () => db.unlink("/f"), () => db.patch("/f", {}),
         () => db.transaction(() => {}), () => db.atomically(() => {}), () => db.setTag("tag"), () => db.forget({ keepLast: 1 }), () => db.compact(),
         () => db.importAsync(directory), () => outside(() => db.call("create", [{ name: "f" }])), () => outside(() => other.import(directory)),

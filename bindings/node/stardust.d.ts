@@ -23,7 +23,7 @@ export type Integer = number | bigint;
 export type Place = string | Integer;
 /** A number, "latest", a tag, or a time for the last commit by then: a Date, or text such as "2 days ago". */
 export type Revision = Integer | string | Date;
-/** Values as JSON has them, by name. */
+/** Values as JSON has them, by name. An integer beyond 2^53 is read rounded. */
 export type Attributes = Record<string, any>;
 export type Tag = { name: string; revision: number; time: Date };
 export type Digest = { "#sha256": string };
@@ -121,7 +121,7 @@ export interface TransactionOptions extends Abortable {
   /**
    * Waits for its turn, as SQLite's BEGIN IMMEDIATE does. All other writers of this machine then wait until it ends, so it
    * meets no conflict from them. A write that its function makes on the database fails with ERR_INVALID_ARG_VALUE, except
-   * put and upload. So does a write that blocks, such as call or import, from anywhere in this thread.
+   * put and upload. So does the end of an earlier stream, and a write that blocks, such as call or import, from anywhere in this thread.
    */
   exclusive?: boolean;
   /**
@@ -207,10 +207,11 @@ export type Expecting = { expectedRevision?: Integer };
  * the move of a directory can bring another of them to the path.
  */
 export type ExpectingNode = Expecting & { expectedEntity?: Integer };
-export type WriteOptions = ReadOptions & ExpectingNode & { flag?: WriteFlag };
+/** exclusive is the x of the flag. An option that a write does not take gives an IgnoredOptionWarning. */
+export type WriteOptions = ReadOptions & ExpectingNode & { flag?: WriteFlag; exclusive?: boolean };
 /** start and end are offsets in bytes, both included. */
 export type ReadStreamOptions = ReadOptions & { start?: number; end?: number; highWaterMark?: number };
-export type WriteStreamOptions = ReadOptions & ExpectingNode & { flags?: WriteFlag; highWaterMark?: number };
+export type WriteStreamOptions = ReadOptions & ExpectingNode & { flags?: WriteFlag; exclusive?: boolean; highWaterMark?: number };
 /** The encoding is that of the names, unless they come with their types. */
 export type ReaddirOptions = { withFileTypes?: boolean; recursive?: boolean; encoding?: BufferEncoding | "buffer" | null };
 
@@ -320,7 +321,8 @@ export class Snapshot {
  */
 export interface Transaction extends Reader, Pick<Database, "writeFile" | "mkdir" | "rename" | "rm" | "rmdir" | "unlink"> {
   attributes(path: string): Promise<Attributes>;
-  patch(path: string, patch: Attributes | string, options?: Expecting): Promise<void>;
+  /** A number in place of the options is the expected revision. */
+  patch(path: string, patch: Attributes | string, options?: Expecting | Integer): Promise<void>;
   /** Refuses the transaction unless a node still has a revision, as for a file that was only read. */
   require(path: string, revision: Integer): Promise<void>;
   /** Refuses the transaction if anything has a path. */
@@ -354,8 +356,9 @@ export class Database {
   writeFile(path: string, data: Data | Pieces, options?: BufferEncoding | WriteOptions): Promise<void>;
   appendFile(path: string, data: Data, options?: BufferEncoding | WriteOptions): Promise<void>;
   /**
-   * Commits the file before "finish". A stream that is destroyed earlier changes nothing. One that
-   * is never ended changes nothing either, and the process emits a DataDroppedWarning.
+   * Commits the file before "finish". A stream that is destroyed changes nothing, unless it was ended and its commit can no longer
+   * be stopped: then it finishes, without an error. One that is never ended changes nothing, and the process emits a DataDroppedWarning.
+   * pipeline rejects for its own signal even if the stream finishes, so give the signal to the stream.
    */
   createWriteStream(path: string, options?: BufferEncoding | WriteStreamOptions): WriteStream;
   mkdir(path: string, options?: Abortable & { recursive?: boolean }): Promise<void>;

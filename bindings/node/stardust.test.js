@@ -291,6 +291,69 @@ withDatabase("a stream that is not ended is dropped with a warning", async (db, 
   }
 });
 
+withDatabase("a stream that is stopped during its commit finishes exactly if it has written", async (db) => {
+  for (const how of ["signal", "destroy", "pipeline"]) {
+    for (const isMade of [true, false]) {
+      const path = `/${how}-${isMade}`;
+      const stop = new AbortController();
+      const stream = db.createWriteStream(path, how === "signal" ? { signal: stop.signal } : {});
+      const turn = new EventEmitter();
+      const holding = isMade || db.transaction(() => turn.emit("begun") && once(turn, "over"), { exclusive: true });
+      if (!isMade) await once(turn, "begun");
+      const final = stream._final;
+      stream._final = (callback) => {
+        const before = db.info().lastRevision;
+        final.call(stream, callback);
+        while (isMade && db.info().lastRevision === before); // the stream cannot learn of it meanwhile
+        if (how === "destroy") stream.destroy();
+        else stop.abort();
+      };
+      const error = await pipeline(["new"], stream, how === "pipeline" ? { signal: stop.signal } : {}).catch((failure) => failure);
+      turn.emit("over");
+      await holding;
+      const want = how === "destroy" ? "ERR_STREAM_PREMATURE_CLOSE" : "ABORT_ERR";
+      assert.deepEqual([await db.exists(path), stream.writableFinished, error?.code], [isMade, isMade, isMade && how !== "pipeline" ? undefined : want], path);
+    }
+  }
+  await assert.rejects(pipeline(["new"], db.createWriteStream("/f", { signal: AbortSignal.abort() })), { name: "AbortError" });
+});
+
+withDatabase("a condition is never dropped without a word", async (db) => {
+  await db.writeFile("/a", "1");
+  const { revision } = await db.stat("/a");
+  await db.writeFile("/a", "2");
+  await assert.rejects(db.transaction((tx) => tx.patch("/a", { x: 1 }, revision)), { reason: "stale_revision" });
+  const exclusive = { exclusive: true };
+  for (const write of [
+    () => db.writeFile("/a", "3", exclusive), () => db.appendFile("/a", "3", exclusive),
+    () => pipeline(["3"], db.createWriteStream("/a", exclusive)), () => db.transaction((tx) => tx.writeFile("/a", "3", exclusive)),
+  ]) {
+    await assert.rejects(write, { code: "EEXIST" });
+  }
+  const warnings = [];
+  const listener = (warning) => warnings.push(warning.message.split(";")[0]);
+  process.on("warning", listener);
+  for (const content of "34") await db.writeFile("/a", content, { flags: "wx", mode: 0o600 });
+  await db.rename("/a", "/b", { expectedRevison: revision, exclusive: true });
+  await db.transaction((tx) => tx.unlink("/b", revision));
+  await db.rm("/b", { recursive: true, force: true });
+  process.off("warning", listener);
+  assert.deepEqual(warnings, ["flags", "expectedRevison", "a number in place of the options"].map((name) => `this write ignores ${name}`));
+});
+
+withDatabase("a transaction that waits for its own stream says so", async (db) => {
+  await db.transaction(async (tx) => {
+    const fed = new PassThrough();
+    tx.writeFile("/a", fed);
+    const later = tx.mkdir("/b");
+    const [warning] = await once(process, "warning");
+    assert.match(warning.message, /wait for the content of "\/a"/);
+    fed.end();
+    await later;
+  });
+  assert.deepEqual(await db.readdir(), ["a", "b"]);
+});
+
 withDatabase("a transaction is one revision, or nothing", async (db) => {
   await db.writeFile("/table/old", randomBytes(300_000));
   const { content, revision: read } = await db.readVersion("/table/old");

@@ -62,15 +62,46 @@ function bytesOf(data, encoding) {
   return ArrayBuffer.isView(data) ? Buffer.from(data.buffer, data.byteOffset, data.byteLength) : Buffer.from(data);
 }
 
-/** @param {string | null} [given] a flag as fs has it */
-function writeFlags(given) {
+/**
+ * @param {string | null | undefined} given a flag as fs has it
+ * @param {{exclusive?: boolean}} options
+ */
+function writeFlags(given, { exclusive }) {
   const flag = given ?? "w";
   if (!/^[wa]x?$/.test(flag)) throw wrongValue(`the flag must be w, wx, a or ax, not ${flag}`);
-  return (flag[0] === "a" ? Flag.APPEND | Flag.SHARED : 0) | (flag[1] ? Flag.EXCLUSIVE : 0);
+  return (flag[0] === "a" ? Flag.APPEND | Flag.SHARED : 0) | (flag[1] || exclusive ? Flag.EXCLUSIVE : 0);
+}
+
+// What any write takes, and the options of fs that make no difference here.
+const HARMLESS = new Set(["signal", "encoding", "highWaterMark", "mode", "flush", "autoClose", "emitClose", "start", "maxRetries", "retryDelay"]);
+/** @type {Set<string>} */
+const ignored = new Set();
+
+/**
+ * Warns, once for each name, of the options that a write does not take. They may be meant as conditions.
+ * @param {unknown} options
+ * @param {string[]} taken
+ */
+function warnOfOthers(options, ...taken) {
+  if (!options) return;
+  const names = typeof options === "object"
+    ? Object.entries(options).filter(([, value]) => value !== undefined).map(([name]) => name)
+    : [`a ${typeof options} in place of the options`];
+  for (const name of names) {
+    if (taken.includes(name) || HARMLESS.has(name) || ignored.has(name)) continue;
+    ignored.add(name);
+    process.emitWarning(`this write ignores ${name}; stardust.d.ts lists its options`, {
+      type: "IgnoredOptionWarning", code: "STARDUST_IGNORED_OPTION",
+    });
+  }
 }
 
 /** @param {{recursive?: boolean}} [options] */
-const mkdirFlags = (options) => (options?.recursive ? Flag.RECURSIVE : Flag.EXCLUSIVE);
+function mkdirFlags(options) {
+  if (typeof options === "object") warnOfOthers(options, "recursive"); // fs also takes a mode
+  return options?.recursive ? Flag.RECURSIVE : Flag.EXCLUSIVE;
+}
+
 /** @param {{exclusive?: boolean}} [options] */
 const renameFlags = (options) => (options?.exclusive ? Flag.EXCLUSIVE : 0);
 /** @param {{recursive?: boolean, force?: boolean}} [options] */
@@ -142,17 +173,22 @@ const isStream = (data) => isPieces(data) && "pipe" in data && "on" in data;
 
 /**
  * Returns the revision and the entity that a write or a removal expects.
- * @param {api.ExpectingNode | null} [options]
+ * @param {api.ExpectingNode | null | undefined} options
+ * @param {string[]} others the names of the call's other options
  */
-const conditionsOf = (options) => [integer(options?.expectedRevision ?? 0, "expectedRevision"), integer(options?.expectedEntity ?? 0, "expectedEntity")];
+function conditionsOf(options, ...others) {
+  warnOfOthers(options, "expectedRevision", "expectedEntity", ...others);
+  return [integer(options?.expectedRevision ?? 0, "expectedRevision"), integer(options?.expectedEntity ?? 0, "expectedEntity")];
+}
 
 /**
  * Returns the revision that a rename or a patch expects.
- * @param {api.ExpectingNode | null} [options]
+ * @param {api.ExpectingNode | null | undefined} options
+ * @param {string[]} others the names of the call's other options
  */
-function expectedOf(options) {
+function expectedOf(options, ...others) {
   if (options?.expectedEntity) throw wrongValue("only writes and removals take expectedEntity");
-  return conditionsOf(options)[0];
+  return conditionsOf(options, ...others)[0];
 }
 
 /** @param {number} [timeout] in milliseconds */
@@ -165,5 +201,5 @@ function pageOf({ after = "", limit = Number.MAX_SAFE_INTEGER }) {
 
 module.exports = {
   bytesOf, conditionsOf, expectedOf, int32, integer, isPieces, isStream, localPath, mkdirFlags, optionsOf, pageOf, patchText,
-  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, writeFlags, wrongType, wrongValue,
+  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfOthers, writeFlags, wrongType, wrongValue,
 };

@@ -8,7 +8,7 @@
 const { pipeline } = require("node:stream/promises");
 const {
   bytesOf, conditionsOf, expectedOf, int32, integer, isPieces, localPath, mkdirFlags, optionsOf, patchText,
-  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, writeFlags, wrongType, wrongValue,
+  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfOthers, writeFlags, wrongType, wrongValue,
 } = require("./arguments");
 const { done, doneAsync, output, outputAsync, withRequest, withRequestAsync } = require("./calls");
 const { versionOf } = require("./entries");
@@ -168,6 +168,7 @@ class Database extends View {
 
   /** @type {api.Database["transaction"]} */
   async transaction(build, options) {
+    warnOfOthers(options, "exclusive", ...(options?.exclusive ? ["timeout"] : []));
     return this.#transact(options, Boolean(options?.exclusive), async (writer, enter) => {
       const batch = options?.exclusive ? await exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)) : output(c.db_batch, writer.handle, 0);
       return (await Transaction.run(batch, writer, enter, build)).revision;
@@ -180,6 +181,7 @@ class Database extends View {
    * @param {api.RetryOptions} options
    */
   async atomically(build, options = {}) {
+    warnOfOthers(options, "timeout");
     const { value } = await this.#transact(options, false, (writer, enter) =>
       repeatedly(writer, this.#lane, timeoutOf(options.timeout), (batch) => Transaction.run(batch, writer, enter, build)));
     return value;
@@ -204,7 +206,7 @@ class Database extends View {
   /** @type {api.Database["writeFile"]} */
   async writeFile(path, data, options) {
     const all = optionsOf(options);
-    const conditions = [writeFlags(all.flag), ...conditionsOf(all)];
+    const conditions = [writeFlags(all.flag, all), ...conditionsOf(all, "flag", "exclusive")];
     all.signal?.throwIfAborted();
     await this.#change(path, async (handle) => {
       if (isPieces(data)) return this.#writePieces(handle, path, data, conditions, all);
@@ -244,14 +246,14 @@ class Database extends View {
   /** @type {api.Database["createWriteStream"]} */
   createWriteStream(path, options) {
     const all = optionsOf(options);
-    const conditions = [writeFlags(all.flags), ...conditionsOf(all)];
+    const conditions = [writeFlags(all.flags, all), ...conditionsOf(all, "flags", "exclusive")];
     if ("start" in all && all.start) throw wrongValue("start is no option: a file is written from its beginning, or appended to");
     text(path, "path");
     this.#guard.beforeWrite();
     const writer = new Writer(this.handle, this.#lane);
     // The stream asks for its file a tick later. By then closeAsync may have begun, which waits for it.
     const opened = this.atPath(path, () => outputAsync(c.db_create_file_if_entity, writer.handle, path, ...conditions));
-    return writeStream(this, path, writer, () => opened, all).stream;
+    return writeStream(this, path, writer, () => opened, all, () => this.#guard.beforeUpkeep()).stream;
   }
 
   /** @type {api.Database["mkdir"]} */
@@ -261,12 +263,12 @@ class Database extends View {
 
   /** @type {api.Database["rename"]} */
   async rename(from, to, options) {
-    await this.#change(from, (handle) => this.#write(handle, options, c.db_move_if, from, text(to, "path"), renameFlags(options), expectedOf(options)));
+    await this.#change(from, (handle) => this.#write(handle, options, c.db_move_if, from, text(to, "path"), renameFlags(options), expectedOf(options, "exclusive")));
   }
 
   /** @type {api.Database["rm"]} */
   rm(path, options) {
-    return this.#remove(path, rmFlags(options), options);
+    return this.#remove(path, rmFlags(options), options, "recursive", "force");
   }
 
   /** @type {api.Database["rmdir"]} */
@@ -282,10 +284,11 @@ class Database extends View {
   /**
    * @param {string} path
    * @param {number} flags
-   * @param {api.ExpectingNode & api.Abortable} [options]
+   * @param {api.ExpectingNode & api.Abortable | undefined} options
+   * @param {string[]} others the names of the options that the flags stand for
    */
-  async #remove(path, flags, options) {
-    return this.#change(path, (handle) => this.#write(handle, options, c.db_remove_if_entity, path, flags, ...conditionsOf(options)));
+  async #remove(path, flags, options, ...others) {
+    return this.#change(path, (handle) => this.#write(handle, options, c.db_remove_if_entity, path, flags, ...conditionsOf(options, ...others)));
   }
 
   /** @type {api.Database["patch"]} */
@@ -320,12 +323,14 @@ class Database extends View {
   async setTag(name, revision = "latest", options = {}) {
     this.#guard.beforeWrite();
     text(name, "name");
+    warnOfOthers(options);
     const kept = this.asOf(revision); // until the tag keeps it
     await this.track(this.#write(this.live(), options, c.db_set_tag, name, kept.revision()).finally(() => kept.close()));
   }
 
   /** @type {api.Database["removeTag"]} */
   async removeTag(name, options) {
+    warnOfOthers(options);
     this.#guard.beforeWrite();
     await this.track(this.#write(this.live(), options, c.db_remove_tag, text(name, "name")));
   }

@@ -14,10 +14,10 @@
 
 const { AsyncLocalStorage } = require("node:async_hooks");
 const { posix } = require("node:path");
-const { clearImmediate, setImmediate } = require("node:timers");
+const { clearImmediate, clearTimeout, setImmediate, setTimeout } = require("node:timers");
 const { isStream } = require("./arguments");
 
-/** @typedef {{prefix: string, editBefore: Promise<unknown>, added: Promise<unknown>, hasEdited: boolean}} Upload */
+/** @typedef {{path: string, prefix: string, editBefore: Promise<unknown>, added: Promise<unknown>, hasEdited: boolean}} Upload */
 
 /**
  * The upload that is asking the code that is running for content.
@@ -27,6 +27,7 @@ const feeding = new AsyncLocalStorage();
 let uploading = 0;
 
 const ignore = () => {};
+const SILENCE = 5; // seconds without a call or a piece, after which a transaction may be waiting for itself
 
 /**
  * Returns a path in a form that begins with those of the directories above it, and with no other.
@@ -39,8 +40,9 @@ const prefixOf = (path) => posix.join("/", path, "/");
  * @param {api.Pieces} source
  * @param {Promise<unknown>} turn
  * @param {() => void} pass is called when the source has ended, or has no piece ready
+ * @param {() => void} onPiece
  */
-function piecesOf(source, turn, pass) {
+function piecesOf(source, turn, pass, onPiece) {
   /** @type {unknown} */
   let failure;
   if (isStream(source)) {
@@ -53,6 +55,7 @@ function piecesOf(source, turn, pass) {
     let waiting = setImmediate(pass);
     for await (const piece of source) {
       clearImmediate(waiting);
+      onPiece();
       yield piece;
       waiting = setImmediate(pass);
     }
@@ -74,13 +77,31 @@ class Order {
   #lastSource = this.all;
   /** @type {Set<Upload>} */
   #uploads = new Set();
+  /** @type {NodeJS.Timeout | undefined} */
+  #silence;
 
   /** @param {Promise<void>} call */
   #append(call) {
     this.unfinished++;
     call.then(() => this.unfinished--, ignore); // the commit reports a failure, also if nobody awaits the call
     this.all = call;
+    if (this.#uploads.size > 0) this.#silence ??= setTimeout(() => this.#warnOfSilence(), SILENCE * 1000);
+    this.#silence?.refresh();
     return call;
+  }
+
+  /** Warns once. Whether the program awaits the later call, and so never ends the source, cannot be seen. */
+  #warnOfSilence() {
+    const [first] = this.#uploads;
+    if (!first || first.added === this.all) return;
+    this.close();
+    process.emitWarning(`later calls of a transaction wait for the content of ${JSON.stringify(first.path)}; end its stream before you await them`, {
+      type: "StalledTransactionWarning", code: "STARDUST_STALLED_TRANSACTION",
+    });
+  }
+
+  close() {
+    clearTimeout(this.#silence);
   }
 
   /** Returns the upload whose source is running. The events of a parser inherit one that has ended. */
@@ -116,11 +137,11 @@ class Order {
     this.#lastSource = new Promise((resolve) => {
       pass = () => resolve(undefined);
     });
-    const pieces = piecesOf(source, turn, pass);
+    const pieces = piecesOf(source, turn, pass, () => this.#silence?.refresh());
     const stored = begun.then(() => this.#feed(upload, () => add(pieces)));
     const added = this.#append(Promise.all([turn, stored]).then(ignore));
     /** @type {Upload} */
-    const upload = { prefix: prefixOf(path), editBefore: this.#lastEdit, added, hasEdited: false };
+    const upload = { path, prefix: prefixOf(path), editBefore: this.#lastEdit, added, hasEdited: false };
     this.#uploads.add(upload);
     return added;
   }

@@ -5,7 +5,7 @@
 /** @import { Writer } from "./writer" */
 /** @typedef {(error?: Error | null) => void} Callback */
 
-const { Readable, Writable, finished } = require("node:stream");
+const { Readable, Writable, addAbortSignal, finished } = require("node:stream");
 const { integer } = require("./arguments");
 const { onPool, outputAsync } = require("./calls");
 const { aboutPath } = require("./errors");
@@ -88,6 +88,64 @@ function readStream(path, open, { start = 0, end = Infinity, highWaterMark = HIG
   return stream;
 }
 
+/** A stream whose end is a commit. It emits "finish" exactly if that was made, unless the outcome is unknown. */
+class Committing extends Writable {
+  bytesWritten = 0;
+  close = closing(this, () => this.end());
+  #writer;
+  #beforeEnd;
+  #isCommitting = false;
+  /** @type {{error?: Error} | undefined} */
+  #lateDestroy;
+
+  /**
+   * @param {import("node:stream").WritableOptions} options
+   * @param {Writer} writer
+   * @param {() => void} beforeEnd throws if the commit would wait for its caller
+   */
+  constructor({ signal, ...options }, writer, beforeEnd) {
+    super(options);
+    this.#writer = writer;
+    this.#beforeEnd = beforeEnd;
+    if (signal) addAbortSignal(signal, this); // it may call destroy, which needs the members
+  }
+
+  /** @param {any[]} values */
+  end(...values) {
+    try {
+      if (!this.writableEnded) this.#beforeEnd();
+    } catch (error) {
+      this.destroy(/** @type {Error} */ (error));
+    }
+    return super.end(...values);
+  }
+
+  /** @param {number} upload */
+  async commit(upload) {
+    this.#isCommitting = true;
+    try {
+      await this.#writer.call(c.stream_finish, upload);
+    } catch (error) {
+      this.#isCommitting = false;
+      if (this.#lateDestroy) this.destroy(this.#lateDestroy.error);
+      throw error;
+    }
+  }
+
+  /**
+   * During the commit it only asks that to stop. Node would call the stream failed at once, whatever comes of it.
+   * @param {Error} [error]
+   * @param {() => void} [callback]
+   */
+  destroy(error, callback) {
+    if (!this.#isCommitting || this.writableFinished) return Reflect.apply(super.destroy, this, [error, callback]);
+    if (callback) this.once("close", callback);
+    this.#lateDestroy ??= { error };
+    this.#writer.abort();
+    return this;
+  }
+}
+
 /**
  * Returns a stream that commits a file, and the promise of the commit's fate: true if it was made, its
  * error if that is unknown, and otherwise false. The stream closes the writer.
@@ -96,12 +154,13 @@ function readStream(path, open, { start = 0, end = Infinity, highWaterMark = HIG
  * @param {Writer} writer
  * @param {() => Promise<number>} open
  * @param {api.WriteStreamOptions} options
+ * @param {() => void} beforeEnd
  */
-function writeStream(database, path, writer, open, { highWaterMark = HIGH_WATER_MARK, encoding, signal }) {
+function writeStream(database, path, writer, open, { highWaterMark = HIGH_WATER_MARK, encoding, signal }, beforeEnd = () => {}) {
   const file = new File(path, open);
   /** @type {Promise<boolean | Error>} */
   let fate = Promise.resolve(false);
-  const writable = new Writable({
+  const stream = new Committing({
     ...file.lifecycle, highWaterMark, signal, defaultEncoding: encoding ?? undefined,
     writev(pieces, callback) {
       const data = pieces.length === 1 ? pieces[0].chunk : Buffer.concat(pieces.map(({ chunk }) => chunk));
@@ -112,7 +171,7 @@ function writeStream(database, path, writer, open, { highWaterMark = HIGH_WATER_
       file.report(written, callback);
     },
     final(callback) {
-      const committed = writer.call(c.stream_finish, file.handle);
+      const committed = stream.commit(file.handle);
       fate = committed.then(() => true, (error) => error?.reason === "unknown_outcome" && error);
       file.report(committed, callback);
     },
@@ -120,13 +179,21 @@ function writeStream(database, path, writer, open, { highWaterMark = HIGH_WATER_
       writer.abort();
       fate.then((known) => {
         writer.close();
-        file.lifecycle.destroy(known instanceof Error ? known : error, callback);
+        file.lifecycle.destroy(known instanceof Error ? known : error ?? (known ? null : unfinished(stream)), callback);
       });
     },
-  });
-  const stream = Object.assign(writable, { bytesWritten: 0, close: closing(writable, () => writable.end()) });
+  }, writer, beforeEnd);
   watch(stream, path, database, freeing(file, writer));
   return { stream, fate: () => fate };
+}
+
+/**
+ * Returns the error of a stream that is destroyed without one. If it was ended, pipeline and finished would report success.
+ * @param {Writable} stream
+ */
+function unfinished(stream) {
+  if (!stream.writableEnded || stream.listenerCount("error") === 0) return null; // one that nobody hears ends the process
+  return Object.assign(new Error("the stream was destroyed before its commit, and has changed nothing"), { code: "ERR_STREAM_PREMATURE_CLOSE" });
 }
 
 /**

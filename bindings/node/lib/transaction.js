@@ -23,10 +23,10 @@ const ended = () => closed("the transaction has ended");
  * @returns {[number, ...api.Integer[]]}
  */
 function termsOf(options) {
-  const flags = writeFlags(options.flag);
+  const flags = writeFlags(options.flag, options);
   if (flags & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file from it, and write it whole");
   options.signal?.throwIfAborted();
-  return [flags, ...conditionsOf(options)];
+  return [flags, ...conditionsOf(options, "flag", "exclusive")];
 }
 
 /** @implements {api.Transaction} */
@@ -68,6 +68,7 @@ class Transaction extends Reader {
       return { value, revision };
     } finally {
       transaction.handle = 0;
+      transaction.#order.close();
       // A source may never end. The abort also ends the tries, since the next would take its rest for the whole file.
       if (transaction.#uploads.size > 0) writer.abort();
       await Promise.allSettled([onPool(c.batch_release, batch), ...transaction.#uploads]);
@@ -209,13 +210,13 @@ class Transaction extends Reader {
   /** @type {api.Transaction["rename"]} */
   rename(from, to, options) {
     const flags = renameFlags(options);
-    return this.#edit(c.batch_move, from, () => [text(to, "path"), flags, expectedOf(options)]);
+    return this.#edit(c.batch_move, from, () => [text(to, "path"), flags, expectedOf(options, "exclusive")]);
   }
 
   /** @type {api.Transaction["rm"]} */
   rm(path, options) {
     const flags = rmFlags(options);
-    return this.#edit(c.batch_remove_if_entity, path, () => [flags, ...conditionsOf(options)]);
+    return this.#edit(c.batch_remove_if_entity, path, () => [flags, ...conditionsOf(options, "recursive", "force")]);
   }
 
   /** @type {api.Transaction["rmdir"]} */
@@ -232,7 +233,7 @@ class Transaction extends Reader {
   patch(path, patch, options) {
     try {
       const request = patchText(patch); // now, since the caller may change the object before this edit's turn
-      const expected = expectedOf(options);
+      const expected = expectedOf(typeof options === "number" || typeof options === "bigint" ? { expectedRevision: options } : options);
       return this.#inTurn(path, () => withRequestAsync(request, (given) => doneAsync(c.batch_patch, this.live(), path, given, expected)));
     } catch (error) {
       return this.#inTurn(path, () => Promise.reject(error));
