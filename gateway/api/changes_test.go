@@ -22,12 +22,14 @@ func follow(t *testing.T, base, lastID string) *http.Response {
 }
 
 // firstCommit returns the id and the data of a stream's first commit.
-func firstCommit(answer *http.Response) (id, data string) {
+func firstCommit(t *testing.T, answer *http.Response) (id, data string) {
+	t.Helper()
 	lines := bufio.NewScanner(answer.Body)
 	for lines.Scan() && lines.Text() != "event: commit" {
 		id = strings.TrimPrefix(lines.Text(), "id: ")
 	}
 	lines.Scan()
+	kit.Must(t, lines.Err())
 	return id, lines.Text()
 }
 
@@ -37,8 +39,8 @@ func TestAStreamOfChangesRefusesACursorOfAnotherHistory(t *testing.T) {
 		do(t, http.MethodPut, base+"/v1/files/first", "")
 		do(t, http.MethodPut, base+"/v1/files/second", "")
 	}
-	cursor, _ := firstCommit(follow(t, own, "0"))
-	_, next := firstCommit(follow(t, own, cursor))
+	cursor, _ := firstCommit(t, follow(t, own, "0"))
+	_, next := firstCommit(t, follow(t, own, cursor))
 	if !strings.Contains(next, "second") {
 		t.Errorf("after the cursor %s comes %q", cursor, next)
 	}
