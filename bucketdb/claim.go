@@ -34,6 +34,7 @@ type race struct {
 	took   time.Duration // the last that was lost
 
 	restarts batchlog.Restarts
+	packs    sparePacks
 }
 
 // errStarved fails a group whose claims others do not wait for.

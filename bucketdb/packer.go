@@ -21,11 +21,16 @@ type packer struct {
 	pack       bucketformat.Pack
 	uploads    *errgroup.Group
 	uploading  context.Context //nolint:containedctx // of uploads; it ends with the first that fails
+	sent       sparePacks
 }
+
+// sparePacks are the packs of a batch that has lost its race, by the digests of their bytes. No batch names them,
+// so the next attempt may. By rule 9, no GC deletes one before the horizon has passed its name.
+type sparePacks map[digest.Digest]bucketformat.Name
 
 // beginBatch implements beginStep. from is behind the log's end if chunks are to be abandoned.
 func (p *pusher) beginBatch(ctx context.Context, from replica.Position) (step, error) {
-	k := &packer{pusher: p, batch: p.log.Next()}
+	k := &packer{pusher: p, batch: p.log.Next(), sent: make(sparePacks)}
 	k.batch.Abandons = from.Chunk < k.batch.Before.Chunk
 	k.batch.Before = from
 	if p.options.presence != nil {
@@ -65,6 +70,15 @@ func (k *packer) upload() error {
 		return err
 	}
 	data := k.finishPack(name)
+	if k.spare != nil {
+		sum := digest.Of(data)
+		k.sent[sum] = name
+		spare, found := (*k.spare)[sum]
+		if found && bucket.TimeOf(spare) > k.batch.Horizon {
+			k.sent[sum], k.batch.Packs[len(k.batch.Packs)-1].Name = spare, spare
+			return nil
+		}
+	}
 	k.uploads.Go(func() error { return k.log.PutPack(k.uploading, name, data) })
 	return k.uploading.Err()
 }
@@ -79,6 +93,18 @@ func (k *packer) finishPack(name bucketformat.Name) []byte {
 }
 
 func (k *packer) commit(ctx context.Context, u *update) error {
+	err := k.write(ctx, u)
+	if k.spare != nil {
+		*k.spare = nil
+		if errors.Is(err, bucket.ErrTaken) {
+			*k.spare = k.sent
+		}
+	}
+	return err
+}
+
+// write sends the last pack, and then the batch.
+func (k *packer) write(ctx context.Context, u *update) error {
 	b := k.batch
 	// A little content lies in the batch's own object, and takes one request to write and to read.
 	if size := k.pack.Len(); len(b.Packs) == 0 && 0 < size && size <= k.options.inBatch {

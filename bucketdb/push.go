@@ -95,6 +95,8 @@ type pusher struct {
 	// witness is nil unless the database is live. busy says that it may confirm beside a write.
 	witness *witness
 	busy    bool
+	// spare is nil unless the database is live.
+	spare *sparePacks
 
 	abandoned bool // it has given up another's unfinished push
 

@@ -39,7 +39,7 @@ func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
 	p := newPusher(l.file.within(tx), l.push)
 	writer := *l.writer // which stays as it is unless all batches are written
 	p.log = &writer
-	p.witness = &l.witness
+	p.witness, p.spare = &l.witness, &l.race.packs
 	var err error
 	if p.goal, err = p.db.Position(ctx); err != nil {
 		return err
