@@ -35,7 +35,7 @@ type EraseReport struct {
 	Paths []string `json:"paths"`
 	// Bytes is the stored size of the content that went.
 	Bytes int64 `json:"bytes"`
-	// Stays is what the database's file still has of them. If it is empty, there is nothing.
+	// Stays is what the database's file, or one that was set aside, still has of them. If it is empty, there is nothing.
 	Stays []Stay `json:"stays"`
 	// Places names the [Place]s, which keep their copies until a push, and a gc or compaction there.
 	Places []string `json:"places"`
@@ -57,9 +57,11 @@ const (
 	StayInUse StayReason = "in_use"
 	// StayUncompacted means that [EraseOptions.NoCompact] has left the bytes to the next [DB.Compact].
 	StayUncompacted StayReason = "uncompacted"
+	// StaySetAside means that an earlier file or log of the database lies beside it, and may have what was erased.
+	StaySetAside StayReason = "set_aside"
 )
 
-// Stay is something that an erase has left in the database's file.
+// Stay is something that an erase has left in the database's file, or beside it.
 type Stay struct {
 	Reason StayReason `json:"reason"`
 	// Path is that of the other file, with StayShared and StayNamesake.
@@ -95,6 +97,10 @@ func (db *DB) Erase(ctx context.Context, path string, options *EraseOptions) (*E
 		return nil, err
 	}
 	report := newEraseReport(purged, places)
+	for _, aside := range db.engine().Container.SetAside() {
+		message := fmt.Sprintf("%s was set aside earlier, and may have it too; delete that file once you need nothing from it", aside)
+		report.Stays = append(report.Stays, Stay{Reason: StaySetAside, Message: message})
+	}
 	if o.NoCompact {
 		const message = "no revision has it, but its bytes stay in the database's file until the next compact"
 		report.Stays = append(report.Stays, Stay{Reason: StayUncompacted, Message: message})

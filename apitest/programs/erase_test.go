@@ -161,3 +161,27 @@ func TestAnEraseTakesNoPattern(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEraseNamesWhatWasSetAside(t *testing.T) {
+	path := filepath.Join(need.FastDir(t), "db")
+	open := func() *stardust.DB {
+		db, _, err := stardust.OpenTree(path, nil)
+		ok(t, err)
+		_, err = db.Tree().WriteFile("passport", nil, nil)
+		ok(t, err)
+		return db
+	}
+	db := open()
+	log, err := os.ReadFile(path + "-wal")
+	ok(t, errors.Join(err, db.Close(), os.Remove(path)))
+	older := open()
+	ok(t, errors.Join(older.Close(), os.WriteFile(path+"-wal", log, 0o600)))
+	for _, name := range []string{".diverged-2", ".diverged.txt", "2.diverged"} {
+		ok(t, os.WriteFile(path+name, nil, 0o600))
+	}
+	db = open()
+	defer db.Close()
+	if reasons := erase(t, db, "passport", nil); reasons != "(set_aside)(set_aside)" {
+		t.Errorf("beside a foreign log and a diverged file: %s", reasons)
+	}
+}

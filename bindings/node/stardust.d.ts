@@ -170,7 +170,7 @@ export interface Erased {
   paths: string[];
   bytes: number;
   /** What the database's file still has. The path and revision are those of another file. */
-  stays: { reason: "shared" | "unnamed" | "namesake" | "in_use" | "uncompacted"; message: string; path?: string; revision?: number; bytes?: number }[];
+  stays: { reason: "shared" | "unnamed" | "namesake" | "in_use" | "uncompacted" | "set_aside"; message: string; path?: string; revision?: number; bytes?: number }[];
   /** The replicas, which keep their copies until a push and a gc. */
   places: string[];
   policies: string[];

@@ -826,7 +826,7 @@ stardust_result stardust_db_remove_retention(stardust_db db);
  *   paths     all names that went
  *   bytes     the stored size of the content that went
  *   stays     what the file still has; empty if nothing. Each has a message, and the
- *             reason shared, unnamed, namesake, in_use or uncompacted
+ *             reason shared, unnamed, namesake, in_use, uncompacted or set_aside
  *             (docs/services.md). Some have another file's path and revision, and bytes
  *   places    the replicas, which keep their copies until a push and a gc
  *   policies  the paths whose policies went

@@ -6,6 +6,9 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
 
 	"github.com/stardustdb/stardust/internal/newfile"
 	"github.com/stardustdb/stardust/internal/system"
@@ -320,6 +323,22 @@ func (c *Container) setAside() error {
 		return errors.Join(c.truncateLog(f, 0), f.Close())
 	}
 	return nil
+}
+
+// asideSuffix matches what follows a database's name in that of a log that setAside keeps, and of a file that
+// a replay, a repair or a restore has replaced.
+var asideSuffix = regexp.MustCompile(`^((-stardust)?-wal\.(foreign|damaged)-\w+|\.diverged(-\d+)?|\.damaged|\.early-\w+)$`)
+
+// SetAside returns the paths of the earlier files and logs that lie beside the file, as far as its directory can be listed.
+func (c *Container) SetAside() (paths []string) {
+	entries, _ := os.ReadDir(filepath.Dir(c.path))
+	for _, entry := range entries {
+		suffix, ours := strings.CutPrefix(entry.Name(), filepath.Base(c.path))
+		if ours && asideSuffix.MatchString(suffix) {
+			paths = append(paths, c.path+suffix)
+		}
+	}
+	return paths
 }
 
 // copyNew copies a file to a new one with the same permissions.

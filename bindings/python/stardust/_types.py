@@ -67,7 +67,7 @@ class Key(TypedDict):
 
 
 class _Stay(TypedDict):
-    reason: Literal["shared", "unnamed", "namesake", "in_use", "uncompacted"]
+    reason: Literal["shared", "unnamed", "namesake", "in_use", "uncompacted", "set_aside"]
     message: str
 
 
