@@ -28,6 +28,8 @@ var (
 	ErrDiverged = errors.New("the file and the bucket have diverged")
 	// ErrNotPushed: [Follow] or [Replicate] has ended, and the bucket may lack commits of the file.
 	ErrNotPushed = errors.New("the last commits were not pushed")
+	// ErrLeftOut: a replay of [Replicate] has left out changes, which only the old file has. No push sends them.
+	ErrLeftOut = errors.New("some changes conflict with another machine's")
 	// ErrDamaged: an object is missing, or is not what was written.
 	ErrDamaged = damage.Err
 	// ErrForgotten is returned by nothing.

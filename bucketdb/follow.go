@@ -92,6 +92,11 @@ type follower struct {
 	persistent bool
 	// confirms makes it look for lost objects after the last push.
 	confirms bool
+	// overtaken, if not nil, asks the bucket whether another writer has committed since the last push.
+	overtaken func(context.Context) bool
+
+	idle  time.Duration // since the bucket was last pushed to, or asked
+	asked int           // how often it was asked
 
 	pushed  replica.Position // what the last successful push reached at least
 	keys    string           // the file's, when that push began; a change of keys is no commit
@@ -127,6 +132,7 @@ func (f *follower) follow(ctx, work context.Context) error {
 			return work.Err()
 		case err == nil:
 			failures = 0
+			f.ask(ctx)
 		case !f.current.Again:
 			return err
 		default:
@@ -137,6 +143,16 @@ func (f *follower) follow(ctx, work context.Context) error {
 			return err
 		}
 	}
+}
+
+// ask lets a file that nobody writes notice another writer, at growing intervals. The next push says what that means.
+func (f *follower) ask(ctx context.Context) {
+	if f.overtaken != nil && f.idle >= pollWait(max(f.options.Every, time.Second), f.asked) {
+		f.idle = 0
+		f.asked++
+		f.began = !f.overtaken(ctx)
+	}
+	f.idle += f.options.Every
 }
 
 // finish makes the last push, and repeats it until ctx ends.
@@ -224,6 +240,7 @@ func (f *follower) look(ctx context.Context) error {
 	}
 	if err == nil {
 		f.began, f.pushed, f.keys, f.since = true, local, keys, time.Time{}
+		f.idle = 0
 		if !options.unaudited {
 			f.audited = now
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -65,11 +66,13 @@ type ReplicateOptions struct {
 // While the service runs, a failed push is tried again, even after a refusal. But once the bucket has
 // another writer's commits, or the file was replaced, the service's context ends, and Replicate returns
 // that cause. The context also ends with ctx. When service has returned, the file's own commits are
-// put after the other writer's, as by [Replay], and pushed.
+// put after the other writer's, as by [Replay], and pushed. While the service writes nothing, the
+// bucket is asked for such commits after pauses that grow to ten seconds, or ten times Every if that is more.
 //
 // It returns the errors of [Clone] and [Pull] before the service runs. Afterwards it returns the
 // service's error, joined with one that wraps ErrNotPushed if the last push failed, or if the bucket
-// then lacks an object. Status and Collected are called from goroutines of their own.
+// then lacks an object. It also wraps ErrLeftOut if the replay has left out a change. Status and Collected
+// are called from goroutines of their own.
 func Replicate(ctx context.Context, path string, connect ConnectFunc, service func(context.Context) error, options *ReplicateOptions) error {
 	r := &replication{path: path, connector: connect, options: *cmp.Or(options, new(ReplicateOptions))}
 	r.options.Follow = r.options.Follow.normalize()
@@ -133,6 +136,7 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 		}
 		return report, err
 	}
+	f.overtaken = r.overtaken
 	work.Go(func() {
 		unpushed = f.run(following)
 		r.leave(following)
@@ -168,6 +172,31 @@ func (r *replication) push(ctx context.Context, db *stardust.DB, options *PushOp
 		r.dropStore()
 	}
 	return report, err
+}
+
+// overtaken reports whether the log has got commits or content since the last push.
+// It takes one cheap read if the log has not grown.
+func (r *replication) overtaken(ctx context.Context) bool {
+	if r.route == nil {
+		return false
+	}
+	limited := silence.WithLimit(ctx, answerTimeout)
+	defer limited.Stop()
+	log := r.route.log
+	head := log.Last
+	more, err := log.Log.GoesOn(limited, head)
+	if more {
+		head, err = log.Head(limited)
+	}
+	if err != nil && ctx.Err() == nil {
+		r.problem(fmt.Errorf("look for what others wrote: %w", err))
+	}
+	if err != nil || head == nil {
+		return false
+	}
+	end := log.End()
+	log.Last = head // it may be of a GC, or of a machine that arrives
+	return head.After.Transaction > end.Transaction || head.After.Payload > end.Payload
 }
 
 // leave counts this machine out, if the last push has succeeded, and ends its store.

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -36,32 +38,58 @@ func (e *overtakenError) Error() string {
 func (e *overtakenError) Unwrap() error { return e.cause }
 
 // rescue gets the commits of a file that the bucket has overtaken into the bucket. ended is the error of the last push.
+// It gives up once it has got nowhere for StopTimeout. A fixed deadline would strand the commits of a large file.
 func (r *replication) rescue(ctx context.Context, ended error) error {
+	limited := silence.WithLimit(ctx, r.options.Follow.StopTimeout)
+	defer limited.Stop()
 	var replays []*ReplayReport
 	var restarts batchlog.Restarts
 	var took time.Duration
 	now := r.options.Follow.Now
-	for failing := now(); ; {
+	for {
 		began := now()
-		report, err := r.pushOrReplay(ctx, took)
+		report, err := r.pushOrReplay(limited, took)
 		switch {
 		case report != nil && restarts.Allow(report.Revision):
 			replays = append(replays, report)
-			took, failing = max(now().Sub(began), time.Second), now()
+			took = max(now().Sub(began), time.Second)
+			limited.Reset()
 		case report != nil:
 			return fmt.Errorf("%w: %w", ErrNotPushed, restarts.GaveUp(ended))
 		case err == nil, errors.Is(err, ErrBehind):
-			r.problem(r.afterReplays(ctx, replays))
-			if errors.Is(ended, ErrNotPushed) {
-				return nil // the service had ended by itself
-			}
-			return &overtakenError{ended}
-		case !objectstore.IsTransient(err) || now().Sub(failing) >= r.options.Follow.StopTimeout:
+			limited.Reset()
+			r.problem(r.afterReplays(limited, replays))
+			return afterRescue(ended, replays)
+		case !objectstore.IsTransient(err) || limited.Err() != nil:
 			return fmt.Errorf("%w: %w; replaying them failed: %w", ErrNotPushed, ended, err)
 		default:
-			_ = r.options.Follow.Sleep(ctx, lastPushPause) // ctx has no end
+			_ = r.options.Follow.Sleep(limited, lastPushPause) // the next attempt fails if it has ended
 		}
 	}
+}
+
+// afterRescue returns the error of a Replicate whose replays were pushed.
+func afterRescue(ended error, replays []*ReplayReport) error {
+	var originals []string
+	for _, report := range replays {
+		if report.leftOut() {
+			originals = append(originals, report.Original)
+		}
+	}
+	switch {
+	case len(originals) > 0:
+		return fmt.Errorf("%w: %w; keep %s until you have copied what you need", ErrNotPushed, ErrLeftOut, strings.Join(originals, " and "))
+	case errors.Is(ended, ErrNotPushed):
+		return nil // the service had ended by itself
+	case len(replays) > 0 && !errors.Is(ended, ErrDiverged):
+		ended = ErrDiverged // the service has committed while it shut down
+	}
+	return &overtakenError{ended}
+}
+
+// leftOut reports whether the original alone has something.
+func (r *ReplayReport) leftOut() bool {
+	return r.Replayed != nil && slices.ContainsFunc(r.Replayed.Conflicts, replay.Conflict.LeftOut)
 }
 
 // pushOrReplay pushes the file. If that has diverged, it replays, and returns the report of that.
@@ -123,7 +151,7 @@ func (r *replication) afterReplays(ctx context.Context, replays []*ReplayReport)
 	}
 	err = r.fill(ctx, replays[0].Original)
 	for _, report := range replays {
-		if report.Replayed != nil && !slices.ContainsFunc(report.Replayed.Conflicts, replay.Conflict.LeftOut) {
+		if report.Replayed != nil && !report.leftOut() {
 			err = errors.Join(err, system.Remove(report.Original))
 		}
 	}

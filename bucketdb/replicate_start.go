@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/newfile"
+	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -206,6 +207,9 @@ func (r *replication) compare(ctx context.Context, db *stardust.DB, usable bool,
 			return b.BesideGC(func() error {
 				relation, err := relate(ctx, rowsOfFile(db), b)
 				behind = err == nil && relation.Order == lineage.Behind
+				if err == nil && !r.options.Live {
+					r.problem(bringsBack(r.path, relation, lineage.BookmarkOf(rowsOfFile(db), placeOf(b))))
+				}
 				return err
 			})
 		})
@@ -215,6 +219,16 @@ func (r *replication) compare(ctx context.Context, db *stardust.DB, usable bool,
 		return false, nil
 	}
 	return behind, advise(err, pushRights)
+}
+
+// bringsBack returns a warning if a file is ahead of a database that somebody may have taken back on purpose:
+// one that it has never met, or that had more when they last met. mark is the file's bookmark of it.
+func bringsBack(path string, r *relation, mark replica.Bookmark) error {
+	end := r.End.Transaction
+	if end == 0 || r.Local.Transaction <= end || mark != (replica.Bookmark{}) && mark.Revision <= end {
+		return nil
+	}
+	return fmt.Errorf("the bucket has an older state of %s, and now gets its revisions after %d; to go back in time, start without that file, at a new URL", path, end)
 }
 
 // arrive refuses credentials with which nothing could be pushed, and counts this machine in. An outage is left to the pushes.

@@ -5,6 +5,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -152,6 +153,15 @@ func TestPushFollowFailsAloudIfItStaysBehind(t *testing.T) {
 	s.mustEnd(p, 1, "stopped while the bucket is behind; keep the file until stardust push db")
 }
 
+func TestTheAdviceNamesWhatMustPrecedeThePush(t *testing.T) {
+	for cause, first := range map[error]string{bucketdb.ErrDamaged: "check --repair file:///b db", bucketdb.ErrDiverged: "pull --replay db file:///b"} {
+		err := adviseOnUnpushed(fmt.Errorf("%w: %w", bucketdb.ErrNotPushed, cause), "db", open.Place{Text: "file:///b"})
+		if !strings.Contains(err.Error(), "until stardust "+first+" and then stardust push db") {
+			t.Error(err)
+		}
+	}
+}
+
 func TestPushFollowIsStoppedWhileItOpensTheBucket(t *testing.T) {
 	s, server := newS3Site(t)
 	s.do("mkdir", "db", "first")
@@ -253,7 +263,7 @@ func TestReplicateNamesTheConflictsOfItsLastCommits(t *testing.T) {
 	s.mustEnd(s.elsewhere().start("echo theirs | stardust put db - /a; stardust mkdir db gone/used"), 0, "")
 	s.signal(p, syscall.SIGTERM)
 	p.expectAll(t, "conflict: /a: this file's version is /a.conflict-", "conflict: /gone: this file's change was left out", "db.diverged has what was left out")
-	s.mustEnd(p, 5, "")
+	s.mustEnd(p, 1, "db.diverged until you have copied what you need")
 	s.mustEnd(s.elsewhere().start("stardust cat db $(stardust ls db | grep conflict) | grep ours"), 0, "")
 }
 

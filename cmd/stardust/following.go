@@ -153,6 +153,15 @@ func adviseOnUnpushed(err error, file string, to open.Place) error {
 	if !errors.Is(err, bucketdb.ErrNotPushed) {
 		return err
 	}
-	advice := "stardust push " + ui.ShellWord(file) + " " + ui.ShellWord(open.Redacted(to.Text))
+	path, url := ui.ShellWord(file), ui.ShellWord(open.Redacted(to.Text))
+	advice := "stardust push " + path + " " + url
+	switch {
+	case errors.Is(err, bucketdb.ErrLeftOut):
+		return ui.Exit(ui.ExitFailed, err)
+	case errors.Is(err, bucketdb.ErrDamaged):
+		advice = "stardust check --repair " + url + " " + path + " and then " + advice
+	case errors.Is(err, bucketdb.ErrDiverged):
+		advice = "stardust pull --replay " + path + " " + url + " and then " + advice
+	}
 	return ui.Exit(ui.ExitFailed, fmt.Errorf("stopped while the bucket is behind; keep the file until %s has succeeded: %w", advice, err))
 }
