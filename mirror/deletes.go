@@ -30,6 +30,7 @@ func (m *Mirror) Delete(ctx context.Context, path objectstore.Path) error {
 	removed := make(chan error, 1)
 	go func() { removed <- m.discard(path, reason{cause: outdated}).err }()
 	err = m.remote.Delete(ctx, path)
+	m.noteUnsettled(path, err)
 	localErr := <-removed
 	if isGone(err) {
 		m.keeper.deleted(path)
@@ -115,6 +116,7 @@ func (m *Mirror) deleteTogether(ctx context.Context, paths []objectstore.Path) m
 	}
 	for path, err := range objectstore.DeleteAll(ctx, m.remote, all) {
 		delete(left, path)
+		m.noteUnsettled(path, err)
 		if err != nil {
 			errs[path] = err
 		} else {
@@ -122,6 +124,7 @@ func (m *Mirror) deleteTogether(ctx context.Context, paths []objectstore.Path) m
 		}
 	}
 	for path := range left {
+		m.noteUnsettled(path, ctx.Err())
 		errs[path] = m.fail(objectstore.OpDelete, path, errors.New("the remote did not say whether it deleted it"))
 	}
 	return errs

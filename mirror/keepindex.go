@@ -19,10 +19,11 @@ func (m *Mirror) saveIndex() error {
 	return nil
 }
 
-// keepIndex saves the index from time to time until ctx ends.
+// keepIndex tidies and saves the index from time to time until ctx ends.
 func (m *Mirror) keepIndex(ctx context.Context) {
 	for m.options.Clock.Sleep(ctx, m.options.IndexInterval) == nil {
 		m.sweep()
+		m.local.Index.Settle(m.options.Clock.Now())
 		if err := m.saveIndex(); err != nil {
 			m.logger.Warn("cannot write startup index", "error", err)
 		}

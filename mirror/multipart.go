@@ -154,7 +154,7 @@ func (m *Mirror) completeParts(
 	}
 	result, err := complete(ctx)
 	if err != nil {
-		m.afterFailedWrite(ctx, path, err)
+		m.afterFailedWrite(ctx, path, objectstore.Overwrite, err)
 		return nil, m.fail(op, path, err)
 	}
 	turn.hold(p.discard)

@@ -84,7 +84,7 @@ func (m *Mirror) recover(ctx context.Context) (*local.Recovery, error) {
 	}
 	if m.options.ConfirmRecovered {
 		for _, x := range m.local.Index.All() {
-			m.local.Index.SetUnconfirmed(x.Entry, true)
+			m.local.Index.SetTrust(x.Entry, local.Unconfirmed)
 		}
 	}
 	m.startup = r.Result

@@ -115,8 +115,12 @@ type Options struct {
 	// ConfirmRecovered has the remote confirm each copy that Open has found, since the last mirror may have
 	// ended before it could remove a stale one. The scan does that, or else the first [ReadThrough]
 	// with a HEAD. If the remote does not answer that within two seconds, the copy is read. The same goes for a
-	// copy that is installed after its write has returned.
+	// copy that is installed after its write has returned. And for 15 minutes after a write whose outcome is
+	// unknown, each ReadThrough of its path needs the remote's answer.
 	ConfirmRecovered bool
+	// DescribeWrites makes a HEAD after each mirrored write, so that the copy has the remote's time and
+	// attributes. Without it, a copy may have the time at which its write returned.
+	DescribeWrites bool
 	// Inspector checks the downloads of which the remote has no CRC; nil means none.
 	Inspector Inspector
 	// StorePieceSums gives each copy of more than 64 KiB a file with a checksum for every 4 KiB, which

@@ -147,12 +147,14 @@ func (m *Mirror) getDownloaded(ctx context.Context, path objectstore.Path, optio
 // none. When the local disk fails, it answers from the remote: a cache that
 // can't keep an object is slower, not broken.
 func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	m.confirmBeforeRead(ctx, path)
+	if !m.confirmBeforeRead(ctx, path) {
+		return m.witness.Get(ctx, path, options)
+	}
 	for try := range maxReadTries {
 		result, err := m.serve(ctx, path, options)
 		if errors.Is(err, objectstore.ErrPrecondition) && options.Version == "" {
-			// The caller may know a newer version than the copy.
-			if _, err := m.confirm(ctx, path); err != nil {
+			// The caller may know a newer version than the copy, or the remote's own time of it.
+			if err := m.confirmForRead(ctx, path, objectstore.Extensions{}, m.options.StallTimeout); err != nil {
 				return nil, err
 			}
 			result, err = m.serve(ctx, path, options)

@@ -229,9 +229,15 @@ func (s *scanner) compare(ctx context.Context, parent string, suspects []suspect
 	suspects = slices.CompactFunc(suspects, func(a, b suspect) bool { return a.path == b.path })
 	note := func(x suspect, listed *objectstore.ObjectMeta) {
 		x.listedOther = listed != nil && x.differsFrom(listed)
-		doubt := listed == nil || x.listedOther
-		s.m.local.Index.SetUnconfirmed(x.entry, doubt) // reads need not wait for the scan to get there
-		if doubt {
+		trust := local.Trusted
+		switch {
+		case x.listedOther:
+			trust = local.Suspect
+		case listed == nil:
+			trust = local.Unconfirmed
+		}
+		s.m.local.Index.SetTrust(x.entry, trust) // reads need not wait for the scan to get there
+		if trust != local.Trusted {
 			doubted = append(doubted, x)
 		}
 	}
@@ -305,7 +311,7 @@ func (s *scanner) judge(ctx context.Context, x suspect, found *findings) error {
 		found.removals = append(found.removals, x.path)
 		return nil
 	case err == nil && !x.differsFrom(&object):
-		m.local.Index.SetUnconfirmed(x.entry, false)
+		m.local.Index.SetTrust(x.entry, local.Trusted)
 	case err == nil, x.listedOther && ctx.Err() == nil:
 		idle := m.ordering.Idle(x.path) // or a download would cancel an eviction that waits
 		if m.discard(x.path, overwritten(x.entry)).had && idle {

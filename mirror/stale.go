@@ -7,8 +7,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
 // Other clients may overwrite an object. The mirror does not ask before it reads a copy, but it
@@ -19,8 +21,10 @@ import (
 //   - An entry of a listing is a hint, and so is a caller's If-Match. Some stores spell an ETag
 //     differently in listings, and a page may be older than the copy. A HEAD decides.
 //
-// A copy is unconfirmed while the scan has such a hint against it, and with Options.ConfirmRecovered
-// from Open on. A read on the route ReadThrough asks the remote about it first.
+// A read on the route ReadThrough first asks the remote about a copy that is not trusted (local.Trust):
+//
+//   - A copy is unconfirmed if the scan's listing lacks it, and with Options.ConfirmRecovered from Open on.
+//   - It is suspect if that listing has another version, or while a failed write may still be applied.
 
 const (
 	// confirmations is how many HEADs are made at a time for one listing.
@@ -55,7 +59,7 @@ func (w witness) Get(ctx context.Context, path objectstore.Path, options *object
 		if e != nil && source.Differs(e.Meta(path), result.Meta) {
 			m.discard(path, overwritten(e))
 		} else {
-			m.local.Index.SetUnconfirmed(e, false)
+			m.local.Index.SetTrust(e, local.Trusted)
 		}
 		return result, nil
 	}
@@ -92,20 +96,31 @@ func (m *Mirror) confirm(ctx context.Context, path objectstore.Path) (*objectsto
 	return source.Head(ctx, m.witness, path, objectstore.Extensions{}, m.options.StallTimeout)
 }
 
-// confirmBeforeRead asks the remote about a copy that is unconfirmed, and drops it if it is stale.
-func (m *Mirror) confirmBeforeRead(ctx context.Context, path objectstore.Path) {
-	if !m.local.Index.IsUnconfirmed(path) {
-		return
-	}
-	clock := m.options.Clock
+// confirmForRead is a [Mirror.Confirm] that ends after a silence of limit.
+func (m *Mirror) confirmForRead(ctx context.Context, path objectstore.Path, extensions objectstore.Extensions, limit time.Duration) error {
+	call := source.Watch(ctx, limit)
+	defer call.Stop()
+	_, err := m.Confirm(call, path, &objectstore.GetOptions{Extensions: extensions})
+	return source.ExplainStall(call, err)
+}
+
+// confirmBeforeRead asks the remote about a copy that is not trusted, and drops it if it is stale. It
+// returns false if only the remote may answer the read.
+func (m *Mirror) confirmBeforeRead(ctx context.Context, path objectstore.Path) bool {
+	trust, clock := m.local.Index.TrustOf(path), m.options.Clock
 	pausedUntil := m.confirmPaused.Load()
-	if pausedUntil != nil && clock.Now().Before(*pausedUntil) {
-		return
+	if trust == local.Unconfirmed && (pausedUntil == nil || !clock.Now().Before(*pausedUntil)) {
+		err := m.confirmForRead(ctx, path, objectstore.Extensions{}, confirmTimeout)
+		if objectstore.IsTransient(err) && ctx.Err() == nil {
+			m.confirmPaused.Store(new(clock.Now().Add(confirmPause)))
+		}
+		trust = m.local.Index.TrustOf(path) // the scan may have listed it meanwhile
 	}
-	_, err := source.Head(ctx, m.witness, path, objectstore.Extensions{}, confirmTimeout)
-	if objectstore.IsTransient(err) && ctx.Err() == nil {
-		m.confirmPaused.Store(new(clock.Now().Add(confirmPause)))
+	if trust != local.Suspect {
+		return true
 	}
+	once := objectstore.WithExtension(objectstore.Extensions{}, retry.Once{}) // the read has retries of its own
+	return m.confirmForRead(ctx, path, once, m.options.StallTimeout) == nil
 }
 
 // Compare tells the mirror what the remote has said of some objects in an answer that went past it,

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"syscall"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/retry"
 )
@@ -23,6 +25,12 @@ import (
 //   - After one that was plainly refused, or never sent, the copy stays.
 //   - After any other failure none stays: the remote may have stored the
 //     object, and only the answer was lost.
+//
+// The remote may also apply a failed write later, when the old version has a new copy. So with
+// Options.ConfirmRecovered, every read of the path is confirmed for settleTime.
+
+// settleTime is how long a failed write may still be applied. S3 accepts a signature for so long.
+const settleTime = 15 * time.Minute
 
 // isRefusal reports whether a write that ended with err is known to have changed nothing.
 func isRefusal(err error) bool {
@@ -37,7 +45,20 @@ func isRefusal(err error) bool {
 			return true
 		}
 	}
-	return false
+	return objectstore.IsTransient(err) && !objectstore.MayTakeEffect(err) // it was never sent
+}
+
+// isUnsettled reports whether reads must allow for a write that ended with err to be applied later.
+func (m *Mirror) isUnsettled(err error) bool {
+	pending := objectstore.MayTakeEffect(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, retry.ErrAmbiguous)
+	return m.options.ConfirmRecovered && pending && !isRefusal(err)
+}
+
+// noteUnsettled follows every write or delete of path that may have failed.
+func (m *Mirror) noteUnsettled(path objectstore.Path, err error) {
+	if m.isUnsettled(err) {
+		m.local.Index.Unsettle(path, m.options.Clock.Now().Add(settleTime))
+	}
 }
 
 // validETag returns the ETag that a local copy of path must have to match the
@@ -73,8 +94,13 @@ func (m *Mirror) hasOlderAttributes(ctx context.Context, path objectstore.Path, 
 
 // afterFailedWrite drops the local copy of path after a remote write of it that
 // failed, unless the copy is known to be right. The path's turn is held.
-func (m *Mirror) afterFailedWrite(ctx context.Context, path objectstore.Path, err error) {
+func (m *Mirror) afterFailedWrite(ctx context.Context, path objectstore.Path, mode objectstore.PutMode, err error) {
 	e := m.local.Index.Get(path)
+	if mode == objectstore.Create && m.isUnsettled(err) {
+		m.local.Index.SetTrust(e, local.Unconfirmed) // it replaces nothing, unless another client has deleted the object
+		return
+	}
+	m.noteUnsettled(path, err)
 	if e == nil || isRefusal(err) || e.IsOf(m.validETag(ctx, path, nil, err)) {
 		return
 	}
@@ -87,6 +113,7 @@ func (m *Mirror) afterFailedWrite(ctx context.Context, path objectstore.Path, er
 // begin later don't see such a copy. When ctx ends it returns at once, and the
 // removal goes on.
 func (m *Mirror) supersede(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) {
+	m.noteUnsettled(path, err)
 	if isRefusal(err) || !m.mayHaveCopy(path) {
 		return
 	}
@@ -105,6 +132,7 @@ func (m *Mirror) Invalidate(ctx context.Context, path objectstore.Path, err erro
 		return
 	}
 	defer m.gate.leave()
+	m.noteUnsettled(path, err)
 	if m.mayHaveCopy(path) {
 		m.evictions.supersede(ctx, path, "")
 	}

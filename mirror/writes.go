@@ -93,7 +93,7 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 		return err
 	})
 	if err != nil {
-		m.afterFailedWrite(ctx, path, err)
+		m.afterFailedWrite(ctx, path, options.Mode, err)
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
 	md := local.Metadata{Size: body.Size(), Attributes: options.Attributes.Clone(), Sums: tee.sums}
@@ -111,7 +111,7 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 func (m *Mirror) putWithoutCopy(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	result, err := m.remote.Put(ctx, path, body, options)
 	if err != nil {
-		m.afterFailedWrite(ctx, path, err)
+		m.afterFailedWrite(ctx, path, options.Mode, err)
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
 	m.discard(path, reason{cause: outdated})
@@ -122,7 +122,7 @@ func (m *Mirror) putWithoutCopy(ctx context.Context, path objectstore.Path, body
 // ask it makes a HEAD too, since the remote knows more of the object than it has said.
 func (m *Mirror) describeWritten(ctx context.Context, path objectstore.Path, md *local.Metadata, result *objectstore.PutResult, ask bool) {
 	md.Modified, md.ETag, md.Version, md.Headers = m.options.Clock.Now(), result.ETag, result.Version, result.Headers
-	if !ask {
+	if !ask && !m.options.DescribeWrites {
 		return
 	}
 	now, err := m.headOnce(ctx, path, objectstore.WithExtension(objectstore.Extensions{}, objectstore.AskChecksum{}))

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/mirror/internal/download"
+	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/internal/order"
 	"github.com/stardustdb/stardust/mirror/internal/stall"
 	"github.com/stardustdb/stardust/objectstore"
@@ -90,7 +91,9 @@ func (t *writeTurn) finish(ctx context.Context, install func(context.Context) er
 // noteTrailed follows the work on a copy whose write has returned. The path's turn is held.
 func (m *Mirror) noteTrailed(ctx context.Context, path objectstore.Path, err error) {
 	// An answer that showed a newer version meanwhile has found no copy to drop.
-	m.local.Index.SetUnconfirmed(m.local.Index.Get(path), m.options.ConfirmRecovered)
+	if m.options.ConfirmRecovered {
+		m.local.Index.SetTrust(m.local.Index.Get(path), local.Unconfirmed)
+	}
 	if err != nil && ctx.Err() == nil {
 		m.logger.Warn("a write has returned, but its copy could not be made", "path", path, "error", err)
 	}

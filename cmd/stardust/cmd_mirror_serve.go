@@ -115,7 +115,7 @@ active requests and exits.`,
 	flags.DurationVar(&f.scan, "scan-interval", 0, "how often to look for objects deleted upstream (0: 10m, negative: never)")
 	flags.BoolVar(&f.unchecked, "no-verification", false, "do not verify local copies on read")
 	flags.IntVar(&f.requests, "max-requests", 0, "maximum concurrent requests (0: 512)")
-	flags.IntVar(&f.calls, "upstream-calls", 0, "maximum concurrent upstream calls, for reads and writes separately (0: no limit)")
+	flags.IntVar(&f.calls, "upstream-calls", 0, "maximum concurrent upstream calls, for reads and writes separately, and with a mode for HEADs (0: no limit)")
 	flags.Var(byteRate{&f.bandwidth}, "upstream-bandwidth", "maximum bytes per second to and from the upstream, such as 50MiB (default: no limit)")
 	return cmd
 }

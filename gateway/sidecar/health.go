@@ -35,7 +35,7 @@ func (s *Sidecar) health() health {
 		h.notice = fmt.Sprintf("objects that cannot be mirrored: %d; the last: %v", warmth.Unmirrorable, warmth.Refusal)
 	}
 	switch {
-	case !start.ready:
+	case !start.ready && !s.admitted.Load():
 		h.state = warming
 	case h.err != nil:
 		h.state = degraded

@@ -45,7 +45,8 @@ type Options struct {
 	// compacted SSTs, which never change, are not confirmed. It excludes WriteOnce.
 	Consistent bool
 	// WriteOnce says that no other client overwrites or deletes an object that is mirrored. A copy
-	// then answers HEADs and conditional GETs too, which otherwise ask the upstream.
+	// then answers HEADs and conditional GETs too, which otherwise ask the upstream. So without
+	// Database it turns Mirror.DescribeWrites on.
 	WriteOnce bool
 	// WithoutOutageFallback gives a HEAD or a conditional GET the upstream's error in an outage. By
 	// default a copy answers them once no call has been answered for ten seconds. That copy may be
@@ -82,8 +83,8 @@ type Options struct {
 	// the endpoint's default.
 	MaxConcurrentRequests int
 	// UpstreamCalls bounds the calls to the upstream at a time, reads and writes
-	// each, of requests, downloads and scans together; others wait. Zero means no
-	// bound.
+	// each, of requests, downloads and scans together; others wait. With Consistent or WriteOnce,
+	// HEADs count apart from other reads. Zero means no bound.
 	UpstreamCalls int
 	// UpstreamBytesPerSecond bounds the bytes read from and written to the
 	// upstream together; zero means no bound.
@@ -166,6 +167,7 @@ func (o *Options) mirror(database *slatedb.Policy) *mirror.Options {
 		options.MaxCopyDelay = cmp.Or(options.MaxCopyDelay, DefaultCopyDelay)
 	}
 	options.ConfirmRecovered = database == nil // SSTs never change
+	options.DescribeWrites = options.DescribeWrites || o.WriteOnce && database == nil
 	if options.Inspector == nil {
 		options.Inspector = slatedb.Inspector{}
 	}

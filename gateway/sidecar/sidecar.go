@@ -35,6 +35,8 @@ type Sidecar struct {
 	work   sync.WaitGroup
 	start  atomic.Pointer[startup]
 	ready  chan struct{}
+	// admitted says that /readyz has stopped waiting for an upstream that is down; see warmUp.
+	admitted atomic.Bool
 }
 
 // New opens the mirror and starts to warm it. ctx bounds New only.

@@ -31,11 +31,15 @@ const (
 // will be up again.
 func (s *Sidecar) warmUp(ctx context.Context) {
 	clock := s.options.clock()
+	began := clock.Now()
 	for err := s.warmOnce(ctx); err != nil; err = s.warmOnce(ctx) {
 		if ctx.Err() != nil {
 			return
 		}
 		s.start.Store(&startup{err: err})
+		if objectstore.IsTransient(err) && clock.Now().Sub(began) >= outageAfter && s.servesAlone() {
+			s.admitted.Store(true) // as it would be without the restart
+		}
 		s.options.Logger.Warn("warming failed; will retry", "error", err)
 		if clock.Sleep(ctx, warmPause) != nil {
 			return
@@ -50,6 +54,11 @@ func (s *Sidecar) warmUp(ctx context.Context) {
 	s.start.Store(&startup{ready: true})
 	s.options.Logger.Info("ready", "state", string(s.health().state))
 	close(s.ready)
+}
+
+// servesAlone reports whether the sidecar is of use without its upstream. A SlateDB needs its manifests.
+func (s *Sidecar) servesAlone() bool {
+	return s.options.WriteOnce && s.database == nil && s.mirror.Handle().Stats().Objects > 0
 }
 
 // warmOnce reaches the upstream, and shows the policy the latest manifest if there is one.

@@ -18,11 +18,22 @@ import (
 // bodies open as there may be reads, and reads more, waits for itself. A list
 // counts while inner works, not while its consumer does, so the consumer may
 // make calls.
-func New(inner objectstore.Store, calls int) objectstore.Store {
+func New(inner objectstore.Store, calls int) objectstore.Store { return newStore(inner, calls, false) }
+
+// NewWithHeadsApart is [New] with as many slots again for HEADs, which then never wait for an open body.
+func NewWithHeadsApart(inner objectstore.Store, calls int) objectstore.Store {
+	return newStore(inner, calls, true)
+}
+
+func newStore(inner objectstore.Store, calls int, headsApart bool) objectstore.Store {
 	if calls <= 0 {
 		return inner
 	}
 	s := &store{reads: make(slots, calls), writes: make(slots, calls)}
+	s.heads = s.reads
+	if headsApart {
+		s.heads = make(slots, calls)
+	}
 	s.Store = intercept.New(inner, intercept.Hooks{
 		Begin: func(ctx context.Context, call intercept.Call) (func(error), error) {
 			slots := s.of(call.Op)
@@ -37,13 +48,15 @@ func New(inner objectstore.Store, calls int) objectstore.Store {
 
 type store struct {
 	*intercept.Store
-	reads, writes slots
+	reads, heads, writes slots
 }
 
 // of returns the slots of an operation.
 func (s *store) of(op string) slots {
 	switch op {
-	case objectstore.OpGet, objectstore.OpHead, objectstore.OpTags, objectstore.OpVersions, objectstore.OpList,
+	case objectstore.OpHead:
+		return s.heads
+	case objectstore.OpGet, objectstore.OpTags, objectstore.OpVersions, objectstore.OpList,
 		objectstore.OpListWithDelimiter, objectstore.OpListParts, objectstore.OpListMultiparts, objectstore.OpGetSetting:
 		return s.reads
 	}

@@ -24,8 +24,7 @@ type Entry struct {
 	// retired says that the copy was replaced or removed, so its files are not to be kept
 	// open. The mutex of OpenFiles guards it.
 	retired bool
-	// unconfirmed says that the remote should be asked before the copy is read. The mutex of Index guards it.
-	unconfirmed bool
+	trust   Trust // the mutex of Index guards it
 }
 
 // noTime stands for the zero time.Time, which has no nanoseconds.
@@ -100,6 +99,8 @@ type Index struct {
 	entries map[objectstore.Path]*Entry
 	bytes   int64
 	changes uint64
+	// unsettled are the paths of writes that may still be applied, and until when.
+	unsettled map[objectstore.Path]time.Time
 	// common are attributes that several entries share: most objects of a store
 	// have the same Content-Type.
 	common map[attributesKey]*objectstore.Attributes
@@ -111,7 +112,10 @@ const maxCommon = 1024
 type attributesKey struct{ contentType, encoding, disposition, language, cache string }
 
 func newIndex() *Index {
-	return &Index{entries: map[objectstore.Path]*Entry{}, common: map[attributesKey]*objectstore.Attributes{}}
+	return &Index{
+		entries: map[objectstore.Path]*Entry{}, unsettled: map[objectstore.Path]time.Time{},
+		common: map[attributesKey]*objectstore.Attributes{},
+	}
 }
 
 // Get returns the entry of a path, or nil.
@@ -204,21 +208,4 @@ func (x *Index) All() []Indexed {
 		all = append(all, Indexed{path, e})
 	}
 	return all
-}
-
-// IsUnconfirmed reports whether a path has a copy about which the remote should be asked.
-func (x *Index) IsUnconfirmed(path objectstore.Path) bool {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	e := x.entries[path]
-	return e != nil && e.unconfirmed
-}
-
-// SetUnconfirmed marks a copy for [Index.IsUnconfirmed], or takes the mark off. e may be nil.
-func (x *Index) SetUnconfirmed(e *Entry, unconfirmed bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if e != nil {
-		e.unconfirmed = unconfirmed
-	}
 }
