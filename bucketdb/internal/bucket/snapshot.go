@@ -179,11 +179,14 @@ func (e *Encoded) Close() {
 
 // PutSnapshot writes a snapshot. Whatever has its name is the same, unless it was forged.
 func (b *Bucket) PutSnapshot(ctx context.Context, e *Encoded) error {
-	err := Create(ctx, b.Store, e.Path(), e.Body())
-	if errors.Is(err, objectstore.ErrAlreadyExists) {
-		return b.VerifySnapshot(ctx, e.Snapshot)
-	}
-	return err
+	// A GC may delete one that no batch names, between the refusal and the comparison.
+	return b.BesideGC(func() error {
+		err := Create(ctx, b.Store, e.Path(), e.Body())
+		if errors.Is(err, objectstore.ErrAlreadyExists) {
+			return b.VerifySnapshot(ctx, e.Snapshot)
+		}
+		return err
+	})
 }
 
 // VerifySnapshot compares a snapshot with its digest.
