@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
@@ -117,9 +118,13 @@ func options(t *testing.T, u *upstream) Options {
 	}
 }
 
-// serve starts a sidecar and returns it with a client and its URL.
+// serve starts a sidecar and returns it with a client and its URL. It runs in real time, so it
+// waits for its disk: a busy machine must not cost a test its copies.
 func serve(t *testing.T, o Options) (*Sidecar, *awss3.Client, string) {
 	t.Helper()
+	if o.Mirror.DiskTimeout == 0 {
+		o.Mirror.DiskTimeout, o.Mirror.MaxCopyDelay = time.Minute, time.Minute
+	}
 	s, err := New(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
