@@ -125,7 +125,7 @@ func countOnce(path string) error {
 		return err
 	}
 	_, err = tree.Exclusively(func(b *stardust.Batch) error {
-		defer time.Sleep(time.Millisecond) // in which the holder may close
+		defer time.Sleep(time.Millisecond) //nolint:forbidigo // stands for work, during which the holder may close
 		return increment(b)
 	})
 	return errors.Join(err, db.Close())
