@@ -5,9 +5,9 @@ set -eu
 cd -- "$(dirname -- "$0")/.."
 
 plant() { # package, test and bug
-	# The seed in the report also shows that the name still selects a bug.
+	# Those words in the report also show that the name still selects a bug.
 	if report=$(STARDUST_LONG=1 "${GO:-go}" test -vet=off -count=1 -timeout 15m -v "$1" -run "$2" 2>&1) &&
-		printf '%s\n' "$report" | grep -qE 'seed [0-9]+: '; then
+		printf '%s\n' "$report" | grep -q 'caught by '; then
 		echo "caught: $2"
 		return
 	fi

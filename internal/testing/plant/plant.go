@@ -35,7 +35,7 @@ func (b Bug) Check(t *testing.T, test string) {
 	if err == nil || violation == nil {
 		t.Fatalf("not caught: %v\n%s", err, out)
 	}
-	t.Logf("%s", violation)
+	t.Logf("caught by %s", violation) // tools/planted.sh looks for these words
 }
 
 // overlay returns the path of an overlay for the go command, in which the file has the bug.
