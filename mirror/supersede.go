@@ -45,7 +45,7 @@ func isRefusal(err error) bool {
 			return true
 		}
 	}
-	return objectstore.IsTransient(err) && !objectstore.MayTakeEffect(err) // it was never sent
+	return false // a failed dial may be that of a driver's second attempt
 }
 
 // isUnsettled reports whether reads must allow for a write that ended with err to be applied later.

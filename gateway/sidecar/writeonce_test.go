@@ -57,15 +57,15 @@ func TestAFailedWriteThatTheBucketAppliesLaterIsRead(t *testing.T) {
 }
 
 func TestACopyOutlastsAFailedWriteThatCannotHaveReplacedIt(t *testing.T) {
-	unsent := objectstore.Transient(&net.OpError{Op: "dial", Err: &net.DNSError{}}, 0)
+	noDial := objectstore.Transient(&net.OpError{Op: "dial", Err: &net.DNSError{}}, 0)
 	for name, c := range map[string]struct {
 		header http.Header
 		err    error
 		read   bool
 	}{
-		"a creation":     {http.Header{"If-None-Match": {"*"}}, errDown, true},
-		"a write unsent": {nil, unsent, true},
-		"an overwrite":   {nil, errDown, false},
+		"a creation":    {http.Header{"If-None-Match": {"*"}}, errDown, true},
+		"a failed dial": {nil, noDial, false},
+		"an overwrite":  {nil, errDown, false},
 	} {
 		inScene(t, func(s *scene) {
 			s.startWriteOnce()
