@@ -75,8 +75,12 @@ func (h *Handler) listBuckets(ctx context.Context) ([]*bucket, error) {
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(b *bucket) bool { return b.elsewhere })
+	own := make(map[string]bool, len(all))
+	for _, b := range all {
+		own[b.name] = true
+	}
 	for name, created := range names {
-		if ValidBucketName(name) && !slices.ContainsFunc(all, func(b *bucket) bool { return b.name == name }) {
+		if ValidBucketName(name) && !own[name] {
 			all = append(all, &bucket{name: name, created: created})
 		}
 	}

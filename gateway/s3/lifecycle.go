@@ -154,6 +154,9 @@ func (h *Handler) keepExpiring(ctx context.Context) {
 func (h *Handler) Expire(ctx context.Context) error {
 	all, err := h.listBuckets(ctx)
 	for _, listed := range all {
+		if ctx.Err() != nil {
+			return errors.Join(err, ctx.Err())
+		}
 		if failed := h.expire(ctx, listed.name); failed != nil {
 			err = errors.Join(err, fmt.Errorf("bucket %s: %w", listed.name, failed))
 		}
