@@ -13,7 +13,8 @@ import (
 // AcceptGuests lets other processes write the file through this one, if they open it with
 // [Options.Guest], may write it, and have its key. Their commits take turns with this
 // process's. The function that it returns stops that: it waits until no guest is left, or
-// disconnects them when its context ends. Close disconnects them at once.
+// disconnects them when its context ends. Close does not wait for them to leave. Both first let
+// a guest's exclusive batch finish if it has its turn, for at most 30 seconds.
 //
 // It does not wait for guests with [Options.Shared], which take over.
 //

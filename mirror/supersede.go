@@ -22,7 +22,7 @@ import (
 //   - After one whose condition was refused, only a copy with the remote's
 //     current ETag: the refusal may answer a driver's second attempt, after the
 //     first was stored.
-//   - After one that was plainly refused, or never sent, the copy stays.
+//   - After a plain refusal of the write or its connection, the copy stays.
 //   - After any other failure none stays: the remote may have stored the
 //     object, and only the answer was lost.
 //
