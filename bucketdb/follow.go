@@ -92,7 +92,7 @@ type follower struct {
 	persistent bool
 	// confirms makes it look for lost objects after the last push.
 	confirms bool
-	// overtaken, if not nil, asks the bucket whether another writer has committed since the last push.
+	// overtaken, if not nil, asks the bucket whether another writer has committed since the last push, and warns.
 	overtaken func(context.Context) bool
 
 	idle  time.Duration // since the bucket was last pushed to, or asked
@@ -145,12 +145,14 @@ func (f *follower) follow(ctx, work context.Context) error {
 	}
 }
 
-// ask lets a file that nobody writes notice another writer, at growing intervals. The next push says what that means.
+// ask lets a file that nobody writes notice another writer, at growing intervals. One warning is enough.
 func (f *follower) ask(ctx context.Context) {
 	if f.overtaken != nil && f.idle >= pollWait(max(f.options.Every, time.Second), f.asked) {
 		f.idle = 0
 		f.asked++
-		f.began = !f.overtaken(ctx)
+		if f.overtaken(ctx) {
+			f.overtaken = nil
+		}
 	}
 	f.idle += f.options.Every
 }

@@ -34,30 +34,44 @@ func TestReplicateFailsIfItsReplayLeavesAChangeOut(t *testing.T) {
 	}
 }
 
-func TestAnIdleServiceIsCheapAndIsStoppedOnlyByACommit(t *testing.T) {
+func TestAnIdleServiceIsCheapAndIsWarnedOfAnotherWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New(nil)
 		billed := newBill(store)
 		d := newDeployment(t, billed)
 		d.write("a")
 		d.options.Follow.Every = time.Second
-		err := d.run(func(ctx context.Context, _ *stardust.DB) {
+		var warnings atomic.Int32
+		d.options.Follow.Problem = func(err error) {
+			if strings.Contains(err.Error(), "reads an old state") {
+				warnings.Add(1)
+			}
+		}
+		err := d.run(func(ctx context.Context, db *stardust.DB) {
 			pushEmpty(t, store)
 			wait(time.Minute + time.Second/2)
 			billed.settle()
 			wait(time.Minute)
 			items, _ := billed.settle()
-			if ctx.Err() != nil || !maps.Equal(items, map[string]int{"head log": 6}) {
-				t.Errorf("an idle minute took %v; stopped by %v", items, context.Cause(ctx))
+			if warnings.Load() != 0 || !maps.Equal(items, map[string]int{"head log": 6}) {
+				t.Errorf("an idle minute took %v, and gave %d warnings", items, warnings.Load())
 			}
 			other := mustClone(t, store)
 			put(t, other, "b", []byte("b"))
 			mustPush(t, other, store)
-			wait(12 * time.Second)
+			for _, pause := range []time.Duration{12 * time.Second, time.Hour} {
+				wait(pause)
+				if warnings.Load() != 1 || ctx.Err() != nil {
+					t.Errorf("after %v: %d warnings; stopped by %v", pause, warnings.Load(), context.Cause(ctx))
+				}
+			}
+			put(t, db, "c", []byte("c"))
+			<-ctx.Done()
 		})
-		if !errors.Is(err, ErrBehind) || errors.Is(err, ErrNotPushed) {
+		if !errors.Is(err, ErrDiverged) || errors.Is(err, ErrNotPushed) {
 			t.Errorf("it ended with %v", err)
 		}
+		d.mustServe("a", "b", "c")
 	})
 }
 

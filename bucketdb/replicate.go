@@ -63,11 +63,12 @@ type ReplicateOptions struct {
 //   - A file with commits is used as it is if the store does not answer within ten seconds. A store
 //     that refuses the credentials, or lacks the bucket, is an error.
 //
-// While the service runs, a failed push is tried again, even after a refusal. But once the bucket has
+// While the service runs, a failed push is tried again, even after a refusal. But once a push meets
 // another writer's commits, or the file was replaced, the service's context ends, and Replicate returns
 // that cause. The context also ends with ctx. When service has returned, the file's own commits are
 // put after the other writer's, as by [Replay], and pushed. While the service writes nothing, the
 // bucket is asked for such commits after pauses that grow to ten seconds, or ten times Every if that is more.
+// Problem is told of those once, and the service goes on.
 //
 // It returns the errors of [Clone] and [Pull] before the service runs. Afterwards it returns the
 // service's error, joined with one that wraps ErrNotPushed if the last push failed, or if the bucket
@@ -174,7 +175,7 @@ func (r *replication) push(ctx context.Context, db *stardust.DB, options *PushOp
 	return report, err
 }
 
-// overtaken reports whether the log has got commits or content since the last push.
+// overtaken reports whether the log has got commits or content since the last push, and warns if so.
 // It takes one cheap read if the log has not grown.
 func (r *replication) overtaken(ctx context.Context) bool {
 	if r.route == nil {
@@ -195,8 +196,12 @@ func (r *replication) overtaken(ctx context.Context) bool {
 		return false
 	}
 	end := log.End()
+	if head.After.Transaction > end.Transaction || head.After.Payload > end.Payload {
+		r.problem(errors.New("another machine has pushed, so the service reads an old state; a restart catches up, and a commit here stops the service"))
+		return true
+	}
 	log.Last = head // it may be of a GC, or of a machine that arrives
-	return head.After.Transaction > end.Transaction || head.After.Payload > end.Payload
+	return false
 }
 
 // leave counts this machine out, if the last push has succeeded, and ends its store.

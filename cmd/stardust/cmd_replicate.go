@@ -32,9 +32,9 @@ are pushed. The exit code is COMMAND's, or 1 if that push did not succeed within
 --stop-timeout. The exit code is 126 or 127 if COMMAND cannot be run, and 128 plus the
 number of a signal that has ended it.
 
-If another machine pushes to URL, COMMAND is stopped, and FILE's own commits are replayed
-after the other's, and pushed. The exit code is 1 if that leaves out a change, or gets
-nowhere for --stop-timeout.
+If a push meets another machine's commits, COMMAND is stopped, and FILE's own commits are
+replayed after the other's, and pushed. The exit code is 1 if that leaves out a change, or
+gets nowhere for --stop-timeout. A COMMAND that only reads goes on, after a warning.
 
 With --live, each write is in the bucket before it returns, and any number of machines
 may run at once. COMMAND starts without the content, which is fetched when it is read.
