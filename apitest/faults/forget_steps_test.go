@@ -36,7 +36,9 @@ func TestActsBetweenTheStepsOfAForget(t *testing.T) {
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			newStepsRun(t, seed).play()
+			r := newStepsRun(t, seed)
+			defer r.close() // a Cleanup would keep each seed's databases in memory until the last seed has ended
+			r.play()
 		})
 	}
 }
@@ -72,6 +74,7 @@ type stepsRun struct {
 	path   string
 	db     *stardust.DB // the holder
 	caller *stardust.DB // that forgets
+	opened []*stardust.DB
 	cancel context.CancelFunc
 
 	trees    map[int64]files // by revision
@@ -98,8 +101,14 @@ func newStepsRun(t *testing.T, seed uint64) *stepsRun {
 func (r *stepsRun) open(path string) *stardust.DB {
 	db, err := stardust.Open(path, &stardust.Options{Plugins: withObjects().Plugins, Shared: true})
 	r.must(err)
-	r.Cleanup(func() { _ = db.Close() })
+	r.opened = append(r.opened, db)
 	return db
+}
+
+func (r *stepsRun) close() {
+	for _, db := range slices.Backward(r.opened) {
+		_ = db.Close()
+	}
 }
 
 func (r *stepsRun) must(err error) {
