@@ -32,10 +32,11 @@ func TestSimulationOfSalvage(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			u, random := newUser(t, nil), rand.New(rand.NewPCG(seed, 3))
 			forgets := seed%3 > 0
-			u.shuffle(random, 60, forgets)
+			past := versions{}
+			u.shuffle(random, 60, forgets, past)
 			wasBefore, earlier := treeOf(t, u.DB), u.atRest()
 			u.open(nil)
-			u.shuffle(random, 40, forgets)
+			u.shuffle(random, 40, forgets, past)
 			want, extent, file := treeOf(t, u.DB), access.Engine(u.DB).Container.Reserved()[1], u.atRest()
 			pages := min(extent.Size, pagesEnd(file)-firstPage) / container.PageSize
 			for trial := range 20 {
@@ -54,7 +55,7 @@ func TestSimulationOfSalvage(t *testing.T) {
 					t.Errorf("trial %d: same tree %v, %d pages damaged, doubt %v", trial, same, report.DamagedPages, report.Doubt)
 				}
 				for path, d := range got {
-					if !stale && !strings.HasPrefix(path, "lost+found") && want[path] != d {
+					if !stale && !strings.HasPrefix(path, "lost+found") && past.promised(report, path, want[path]) != d {
 						t.Errorf("trial %d: %s is wrong", trial, strings.ReplaceAll(path, " ", ""))
 					}
 				}
@@ -63,13 +64,27 @@ func TestSimulationOfSalvage(t *testing.T) {
 	}
 }
 
+// versions are the digests that nodes have had, by entity and revision.
+type versions map[[2]int64]stardust.Digest
+
+// promised returns what a salvaged file must have: its latest content, or the earlier version that the report names.
+func (v versions) promised(report *stardust.SalvageReport, path string, latest stardust.Digest) stardust.Digest {
+	for _, lost := range report.LostFiles {
+		if lost.Path == "/"+path && lost.Earlier != 0 {
+			return v[[2]int64{lost.Entity, lost.Earlier}]
+		}
+	}
+	return latest
+}
+
 // shuffle makes random calls, some of which the tree refuses. Long names fill many pages.
-func (u *user) shuffle(random *rand.Rand, calls int, forgets bool) {
+func (u *user) shuffle(random *rand.Rand, calls int, forgets bool, past versions) {
 	for range calls {
 		var all []stardust.Entry
 		for entry, err := range u.Tree().Walk(0) {
 			u.must(nil, err)
 			all = append(all, entry)
+			past[[2]int64{entry.Record.Entity, entry.Record.Revision}] = entry.Record.Digest
 		}
 		node, in := all[random.IntN(len(all))].Record, all[random.IntN(len(all))]
 		if in.Record.Kind == stardust.KindFile {
