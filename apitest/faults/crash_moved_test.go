@@ -125,7 +125,7 @@ func TestAFileMayBeMovedAtAnyStep(t *testing.T) {
 			// between its check and its write is not noticed.
 			first := 1 + i%stride
 			if m.name == "copied over" {
-				first++
+				first = 2
 			}
 			for step, happened := first, true; happened; step += stride {
 				dir := filepath.Join(need.FastDir(t), "dir")

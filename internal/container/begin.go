@@ -80,16 +80,17 @@ func (c *Container) beginNotes(last mark) error {
 	if c.keys != nil {
 		c.log0.holder.Host = "" // don't reveal the host to anyone without the key
 	}
-	var err error
-	if !c.side.closed {
-		err = c.writeNotesInOrder()
-	} else if err = c.writeNote(holderOff); err == nil {
-		err = c.writeSecondNote()
-	}
+	err := c.writeNote(holderOff)
 	if err == nil && !c.isOld() {
-		c.disk.holder.Store(c.log0.holder.PID)
+		c.disk.holder.Store(c.log0.holder.PID) // from here on, a file that is copied over this one is left alone
 	}
-	return err
+	if err == nil && !c.side.closed {
+		err = c.disk.sync(SyncReconciled) // as in writeNotesInOrder
+	}
+	if err != nil {
+		return err
+	}
+	return c.writeSecondNote()
 }
 
 // makeLog makes an empty log, which tells readers that there is a writer.
