@@ -70,7 +70,10 @@ func newWorld(t *testing.T, name string) *world {
 		w.accounts = append(w.accounts, a)
 	}
 	w.start()
-	t.Cleanup(func() { w.stop() })
+	t.Cleanup(func() {
+		w.stop()
+		w.db, w.stop, w.trace = nil, nil, nil // a parallel seed stays in memory until the last has ended
+	})
 	return w
 }
 
