@@ -109,8 +109,9 @@ unit:
 serial:
 	GOGC=400 $(TEST) $(PACKAGES)
 
+# One package at a time, and with a user's garbage collection: the loads compare rates, and bound memory.
 slow:
-	tests=$$($(MARKED) BeforeRelease) && STARDUST_RELEASE=1 GOGC=400 $(TEST) -timeout 1h -run $$tests
+	tests=$$($(MARKED) BeforeRelease) && STARDUST_RELEASE=1 $(TEST) -p 1 -timeout 1h -run $$tests
 
 # The race detector leaves out the tests that say so, and these packages: one goroutine's arithmetic,
 # programs in other languages, and simulations.
