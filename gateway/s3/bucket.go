@@ -3,6 +3,7 @@ package s3
 import (
 	"context"
 	"errors"
+	"iter"
 	"slices"
 	"strings"
 	"sync"
@@ -66,26 +67,37 @@ func (h *Handler) bucket(ctx context.Context, name string) (*bucket, error) {
 
 // listBuckets returns all buckets by name, those made elsewhere included.
 func (h *Handler) listBuckets(ctx context.Context) ([]*bucket, error) {
-	all := h.buckets.list()
+	each, err := h.eachBucket(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return slices.SortedFunc(each, func(x, y *bucket) int { return strings.Compare(x.name, y.name) }), nil
+}
+
+// eachBucket is listBuckets in no order, and in half the memory.
+func (h *Handler) eachBucket(ctx context.Context) (iter.Seq[*bucket], error) {
+	known := h.buckets.list()
 	if h.options.ListBuckets == nil {
-		return all, nil
+		return slices.Values(known), nil
 	}
 	names, err := h.options.ListBuckets(ctx)
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(b *bucket) bool { return b.elsewhere })
-	own := make(map[string]bool, len(all))
-	for _, b := range all {
-		own[b.name] = true
-	}
-	for name, created := range names {
-		if ValidBucketName(name) && !own[name] {
-			all = append(all, &bucket{name: name, created: created})
+	return func(yield func(*bucket) bool) {
+		own := make(map[string]bool)
+		for _, b := range known {
+			own[b.name] = !b.elsewhere
+			if own[b.name] && !yield(b) {
+				return
+			}
 		}
-	}
-	slices.SortFunc(all, func(x, y *bucket) int { return strings.Compare(x.name, y.name) })
-	return all, nil
+		for name, created := range names {
+			if ValidBucketName(name) && !own[name] && !yield(&bucket{name: name, created: created}) {
+				return
+			}
+		}
+	}, nil
 }
 
 func noSuchBucket(name string) *Failure {

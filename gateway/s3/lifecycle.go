@@ -152,8 +152,11 @@ func (h *Handler) keepExpiring(ctx context.Context) {
 // Options.SaveLifecycle the Handler does that by itself every hour. It goes on past failures,
 // and returns the first of each bucket. It is safe for concurrent use.
 func (h *Handler) Expire(ctx context.Context) error {
-	all, err := h.listBuckets(ctx)
-	for _, listed := range all {
+	each, err := h.eachBucket(ctx)
+	if err != nil {
+		return err
+	}
+	for listed := range each {
 		if ctx.Err() != nil {
 			return errors.Join(err, ctx.Err())
 		}
