@@ -109,7 +109,7 @@ unit:
 serial:
 	GOGC=400 $(TEST) $(PACKAGES)
 
-# One package at a time, and with a user's garbage collection: the loads compare rates, and bound memory.
+# The load tests compare rates and bound memory. So packages run one at a time, with the default GOGC.
 slow:
 	tests=$$($(MARKED) BeforeRelease) && STARDUST_RELEASE=1 $(TEST) -p 1 -timeout 1h -run $$tests
 

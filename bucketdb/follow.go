@@ -145,7 +145,7 @@ func (f *follower) follow(ctx, work context.Context) error {
 	}
 }
 
-// ask lets a file that nobody writes notice another writer, at growing intervals. One warning is enough.
+// ask lets a file that nobody writes notice another writer, at growing intervals. It stops asking once it has found one.
 func (f *follower) ask(ctx context.Context) {
 	if f.overtaken != nil && f.idle >= pollWait(max(f.options.Every, time.Second), f.asked) {
 		f.idle = 0

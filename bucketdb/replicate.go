@@ -68,7 +68,7 @@ type ReplicateOptions struct {
 // that cause. The context also ends with ctx. When service has returned, the file's own commits are
 // put after the other writer's, as by [Replay], and pushed. While the service writes nothing, the
 // bucket is asked for such commits after pauses that grow to ten seconds, or ten times Every if that is more.
-// Problem is told of those once, and the service goes on.
+// If there are any, Follow.Problem gets one warning, and the service goes on.
 //
 // It returns the errors of [Clone] and [Pull] before the service runs. Afterwards it returns the
 // service's error, joined with one that wraps ErrNotPushed if the last push failed, or if the bucket

@@ -74,7 +74,7 @@ func (h *Handler) listBuckets(ctx context.Context) ([]*bucket, error) {
 	return slices.SortedFunc(each, func(x, y *bucket) int { return strings.Compare(x.name, y.name) }), nil
 }
 
-// eachBucket is listBuckets in no order, and in half the memory.
+// eachBucket yields the buckets of listBuckets in no order. It keeps no list of them, since there may be millions.
 func (h *Handler) eachBucket(ctx context.Context) (iter.Seq[*bucket], error) {
 	known := h.buckets.list()
 	if h.options.ListBuckets == nil {

@@ -28,7 +28,7 @@ import (
 type fakeBucket struct {
 	mu       sync.Mutex
 	requests []string    // method, decoded URL, x-amz-copy-source and body
-	written  http.Header // of the last whole one that was no HEAD
+	written  http.Header // of the last complete request that was no HEAD
 	answer   http.HandlerFunc
 	sidecar  *Sidecar // in front of it
 }
@@ -39,11 +39,11 @@ func beforeFake(t *testing.T, answer http.HandlerFunc) (*fakeBucket, *awss3.Clie
 	t.Setenv("AWS_CA_BUNDLE", "")
 	fake := &fakeBucket{}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, cut := io.ReadAll(r.Body)
+		body, readErr := io.ReadAll(r.Body)
 		target, _ := url.PathUnescape(r.URL.RequestURI())
 		fake.mu.Lock()
 		fake.requests = append(fake.requests, strings.Join(strings.Fields(fmt.Sprint(r.Method, " ", target, " ", r.Header.Get("X-Amz-Copy-Source"), " ", string(body))), " "))
-		if r.Method != http.MethodHead && cut == nil { // one that was cut off may be noticed after the next
+		if r.Method != http.MethodHead && readErr == nil { // an aborted request may get here after a later one
 			fake.written = r.Header
 		}
 		answer := fake.answer

@@ -82,10 +82,10 @@ func (c *Container) beginNotes(last mark) error {
 	}
 	err := c.writeNote(holderOff)
 	if err == nil && !c.isOld() {
-		c.disk.holder.Store(c.log0.holder.PID) // from here on, a file that is copied over this one is left alone
+		c.disk.holder.Store(c.log0.holder.PID) // so that the second note is not written into a file that was copied over this one
 	}
 	if err == nil && !c.side.closed {
-		err = c.disk.sync(SyncReconciled) // as in writeNotesInOrder
+		err = c.disk.sync(SyncReconciled) // the notes may go back; see writeNotesInOrder
 	}
 	if err != nil {
 		return err
