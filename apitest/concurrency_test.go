@@ -60,6 +60,32 @@ func TestEqualPayloadsUploadedAtOncePublishOnce(t *testing.T) {
 	}
 }
 
+func TestOneOfTheGuestsThatUploadEqualPayloadsIsTheFirst(t *testing.T) {
+	path := filepath.Join(need.FastDir(t), "db")
+	options := withObjects()
+	options.Shared = true
+	openAt(t, path, options) // the holder
+	guests := []*stardust.DB{openAt(t, path, options), openAt(t, path, options), openAt(t, path, options)}
+	for round := range uint64(30) {
+		same := noise.Bytes(round, 1000)
+		var group errgroup.Group
+		var fresh atomic.Int32
+		for _, guest := range guests {
+			group.Go(func() error {
+				published, err := tryUpload(guest, same)
+				if !published.Deduplicated {
+					fresh.Add(1)
+				}
+				return err
+			})
+		}
+		err := group.Wait()
+		if err != nil || fresh.Load() != 1 {
+			t.Fatalf("round %d: %d guests were told that they were the first, %v", round, fresh.Load(), err)
+		}
+	}
+}
+
 // TestRacingMovesNeverMakeALoop concurrently moves a chain of directories into each
 // other: whichever moves win, every node remains reachable from the root.
 func TestRacingMovesNeverMakeALoop(t *testing.T) {

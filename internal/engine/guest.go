@@ -138,7 +138,10 @@ func (g *guest) Read(ctx context.Context, draft uint64, name digest.Digest) ([]b
 }
 
 // Publish implements payload.Holder.
-func (g *guest) Publish(draft uint64) { g.write.Drafts = append(g.write.Drafts, draft) }
+func (g *guest) Publish(d *payload.Draft) {
+	g.write.Drafts = append(g.write.Drafts, d.Number())
+	g.write.own = append(g.write.own, d)
+}
 
 // Abandon implements payload.Holder.
 func (g *guest) Abandon(draft uint64) { g.link.tell(&message{Op: opAbandon, Draft: draft}) }
@@ -203,6 +206,9 @@ func (g *guest) takeTurn(ctx context.Context, to *peer, request *message, write 
 		return g.outcome(ctx, proposal, stamped)
 	case err != nil:
 		return 0, ofSentWrite(err)
+	}
+	for i, found := range m.Deduplicated {
+		write.own[i].SetDeduplicated(found)
 	}
 	return m.Number, nil
 }

@@ -134,7 +134,7 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 	case opCompact:
 		answer.Compacted, err = e.compact(ctx, compactOptions{m.Quick, m.Unattended}, func(p CompactProgress) { call.Send(&message{Progress: &p}) })
 	case opTurn:
-		answer.Number, err = v.lend(ctx, call, m)
+		err = v.lend(ctx, call, m, answer)
 	case opApply:
 		answer.Result, err = v.apply(ctx, m)
 	case opNeeds:
@@ -236,9 +236,9 @@ func (e *Engine) describeUse(ctx context.Context, t *turn) error {
 	})
 }
 
-// commit makes a guest's write. After an error its drafts stay, for the guest to publish again
-// or abandon.
-func (v *visit) commit(ctx context.Context, w *guestWrite, write func(context.Context, commit.Write) (int64, error)) (int64, error) {
+// commit makes a guest's write, and fills in the answer. After an error its drafts stay, for the guest
+// to publish again or abandon.
+func (v *visit) commit(ctx context.Context, w *guestWrite, write func(context.Context, commit.Write) (int64, error), answer *message) error {
 	drafts := make(map[uint64]*payload.Draft)
 	for _, number := range w.Drafts {
 		if drafts[number] == nil {
@@ -265,6 +265,10 @@ func (v *visit) commit(ctx context.Context, w *guestWrite, write func(context.Co
 		}
 		return f.remove(p.Tx())
 	}})
+	answer.Number = revision
+	for _, number := range w.Drafts {
+		answer.Deduplicated = append(answer.Deduplicated, drafts[number].Deduplicated())
+	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for number, d := range drafts {
@@ -274,7 +278,7 @@ func (v *visit) commit(ctx context.Context, w *guestWrite, write func(context.Co
 			v.drafts[number] = &guestDraft{Draft: d}
 		}
 	}
-	return revision, err
+	return err
 }
 
 func (v *visit) publish(p *commit.Plan, d *payload.Draft, w *guestWrite) error {

@@ -26,7 +26,7 @@ const (
 	opCompact                       // Quick, Unattended; answered with Progress, and last with Compacted
 	// opTurn has Patience and Forgets. It is answered with Turn; the guest sends Write, which is nil if it
 	// has nothing; the last answer has Number, the revision. A holder that says LendsTurns also knows Local,
-	// InTurn, NewTurn and Deadline.
+	// InTurn, NewTurn and Deadline, and its last answer has Deduplicated.
 	opTurn
 	// opHello has Shared and Awaited. It is answered with Shared and TakesEdits; holders up to release a38e37b7
 	// answer with a Failure.
@@ -90,6 +90,8 @@ type message struct {
 	Write     *guestWrite
 	Progress  *CompactProgress
 	Compacted CompactReport
+	// Deduplicated says for each of a Write's Drafts whether an equal payload was published already.
+	Deduplicated []bool
 
 	Late    bool // see commit.ErrLate
 	Failure *failure
@@ -107,6 +109,8 @@ type guestWrite struct {
 	Drafts   []uint64 // to publish
 	Forget   *guestForget
 	Scratch  int64 // the lease of the one that holds the drafts, or zero
+
+	own []*payload.Draft // the guest's side of Drafts, which is not sent
 }
 
 // guestChange is a [Change] on its way to the holder.

@@ -117,21 +117,21 @@ func keepAlive(call *holder.Call[message]) (end func()) {
 }
 
 // lend gives a guest a turn, and commits what it plans in that. A batch sends its edits by another call.
-func (v *visit) lend(ctx context.Context, call *holder.Call[message], m *message) (revision int64, err error) {
+func (v *visit) lend(ctx context.Context, call *holder.Call[message], m, answer *message) error {
 	e := v.engine
 	if m.Forgets {
 		if err := e.needSound(ctx); err != nil {
-			return 0, err
+			return err
 		}
 		if err := e.UpdateNeeds(ctx); err != nil {
-			return 0, err
+			return err
 		}
 	}
 	write := e.Queue.Commit
 	if !m.Local {
 		t, err := v.turnFor(ctx, m)
 		if err != nil {
-			return 0, err
+			return err
 		}
 		defer t.End()
 		write = t.Commit
@@ -139,7 +139,7 @@ func (v *visit) lend(ctx context.Context, call *holder.Call[message], m *message
 			if !v.loans.out.TryRLock() { // the guest asks the next holder, once this one has hung up
 				t.End()
 				<-ctx.Done()
-				return 0, ctx.Err()
+				return ctx.Err()
 			}
 			defer v.loans.out.RUnlock()
 		}
@@ -151,15 +151,15 @@ func (v *visit) lend(ctx context.Context, call *holder.Call[message], m *message
 	used := new(turn)
 	if m.Forgets {
 		if err := e.describeUse(ctx, used); err != nil {
-			return 0, err
+			return err
 		}
 	}
 	call.Send(&message{Op: opTurn, Turn: used})
 	planned, err := awaitPlan(ctx, call, m.Patience == 0)
 	if err != nil || planned == nil {
-		return 0, err
+		return err
 	}
-	return v.commit(ctx, planned, write)
+	return v.commit(ctx, planned, write, answer)
 }
 
 // loans lets a guest's exclusive transaction finish before its holder leaves.

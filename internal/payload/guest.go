@@ -16,8 +16,8 @@ type Holder interface {
 	Complete(ctx context.Context, draft uint64, o *Outline) error
 	// Read calls [Draft.Chunk].
 	Read(ctx context.Context, draft uint64, name digest.Digest) ([]byte, error)
-	// Publish adds the draft to the write that is being planned.
-	Publish(draft uint64)
+	// Publish adds the draft to the write that is being planned. After the commit it may call [Draft.SetDeduplicated].
+	Publish(d *Draft)
 	// Abandon calls [Draft.Abandon].
 	Abandon(draft uint64)
 	// Release is told that the draft has ended, in whichever way.
@@ -53,7 +53,7 @@ func (d *Draft) completeAtHolder(ctx context.Context) error {
 
 // publishAtHolder is Publish for a guest.
 func (d *Draft) publishAtHolder(tx *catalog.Tx) (err error) {
-	d.store.holder.Publish(d.number)
+	d.store.holder.Publish(d)
 	if _, d.published.Deduplicated, err = tx.Payload(d.Digest()); err != nil || d.published.Deduplicated {
 		return err
 	}
@@ -64,6 +64,10 @@ func (d *Draft) publishAtHolder(tx *catalog.Tx) (err error) {
 	}
 	return nil
 }
+
+// SetDeduplicated records what the holder found when it published a guest's draft. An upload takes
+// no turn, so an equal payload may arrive between its plan and its commit.
+func (d *Draft) SetDeduplicated(found bool) { d.published.Deduplicated = found }
 
 // NewGuestDraft returns the holder's side of a guest's draft. The caller publishes and settles
 // it, or abandons it.
