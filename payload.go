@@ -105,6 +105,19 @@ func (u *Upload) ReadFrom(r io.Reader) (n int64, err error) { return u.plugin().
 // Finish publishes the payload atomically; see [PluginStream.Finish].
 func (u *Upload) Finish() (Published, error) { return u.plugin().finish() }
 
+// Digest ends the writing, and returns the digest that the payload will have. It publishes nothing. It is for
+// callers who store the digest in the file's attributes by [Tree.PutUpload]. It has the errors of
+// [Upload.Write], and may be called again.
+func (u *Upload) Digest() (Digest, error) {
+	var d Digest
+	stream := u.plugin()
+	err := stream.write(opUploadWrite, func(upload *payload.Upload) (err error) {
+		d, err = upload.Digest(stream.ctx)
+		return err
+	})
+	return d, err
+}
+
 // Size returns how many bytes were written so far.
 func (u *Upload) Size() int64 { return u.plugin().Size() }
 

@@ -1,11 +1,14 @@
 package apitest
 
 import (
+	"bytes"
 	"errors"
 	"strings"
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // An upload that the caller wrote becomes a file in one commit, under Put's conditions.
@@ -52,5 +55,38 @@ func TestPutUploadNamesInOneCommit(t *testing.T) {
 	}
 	if _, err := tree.Put("a/b", strings.NewReader("third"), nil); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestAnUploadTellsItsDigestBeforeItIsPublished(t *testing.T) {
+	db := open(t)
+	for seed, tree := range []stardust.Tree{db.Tree(), db.Tree().Waiting()} {
+		for _, size := range []int{seed, 100, 64<<10 + 1, 1 << 20, 9 << 20} {
+			content := noise.Bytes(uint64(seed), size)
+			upload, err := tree.Upload()
+			kit.Must(t, err)
+			_, err = upload.Write(content)
+			kit.Must(t, err)
+			for range 2 {
+				digest, err := upload.Digest()
+				if err != nil || digest != digestOf(content) {
+					t.Errorf("%d bytes: digest %v, %v", size, digest, err)
+				}
+			}
+			_, err = download(db, digestOf(content))
+			if !errors.Is(err, stardust.StatusNotFound) {
+				t.Errorf("%d bytes: read before they were published: %v", size, err)
+			}
+			n, err := upload.ReadFrom(strings.NewReader("more"))
+			if n != 0 || !errors.Is(err, stardust.StatusClosed) {
+				t.Errorf("%d bytes: %d more were written, %v", size, n, err)
+			}
+			record, err := tree.PutUpload("file", upload, nil)
+			kit.Must(t, errors.Join(err, upload.Close()))
+			stored, err := download(db, record.Digest)
+			if err != nil || !bytes.Equal(stored, content) {
+				t.Errorf("%d bytes: read %d, %v", size, len(stored), err)
+			}
+		}
 	}
 }

@@ -2,7 +2,6 @@ package dbstore
 
 import (
 	"crypto/md5" //nolint:gosec // what S3 clients compare
-	"crypto/sha256"
 	"encoding/hex"
 	"hash"
 	"strconv"
@@ -83,17 +82,3 @@ func partsETag(parts []part) string {
 }
 
 func newMD5() hash.Hash { return md5.New() } //nolint:gosec // see the import
-
-// etagWriter finds the kept ETag of the bytes that are written to it.
-type etagWriter struct{ md5, sha256 hash.Hash }
-
-func newETagWriter() *etagWriter { return &etagWriter{newMD5(), sha256.New()} }
-
-func (w *etagWriter) Write(p []byte) (int, error) {
-	w.md5.Write(p)
-	return w.sha256.Write(p)
-}
-
-func (w *etagWriter) etag() keptETag {
-	return keptETag{ETag: hex.EncodeToString(w.md5.Sum(nil)), SHA256: hex.EncodeToString(w.sha256.Sum(nil))}
-}

@@ -3,6 +3,7 @@ package dbstore
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -68,16 +69,20 @@ func (s *Store) upload(ctx context.Context, to *target, body io.Reader) (record 
 	if err := to.tree.CheckPut(to.in, &to.options); err != nil { // before anything is read
 		return record, err
 	}
-	sums := newETagWriter()
+	sum := newMD5()
 	upload, err := to.tree.WithContext(ctx).Waiting().Upload()
 	if err != nil {
 		return record, err
 	}
 	defer upload.Close()
-	if _, err := upload.ReadFrom(io.TeeReader(body, sums)); err != nil {
+	if _, err := upload.ReadFrom(io.TeeReader(body, sum)); err != nil {
 		return record, err
 	}
-	if err := to.keep(sums.etag()); err != nil {
+	digest, err := upload.Digest()
+	if err == nil {
+		err = to.keep(keptETag{ETag: hex.EncodeToString(sum.Sum(nil)), SHA256: digest.String()})
+	}
+	if err != nil {
 		return record, err
 	}
 	return to.tree.PutUpload(to.in, upload, &to.options)

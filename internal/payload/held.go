@@ -26,17 +26,22 @@ func (s *Store) Hold(data []byte) *Draft {
 
 // Hold is [Store.Hold] of all that was written. Unless it returns nil, it ends the upload.
 func (u *Upload) Hold() (d *Draft) {
-	if u.err != nil || u.draft != nil || u.spool == nil {
-		return nil
-	}
-	all, inMemory := u.spool.Bytes()
-	if inMemory {
+	all, ok := u.holdable()
+	if ok {
 		d = u.store.Hold(all)
 	}
 	if d != nil {
 		u.end(errFinished())
 	}
 	return d
+}
+
+// holdable returns all that was written, if that is still in memory and small enough to stay there.
+func (u *Upload) holdable() (all []byte, ok bool) {
+	if u.err != nil || u.draft != nil || u.spool == nil || u.Size() > MostHeld {
+		return nil, false
+	}
+	return u.spool.Bytes()
 }
 
 // Held returns the content of a draft that stays in memory, and nil for any other. It must not be changed.

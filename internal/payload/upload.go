@@ -6,6 +6,7 @@ import (
 	"io"
 	"sync/atomic"
 
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/spool"
 )
 
@@ -25,6 +26,7 @@ type Upload struct {
 
 	buffer  *buffer // nil once the draft is complete, and after the end
 	reading bool    // a caller's reader is filling the buffer
+	sealed  bool    // Digest has hashed the spool
 
 	pipeline *pipeline // nil until the first buffer is full
 	draft    *Draft    // when all is stored
@@ -66,8 +68,8 @@ func (u *Upload) room(ctx context.Context, more int) ([]byte, error) {
 	if u.err != nil {
 		return nil, u.err
 	}
-	if u.draft != nil || u.pipeline != nil && u.pipeline.final {
-		return nil, fail(ErrClosed, "cannot write after Finish; call Finish again, or close the upload")
+	if u.sealed || u.draft != nil || u.pipeline != nil && u.pipeline.final {
+		return nil, fail(ErrClosed, "cannot write after Finish or Digest; finish the upload, or close it")
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -121,7 +123,7 @@ func (u *Upload) Write(ctx context.Context, p []byte) (n int, err error) {
 	if len(p) == 0 {
 		return 0, u.err
 	}
-	if u.spool != nil {
+	if u.spool != nil && !u.sealed {
 		return u.writeSpooled(ctx, p)
 	}
 	for n < len(p) {
@@ -234,11 +236,40 @@ func (u *Upload) Detach(ctx context.Context) (*Draft, error) {
 	return d, nil
 }
 
+// Digest ends the writing, and returns the payload's digest. After an error it may be called again.
+func (u *Upload) Digest(ctx context.Context) (digest.Digest, error) {
+	all, ok := u.holdable()
+	if ok { // left in memory, so that it can still travel with its commit
+		u.sealed = true
+		return digest.Of(all), nil
+	}
+	err := u.makeDraft(u.waiting(ctx))
+	if err != nil {
+		return digest.Digest{}, err
+	}
+	return u.draft.Digest(), nil
+}
+
 // complete makes the draft ready to be published.
 func (u *Upload) complete(ctx context.Context) error {
-	if u.waits {
-		ctx = withWaiting(ctx)
+	ctx = u.waiting(ctx)
+	err := u.makeDraft(ctx)
+	if err != nil {
+		return err
 	}
+	return u.draft.heal(ctx, nil)
+}
+
+// waiting returns a context under which a waiting upload waits for memory.
+func (u *Upload) waiting(ctx context.Context) context.Context {
+	if u.waits {
+		return withWaiting(ctx)
+	}
+	return ctx
+}
+
+// makeDraft stores the rest, and gives back the upload's slot.
+func (u *Upload) makeDraft(ctx context.Context) error {
 	if err := u.storeRest(ctx); err != nil {
 		if u.slot == u.store.draining { // others wait for it, and the caller may never come back
 			u.end(err)
@@ -246,7 +277,7 @@ func (u *Upload) complete(ctx context.Context) error {
 		return err
 	}
 	u.releaseSlot()
-	return u.draft.heal(ctx, nil)
+	return nil
 }
 
 // storeRest stores what remains in the buffer and gives back the buffers.
