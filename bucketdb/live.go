@@ -206,9 +206,18 @@ func (db *DB) Audit(ctx context.Context) error {
 	head := l.shared.Load()
 	seen, err := audit(limited, l.file, l.bucket, head)
 	if err == nil {
-		setBookmark(l.file, l.bucket, head, seen, "")
+		l.bookmark(ctx, head, seen)
 	}
 	return advise(err, pullRights)
+}
+
+// bookmark is setBookmark, unless the file lacks the batch: a commit may fail here after the bucket took it.
+// A bookmark would then pass off the file's next own commits for that batch.
+func (l *live) bookmark(ctx context.Context, last *batchlog.Batch, seen check.Inventory) {
+	at, err := l.file.Position(ctx)
+	if err == nil && last != nil && at.Reaches(last.After) {
+		setBookmark(l.file, l.bucket, last, seen, "")
+	}
 }
 
 // Close closes the database like [stardust.DB.Close]. Every write that returned is in
@@ -218,7 +227,7 @@ func (db *DB) Close() error {
 	db.stop()
 	db.work.Wait()
 	db.live.content.Close()
-	setBookmark(db.live.file, db.live.bucket, db.live.shared.Load(), check.Inventory{}, "")
+	db.live.bookmark(context.Background(), db.live.shared.Load(), check.Inventory{})
 	return db.DB.Close()
 }
 
@@ -248,7 +257,7 @@ type live struct {
 
 	polls   atomic.Int64                   // counts those that succeeded
 	wrote   atomic.Bool                    // whether it has appended any
-	shared  atomic.Pointer[batchlog.Batch] // the last batch that the file has, for any goroutine
+	shared  atomic.Pointer[batchlog.Batch] // the last batch that the file has, or was about to commit; for any goroutine
 	freed   atomic.Bool                    // others' forgets have freed space in the file
 	reclaim func(context.Context) error    // gives that back; may be nil
 	bundled int64                          // bundles are handled up to here; used by poll, then by finish

@@ -87,7 +87,7 @@ func (w *world) open(m *member) {
 		}
 		stop()
 		polls.Wait()
-		setBookmark(s, s.live.bucket, s.live.shared.Load(), check.Inventory{}, "")
+		s.live.bookmark(context.Background(), s.live.shared.Load(), check.Inventory{})
 		return nil
 	})
 }
