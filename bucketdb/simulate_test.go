@@ -53,6 +53,12 @@ func TestSimulation(t *testing.T) {
 	simulateAll(t, first, count, false)
 }
 
+func TestRareSchedules(t *testing.T) {
+	need.SlowUnderWine(t)
+	t.Run("a GC follows a stalled one with a shorter grace period", func(t *testing.T) { simulateAll(t, 1134, 1, false) })
+	t.Run("a live file closes after a commit that only the bucket took", func(t *testing.T) { simulateAll(t, 3372, 1, true) })
+}
+
 // simulateAll runs the schedules of some seeds, and logs what they have reached.
 func simulateAll(t *testing.T, first, count int, live bool) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // or GC takes a third of the time

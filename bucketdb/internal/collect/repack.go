@@ -92,7 +92,7 @@ func (c *collection) choosePacks() []*source {
 			}
 		case inLog && n <= c.base.Number: // its batch is about to become a tombstone
 			chosen = append(chosen, s)
-		case c.held[s.Name]:
+		case c.held[s.Name], c.mayBeGone(use):
 		case erases && s.waste > 0:
 			chosen = append(chosen, s)
 		case !inLog:
@@ -106,6 +106,13 @@ func (c *collection) choosePacks() []*source {
 	}
 	slices.SortFunc(chosen, func(a, b *source) int { return cmp.Compare(a.Rows[0], b.Rows[0]) })
 	return append(empty, chosen...)
+}
+
+// mayBeGone reports whether a GC with a shorter grace period may have deleted a pack. The log then has
+// a base that is too recent for this GC, and that may have dropped all of the pack's chunks.
+func (c *collection) mayBeGone(use *bucketformat.PackUse) bool {
+	needed := func(chunk bucketformat.Chunk) bool { return !chunk.Forgotten }
+	return c.log.Last.Base.Number > c.base.Number && !slices.ContainsFunc(c.state.ChunksIn(use), needed)
 }
 
 // thinAndTiny returns the packs that are worth rewriting. more says that others are rewritten anyway.
