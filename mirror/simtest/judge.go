@@ -120,7 +120,8 @@ func (s *simulation) cause(l *life, o *op, err error) string {
 	case errors.Is(err, errInjected):
 		refetch := (o.kind == opGet || o.kind == opReadMutable) && o.read == mirror.ReadRefetch
 		download := refetch || o.kind == opFetch || o.kind == opFetchLater
-		if download && s.config.maxRetries.Or(objectstore.RetryForever) == objectstore.RetryForever {
+		forever := s.config.maxRetries.Or(objectstore.RetryForever) == objectstore.RetryForever
+		if download && forever && !s.config.beyond {
 			return "a download repeats this forever"
 		}
 		// The body of a refetched copy that turns out damaged makes GETs of its own, with its own count.

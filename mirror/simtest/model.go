@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -318,7 +319,9 @@ func (s *simulation) downloadWent(path objectstore.Path, progress, failed bool) 
 	if ob.download.disowned {
 		failures = ob.download.failed
 	}
-	if !s.config.maxRetries.Or(objectstore.RetryForever).Allow(failures - 1) {
+	// See mirror.Options.DetachDownloads.
+	unanswered := s.config.beyond && ob.download.barren == ob.download.failed && failures > download.DetachedRetries
+	if unanswered || !s.config.maxRetries.Or(objectstore.RetryForever).Allow(failures-1) {
 		s.moment++
 		ob.gaveUp = s.moment
 	}
