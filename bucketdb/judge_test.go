@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -120,13 +121,27 @@ func (w *world) lacksRevision(p *process) bool {
 func (w *world) judgeBehind(p *process) {
 	wrote := p.of.db.at != p.began.at // beside the push, which may have seen only some of that
 	for _, s := range w.oracle.states[p.length:] {
-		if (wrote || s.keeps(p.began)) && (!p.began.includes(s) || !p.began.hasChunksOf(s)) {
+		if (wrote || s.keeps(p.began.withChunkRowsOf(s))) && (!p.began.includes(s) || !p.began.hasChunksOf(s)) {
 			return
 		}
 	}
 	if !w.lacksProof(p) {
 		w.fail("told: a %s was told to pull, and there is nothing, or it has diverged: %v", p.kind, p.err)
 	}
+}
+
+// withChunkRowsOf returns the tables as a reload leaves their payloads: one that others have under the
+// same number and digest is theirs, whichever rows its chunks have.
+func (t *memoryTables) withChunkRowsOf(other *memoryTables) *memoryTables {
+	reloaded := *t
+	reloaded.payloads = slices.Clone(t.payloads)
+	for i, own := range t.payloads {
+		at := slices.IndexFunc(other.payloads, func(p replica.Payload) bool { return p.Row == own.Row && p.Digest == own.Digest })
+		if at >= 0 {
+			reloaded.payloads[i] = other.payloads[at]
+		}
+	}
+	return &reloaded
 }
 
 // judgeDiverged checks that the file and the log each had something that the other lacked. A
@@ -182,11 +197,28 @@ func (w *world) proofIsGone(db *memoryTables, bookmarks []replica.Bookmark, n in
 	}
 	// It takes the file's last transaction, and its payloads without a name.
 	first := slices.IndexFunc(o.states, func(s *memoryTables) bool { return s.commit.follows(db.commit) })
-	isLast := func(r replica.Record) bool { return r.ID == db.at.Transaction }
+	isLast := func(r replica.Record) bool { return r.ID == db.at.Transaction && !db.keepsOtherFactsOf(r) }
 	shown := db.commit == nil || marked.commit == db.commit || slices.ContainsFunc(s.records, isLast) ||
 		o.states[first].commit == db.commit && db.hadLastOf(o.states[first]) ||
 		o.holds(o.batches[first-1].path) && slices.ContainsFunc(o.batches[first-1].Rows.Records, isLast)
 	return !shown || db.endsWithPayloadNotIn(s) && !slices.ContainsFunc(o.states[:n], db.equal)
+}
+
+// keepsOtherFactsOf reports whether forgets have left the tables and a record some facts of its
+// transaction each, but none about the same entity.
+func (t *memoryTables) keepsOtherFactsOf(r replica.Record) bool {
+	at := slices.IndexFunc(t.records, func(own replica.Record) bool { return own.ID == r.ID })
+	if at < 0 {
+		return false
+	}
+	own, errOwn := catalog.DecodeRecord(t.records[at].Bytes)
+	other, errOther := catalog.DecodeRecord(r.Bytes)
+	if errOwn != nil || errOther != nil || len(own.Facts) == 0 || len(other.Facts) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(own.Facts, func(a catalog.Fact) bool {
+		return slices.ContainsFunc(other.Facts, func(b catalog.Fact) bool { return a.Entity == b.Entity })
+	})
 }
 
 // hadLastOf reports whether the tables have or remember the last record of others.
