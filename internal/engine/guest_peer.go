@@ -30,7 +30,7 @@ func noPeer() *peer { return &peer{holder.Ended[message](), new(message)} }
 func (p *peer) call(ctx context.Context, m *message) (*holder.Call[message], error) {
 	call, err := p.Call(ctx, m)
 	if errors.Is(err, holder.ErrEnded) {
-		err = errHolderEnded()
+		err = errHolderEnded(holder.ErrUnsent)
 	}
 	return call, err
 }
@@ -56,7 +56,7 @@ func receive(ctx context.Context, call *holder.Call[message]) (*message, error) 
 	}
 	switch {
 	case errors.Is(err, holder.ErrEnded):
-		return nil, errHolderEnded()
+		return nil, errHolderEnded(err)
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", errSilent, ctx.Err())
 	case m.Late:
@@ -93,13 +93,15 @@ func (f *failure) canceledBy(cause error) error {
 	return &status.Error{Status: status.Canceled, Message: f.Message, Err: cause}
 }
 
-func errHolderEnded() error {
-	return &status.Error{Status: status.Unavailable, Message: "the process that held the database has ended, so run this again", Err: holder.ErrEnded}
+func errHolderEnded(cause error) error {
+	return &status.Error{Status: status.Unavailable, Message: "the process that held the database has ended, so run this again", Err: cause}
 }
 
 // ofSentWrite returns the error of a write that the holder may have got.
 func ofSentWrite(err error) error {
 	switch {
+	case errors.Is(err, holder.ErrUnsent):
+		return err
 	case errors.Is(err, holder.ErrEnded):
 		return unknownOutcome(errors.New("the process that held the database has ended"))
 	case errors.Is(err, errSilent):

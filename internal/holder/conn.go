@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/gob"
 	"errors"
+	"fmt"
 	"net"
 	"sync"
 
@@ -13,6 +14,9 @@ import (
 
 // ErrEnded says that the other process has ended, or closed the connection.
 var ErrEnded = errors.New("the other process has ended")
+
+// ErrUnsent is ErrEnded for a call of which the other process has got no byte.
+var ErrUnsent = fmt.Errorf("%w before the call was sent", ErrEnded)
 
 // frame is what is sent: a message of a call, or its guest's wish to cancel it.
 type frame[M any] struct {
@@ -31,11 +35,15 @@ type Conn[M any] struct {
 	ended chan struct{}
 
 	// Frames wait in unsent for one goroutine to write them. So no sender waits for a process that is stopped.
-	sending sync.Mutex // guards these three
+	sending sync.Mutex // guards these four
 	encoder *gob.Encoder
 	unsent  bytes.Buffer
+	queued  int64         // the bytes of all frames so far
 	taken   chan struct{} // closed when unsent is emptied
 	wake    chan struct{} // has a token while unsent has frames
+
+	stopped chan struct{} // closed when that goroutine has ended
+	written int64         // the bytes that it has written; others read this once it has
 
 	mu    sync.Mutex
 	calls map[uint64]*Call[M]
@@ -47,6 +55,7 @@ type Conn[M any] struct {
 type Call[M any] struct {
 	conn   *Conn[M]
 	id     uint64
+	offset int64 // of its first frame among the connection's bytes; -1 in the holder
 	inbox  chan *M
 	closed chan struct{}
 	cancel context.CancelFunc // of the holder's handler
@@ -56,7 +65,10 @@ type Call[M any] struct {
 type Handler[M any] func(ctx context.Context, call *Call[M], first *M)
 
 func newConn[M any](conn net.Conn) *Conn[M] {
-	c := &Conn[M]{conn: conn, ended: make(chan struct{}), taken: make(chan struct{}), wake: make(chan struct{}, 1), calls: make(map[uint64]*Call[M])}
+	c := &Conn[M]{
+		conn: conn, ended: make(chan struct{}), calls: make(map[uint64]*Call[M]),
+		taken: make(chan struct{}), wake: make(chan struct{}, 1), stopped: make(chan struct{}),
+	}
 	c.encoder = gob.NewEncoder(&c.unsent)
 	c.work.Go(c.write)
 	return c
@@ -122,26 +134,31 @@ func (c *Conn[M]) open(id uint64) *Call[M] {
 		c.last++
 		id = c.last
 	}
-	call := &Call[M]{conn: c, id: id, inbox: make(chan *M, 2), closed: make(chan struct{})}
+	call := &Call[M]{conn: c, id: id, offset: -1, inbox: make(chan *M, 2), closed: make(chan struct{})}
 	c.calls[id] = call
 	return call
 }
 
-// send queues a frame. It ends the connection if it fails, which Receive then reports.
-func (c *Conn[M]) send(f frame[M]) {
+// send queues a frame, and returns its offset. It ends the connection if it fails, which Receive then reports.
+func (c *Conn[M]) send(f frame[M]) (offset int64) {
 	c.sending.Lock()
 	defer c.sending.Unlock()
+	offset = c.queued
+	before := c.unsent.Len()
 	if c.encoder.Encode(f) != nil {
 		_ = c.conn.Close() // it is broken
 	}
+	c.queued += int64(c.unsent.Len() - before)
 	select {
 	case c.wake <- struct{}{}:
 	default:
 	}
+	return offset
 }
 
 // write writes the queued frames until the connection ends.
 func (c *Conn[M]) write() {
+	defer close(c.stopped)
 	var frames bytes.Buffer
 	for {
 		select {
@@ -154,7 +171,9 @@ func (c *Conn[M]) write() {
 		close(c.taken)
 		c.taken = make(chan struct{})
 		c.sending.Unlock()
-		if _, err := frames.WriteTo(c.conn); err != nil {
+		n, err := frames.WriteTo(c.conn)
+		c.written += n
+		if err != nil {
 			_ = c.conn.Close() // it is broken
 			return
 		}
@@ -175,7 +194,7 @@ func (c *Conn[M]) Call(ctx context.Context, first *M) (*Call[M], error) {
 			return nil, ErrEnded
 		case unsent < mostUnsent:
 			call := c.open(0)
-			c.send(frame[M]{Call: call.id, First: true, Message: first})
+			call.offset = c.send(frame[M]{Call: call.id, First: true, Message: first})
 			return call, nil
 		}
 		select {
@@ -200,7 +219,7 @@ func (c *Call[M]) Send(m *M) { c.conn.send(frame[M]{Call: c.id, Message: m}) }
 // Cancel ends the context of the call's handler, which may still answer.
 func (c *Call[M]) Cancel() { c.conn.send(frame[M]{Call: c.id, Cancel: true}) }
 
-// Receive returns the next message, ctx's error, or ErrEnded.
+// Receive returns the next message, ctx's error, ErrEnded or ErrUnsent.
 func (c *Call[M]) Receive(ctx context.Context) (*M, error) {
 	select {
 	case m := <-c.inbox:
@@ -213,8 +232,13 @@ func (c *Call[M]) Receive(ctx context.Context) (*M, error) {
 	case m := <-c.inbox:
 		return m, nil
 	default:
-		return nil, ErrEnded
 	}
+	_ = c.conn.conn.Close() // so that a write under way returns
+	<-c.conn.stopped
+	if c.conn.written <= c.offset {
+		return nil, ErrUnsent
+	}
+	return nil, ErrEnded
 }
 
 // Close drops the call's further messages. It may be called once.
