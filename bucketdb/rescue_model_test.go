@@ -57,10 +57,13 @@ type past struct {
 // timeline is what the test knows of the bucket's history. It goes back with the bucket.
 type timeline struct {
 	had    map[int64]bool // the jobs that it has had, forgotten or not
+	got    map[int64]bool // those of them that a repair has brought
 	purged map[string]bool
 }
 
-func (l timeline) clone() timeline { return timeline{maps.Clone(l.had), maps.Clone(l.purged)} }
+func (l timeline) clone() timeline {
+	return timeline{maps.Clone(l.had), maps.Clone(l.got), maps.Clone(l.purged)}
+}
 
 type bucketCopy struct {
 	objects map[objectstore.Path][]byte
@@ -74,8 +77,11 @@ type rescueWorld struct {
 	store   objectstore.Store
 	caches  [2]*Cache
 	job     int64
-	imports map[int64]string // the destination of each job that is an import
-	secrets []string         // the paths that were purged at any time
+	imports map[int64]string  // the destination of each job that is an import
+	left    map[int64]picture // the tree after each of those
+	named   []string          // the paths that a repair has reported as conflicts
+	secrets []string          // the paths that were purged at any time
+	rescued map[int64]bool    // the jobs that came back at any time
 	copies  []bucketCopy
 	timeline
 }
@@ -155,6 +161,9 @@ func (w *rescueWorld) step() {
 				must(w, err)
 				return errOf(db.Tree().Import(ctx, w.source(destination), top.Entity, &stardust.ImportOptions{Delete: true}))
 			}))
+			now, err := db.Snapshot()
+			must(w, err)
+			w.left[w.job] = pictureAt(w.T, db, now.Revision())
 		})
 		w.had[w.job], w.imports[w.job] = true, destination
 		w.Logf("%d: host %d imports into %s", w.job, host, destination)
@@ -229,6 +238,9 @@ func (w *rescueWorld) repair(host int) {
 	if !isCode(err, stardust.CodeForgotten) {
 		must(w, err)
 	}
+	for _, conflict := range report.Conflicts {
+		w.named = append(w.named, conflict.Name)
+	}
 	after := w.pastOfBucket()
 	for revision, want := range before.revisions {
 		if !maps.Equal(after.revisions[revision], want) {
@@ -250,7 +262,7 @@ func (w *rescueWorld) repair(host int) {
 			w.Fatalf("revision %d has %v, which was purged", revision, secrets)
 		}
 	}
-	w.mustAddOnlyWhatExisted(cached, inCache, before, after)
+	w.mustAddOnlyWhatExisted(inCache, before, after)
 	// What lacks content stays in the cache, for a later repair.
 	waiting := err != nil || len(w.caches[host].setAside(copyPrefix)) > 0
 	for job, pictures := range cached {
@@ -261,6 +273,10 @@ func (w *rescueWorld) repair(host int) {
 
 func (w *rescueWorld) mustBeBack(job int64, pictures []picture, before, after past, waiting bool) {
 	got := after.jobs[job]
+	// A bucket has no trace of a forgotten run that it never lost, so it cannot know the copy in a lost repair.
+	if w.rescued[job] && !w.got[job] && before.jobs[job] == nil && got != nil {
+		delete(w.had, job)
+	}
 	switch {
 	case w.had[job] && !slices.Equal(got, before.jobs[job]):
 		w.Fatalf("job %d has come back again: revisions %v", job, got)
@@ -269,7 +285,7 @@ func (w *rescueWorld) mustBeBack(job int64, pictures []picture, before, after pa
 	case len(got) != 1:
 		w.Fatalf("job %d has the revisions %v", job, got)
 	}
-	w.had[job] = true
+	w.had[job], w.got[job], w.rescued[job] = true, true, true
 	own := func(path string) bool {
 		return path == fmt.Sprint("/note", job) || w.imports[job] != "" && strings.HasPrefix(path, w.imports[job])
 	}
@@ -282,17 +298,12 @@ func (w *rescueWorld) mustBeBack(job int64, pictures []picture, before, after pa
 }
 
 // mustAddOnlyWhatExisted checks each note and destination in the revision of each job that has come back. It must be as it
-// was before the repair. If a lost job wrote to it, it may also be as the cache has it, but only as a whole. Where that
-// job's import does not come back with it, a repair touches only the paths that it changed.
-// Then this holds for each path by itself.
-func (w *rescueWorld) mustAddOnlyWhatExisted(cached map[int64][]picture, inCache []picture, before, after past) {
-	lost, returned := map[string]bool{}, map[string]bool{}
+// was before the repair. If a job that was ever lost wrote to it, it may also be as the cache has it, but only as a whole.
+func (w *rescueWorld) mustAddOnlyWhatExisted(inCache []picture, before, after past) {
+	lost := map[string]bool{}
 	for job := range w.job + 1 {
 		top := cmp.Or(w.imports[job], fmt.Sprint("/note", job))
-		lost[top] = lost[top] || !w.had[job]
-		for _, tree := range cached[job] {
-			returned[tree[top+"/night"]] = after.jobs[job] != nil && before.jobs[job] == nil
-		}
+		lost[top] = lost[top] || !w.had[job] || w.rescued[job]
 	}
 	for job, revisions := range after.jobs {
 		if before.jobs[job] != nil {
@@ -309,21 +320,11 @@ func (w *rescueWorld) mustAddOnlyWhatExisted(cached map[int64][]picture, inCache
 			}
 			part := got.only(within)
 			existed := slices.ContainsFunc(trees, func(tree picture) bool { return maps.Equal(tree.only(within), part) })
-			if !existed && (part[top+"/night"] == "" || returned[part[top+"/night"]] || !part.isMadeOf(trees)) {
+			if !existed {
 				w.Fatalf("job %d came back with a %s that never existed, or that no lost job wrote:\n%v", job, top, part)
 			}
 		}
 	}
-}
-
-// isMadeOf reports whether each path is as one of some trees has it.
-func (p picture) isMadeOf(trees []picture) bool {
-	for path, line := range p {
-		if !slices.ContainsFunc(trees, func(tree picture) bool { return tree[path] == line }) {
-			return false
-		}
-	}
-	return true
 }
 
 // mustEndWithTheNewest checks that the latest tree has every put, and in each destination its newest import.
@@ -346,10 +347,21 @@ func (w *rescueWorld) mustEndWithTheNewest(after past) {
 			w.Fatalf("job %d, the newest of its series, has the revisions %v", job, after.jobs[job])
 		}
 		want, got := after.revisions[after.jobs[job][0]].only(within), after.latest.only(within)
-		if !maps.Equal(got, want) {
+		if !maps.Equal(got, want) && !w.isOfAForgottenImport(got, within) {
 			w.Fatalf("job %d left\n%v, and the latest revision has\n%v", job, want, got)
 		}
 	}
+}
+
+// isOfAForgottenImport reports whether a destination is, as a whole, that of an import without a revision in the
+// bucket, and a repair has named a conflict there. Such files came with a later state, and nothing tells their time.
+func (w *rescueWorld) isOfAForgottenImport(got picture, within func(path string) bool) bool {
+	for job, destination := range w.imports {
+		if !w.had[job] && within(destination) && maps.Equal(got, w.left[job].only(within)) {
+			return slices.ContainsFunc(w.named, within)
+		}
+	}
+	return false
 }
 
 // TestARepairOnlyAdds lets two hosts back up, forget and purge, while their bucket goes back to any earlier state.
@@ -364,7 +376,8 @@ func TestARepairOnlyAdds(t *testing.T) {
 
 func simulateRescues(t *testing.T, seed uint64) {
 	w := &rescueWorld{T: t, random: rand.New(rand.NewPCG(seed, 0)), store: newStore(), imports: make(map[int64]string)}
-	w.timeline = timeline{make(map[int64]bool), make(map[string]bool)}
+	w.rescued, w.left = make(map[int64]bool), make(map[int64]picture)
+	w.timeline = timeline{make(map[int64]bool), make(map[int64]bool), make(map[string]bool)}
 	for host := range w.caches {
 		w.caches[host] = &Cache{Dir: need.FastDir(t), URL: "memory:"}
 	}
@@ -389,7 +402,7 @@ func simulateRescues(t *testing.T, seed uint64) {
 func TestTheNewestImportWinsAfterARepairInPieces(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
-	for _, seed := range []uint64{82, 154, 194} {
+	for _, seed := range []uint64{82, 154, 194, 219, 234, 261, 325} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulateRescues(t, seed) })
 	}
 }

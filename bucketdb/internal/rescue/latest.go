@@ -41,11 +41,11 @@ func (r *rescuer) returnToLatest(ctx context.Context) error {
 	if err != nil || now.Revision() == r.latest {
 		return err
 	}
-	m, err := r.newMerger(ctx)
+	base, ours, theirs, err := r.roots(ctx)
 	if err != nil {
 		return err
 	}
-	base, ours, theirs, err := m.roots(ctx)
+	m, err := r.newMerger(ctx, base.exists())
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (r *rescuer) returnToLatest(ctx context.Context) error {
 	return err
 }
 
-func (r *rescuer) newMerger(ctx context.Context) (*merger, error) {
+func (r *rescuer) newMerger(ctx context.Context, hasBase bool) (*merger, error) {
 	rootAt := func(db *stardust.DB, revision int64) (node, error) {
 		if db == r.lost {
 			return r.rootOf(ctx, db, revision, r.ofBucket)
@@ -80,10 +80,15 @@ func (r *rescuer) newMerger(ctx context.Context) (*merger, error) {
 			noteImport(m.ourImports, s)
 		}
 	}
-	theirs, err := statesOf(ctx, r.bucket, r.common, true)
+	since := r.common
+	if !hasBase { // an earlier import into one of our destinations then shows what they have changed there
+		since = 0
+	}
+	isOurs := func(destination string) bool { return m.ourImports[destination] != nil }
+	theirs, err := statesOf(ctx, r.bucket, since, true)
 	for i := range theirs {
 		s := &theirs[i]
-		if s.revision > r.latest {
+		if s.revision > r.latest || s.revision <= r.common && !slices.ContainsFunc(s.mark.Destinations, isOurs) {
 			continue
 		}
 		noteImport(m.theirImports, s)
@@ -119,10 +124,10 @@ func lastImport(imports map[string]*state, at string) (last *state) {
 
 // roots returns those of the three trees. If the bucket's latest takes account of the last lost
 // state already, all three are that.
-func (m *merger) roots(ctx context.Context) (base, ours, theirs node, err error) {
-	theirs, err = m.rootOf(ctx, m.bucket, m.latest)
-	from, to := m.common, m.common
-	for _, s := range m.states {
+func (r *rescuer) roots(ctx context.Context) (base, ours, theirs node, err error) {
+	theirs, err = r.rootOf(ctx, r.bucket, r.latest)
+	from, to := r.common, r.common
+	for _, s := range r.states {
 		if s.settled && !s.detour {
 			from = s.revision
 		}
@@ -133,13 +138,13 @@ func (m *merger) roots(ctx context.Context) (base, ours, theirs node, err error)
 	if err != nil || from == to {
 		return theirs, theirs, theirs, err
 	}
-	ours, err = m.rootOf(ctx, m.lost, to, m.ofBucket)
+	ours, err = r.rootOf(ctx, r.lost, to, r.ofBucket)
 	// A base that is too early is worse than none: a change that the bucket has undone would be made again.
-	if err != nil || from == m.common && !m.exact {
+	if err != nil || from == r.common && !r.exact {
 		return base, ours, theirs, err
 	}
 	// Without a base, nothing is removed, and what both have stays theirs.
-	base, err = m.baseAt(ctx, from)
+	base, err = r.baseAt(ctx, from)
 	return base, ours, theirs, err
 }
 

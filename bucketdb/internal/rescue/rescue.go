@@ -47,6 +47,8 @@ type rescuer struct {
 	latest int64   // the bucket's revision before the rescue
 	states []state // in the order of their commits
 	had    []hadRun
+	// lostDestinations are those of all the states.
+	lostDestinations map[string]bool
 	// ofBucket and ofLost are what each side has purged since the common revision.
 	ofBucket, ofLost *purges
 }
@@ -58,9 +60,9 @@ type rescuer struct {
 // exact says that the two are known to have had no later revision in common. Otherwise the bucket may
 // have had some of these commits, and undone them.
 func Commits(ctx context.Context, lost, bucket *stardust.DB, common int64, exact bool) (*Report, error) {
-	r := &rescuer{lost: lost, bucket: bucket, common: common, exact: exact, report: new(Report)}
+	r := &rescuer{lost: lost, bucket: bucket, common: common, exact: exact, report: new(Report), lostDestinations: make(map[string]bool)}
 	steps := []func(context.Context) error{
-		r.findLatest, r.findStates, r.findHad, r.findPurges, r.bringStates, r.returnToLatest,
+		r.findLatest, r.findStates, r.findHad, r.findPurges, r.bringStates, r.bringPassed, r.returnToLatest,
 		r.bringTags, r.listForgets, r.listPurges, r.listPolicies,
 	}
 	for _, step := range steps {
@@ -103,6 +105,33 @@ func (r *rescuer) bringStates(ctx context.Context) error {
 			return err
 		}
 		from = s.revision
+		r.report.States++
+	}
+	return nil
+}
+
+// bringPassed gives a second chance to the imports whose changes a later state has brought with it.
+// They may have lacked only the content of the states before them.
+func (r *rescuer) bringPassed(ctx context.Context) error {
+	last := 0
+	for i, s := range r.states {
+		if s.present && !s.detour {
+			last = i
+		}
+	}
+	for i := range last {
+		s := &r.states[i]
+		if s.present || len(s.mark.Destinations) == 0 {
+			continue
+		}
+		err := r.bring(ctx, s.revision, s)
+		if isForgotten(err) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		r.report.Incomplete--
 		r.report.States++
 	}
 	return nil

@@ -27,16 +27,35 @@ func (s scope) add(at string, e extent) {
 }
 
 // scopeOf returns the destinations of a lost state's run, and what has changed since an earlier lost revision.
+// A change in the destination of any lost run takes all of that, or it would mix the files of several runs.
 func (r *rescuer) scopeOf(ctx context.Context, from int64, to node, destinations []string) (scope, error) {
-	s := make(scope)
-	for _, at := range destinations {
-		s.add(at, throughout)
-	}
-	base, err := r.baseAt(ctx, from)
+	s, err := r.changesSince(ctx, from, to)
 	if err != nil {
 		return nil, err
 	}
-	if !base.exists() || base.db != to.db {
+	for at := range r.lostDestinations {
+		_, changed := s[at]
+		if changed {
+			s.add(at, throughout)
+		}
+	}
+	for _, at := range destinations {
+		s.add(at, throughout)
+	}
+	return s, nil
+}
+
+// changesSince returns the paths at which a lost state differs from an earlier lost revision.
+func (r *rescuer) changesSince(ctx context.Context, from int64, to node) (scope, error) {
+	s := make(scope)
+	base, err := r.baseAt(ctx, from)
+	if err == nil && !base.exists() {
+		base, err = r.rootBefore(ctx, from) // which can only add paths
+	}
+	if err != nil {
+		return nil, err
+	}
+	if base.db != to.db {
 		return s, s.addChanges("/", base, to)
 	}
 	// Within one file, only what differs is visited.
@@ -75,4 +94,13 @@ func (r *rescuer) baseAt(ctx context.Context, revision int64) (node, error) {
 		base, err = r.rootOf(ctx, r.bucket, revision, r.ofBucket, r.ofLost)
 	}
 	return base, unlessForgotten(err)
+}
+
+// rootBefore returns the root of the last revision before another that the lost side has kept.
+func (r *rescuer) rootBefore(ctx context.Context, revision int64) (node, error) {
+	kept, err := r.lost.KeptBefore(revision)
+	if err != nil {
+		return node{}, err
+	}
+	return r.rootOf(ctx, r.lost, kept.Revision(), r.ofBucket)
 }

@@ -113,6 +113,9 @@ func (r *rescuer) findStates(ctx context.Context) error {
 		if tagged[i] || last[all[i].mark.ID] == i {
 			r.states = append(r.states, all[i])
 		}
+		for _, at := range all[i].mark.Destinations {
+			r.lostDestinations[at] = true
+		}
 	}
 	return cmp.Or(errStates, errTags)
 }
