@@ -50,6 +50,7 @@ type object struct {
 	vanished          bool      // somebody else removed its local copy's file
 	installed         int       // when a copy was last renamed into place
 	answered          string    // the ETag in the remote's last answer about it
+	listed            listing   // the mirror's own last one
 	refuted           localCopy // the copy that an answer has last shown to be stale
 	drafted           bool      // a read of this life may have left a temporary file
 	// Single flight: GETs of downloads, and how many there may be. group is
@@ -61,7 +62,7 @@ type object struct {
 	calls         []string // to the remote that exclude each other
 }
 
-// attempts are the GETs of one download.
+// attempts are the calls of one download.
 type attempts struct {
 	began int
 	// failed counts those that failed; barren, those since one brought bytes,
@@ -127,7 +128,7 @@ func (s *simulation) forgetLife() {
 	defer s.mu.Unlock()
 	for _, ob := range s.objects {
 		ob.line, ob.calls = nil, nil
-		ob.refuted, ob.drafted = localCopy{}, false
+		ob.refuted, ob.drafted, ob.listed = localCopy{}, false, listing{}
 		ob.loose, ob.looseEnded, ob.gets, ob.allowed, ob.group = 0, 0, 0, 0, false
 	}
 	s.active = nil
@@ -263,16 +264,31 @@ func (s *simulation) downloadBegins(l *life, path objectstore.Path) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ob := s.object(path)
-	if now, _ := progressOf(l.mirror.Handle().Stats(), path); now.Retries == 0 {
-		// Failures of earlier downloads excuse nothing.
-		s.moment++
-		ob.download = attempts{began: s.moment}
-	}
+	s.attemptBegins(l, ob)
 	ob.gets++
 	if ob.gets > ob.allowed {
 		s.fail(fmt.Sprintf("single flight: %d GETs of %q for %d downloads and faults", ob.gets, path, ob.allowed))
 	}
 	s.exclude(ob, "get")
+}
+
+// describeBegins is told of the HEAD by which a download goes on with the draft of a read.
+func (s *simulation) describeBegins(l *life, path objectstore.Path) {
+	if !isSingle(path) || s.hasEnded(l) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.attemptBegins(l, s.object(path))
+}
+
+// attemptBegins starts the count of a new download: failures of earlier ones excuse nothing. s.mu is held.
+func (s *simulation) attemptBegins(l *life, ob *object) {
+	now, _ := progressOf(l.mirror.Handle().Stats(), ob.path)
+	if now.Retries == 0 {
+		s.moment++
+		ob.download = attempts{began: s.moment}
+	}
 }
 
 // progressOf returns the download of a path, and whether one is running.
@@ -298,7 +314,7 @@ func (s *simulation) forgetAllowances(stats mirror.Stats) {
 	}
 }
 
-// downloadWent is told how a GET of a download went: whether it brought bytes,
+// downloadWent is told how a call of a download went: whether it brought bytes,
 // and whether it failed. A download that makes progress must not give up.
 func (s *simulation) downloadWent(path objectstore.Path, progress, failed bool) {
 	if !isSingle(path) {

@@ -115,12 +115,19 @@ func (r *remote) Get(ctx context.Context, path objectstore.Path, options *object
 	if download {
 		r.s.downloadBegins(r.l, path)
 	}
+	describes := isDescribe(opOf(ctx), options)
+	if describes {
+		r.s.describeBegins(r.l, path)
+	}
 	result, v, err := r.get(ctx, op, path, detail, options)
 	r.witness(opOf(ctx), path, options, result, err)
 	if err != nil {
 		if download {
 			r.s.downloadWent(path, false, true)
 			r.s.downloadEnds(r.l, path, 1)
+		}
+		if describes && errors.Is(err, errInjected) {
+			r.s.downloadWent(path, false, true)
 		}
 		return nil, err
 	}
@@ -130,6 +137,13 @@ func (r *remote) Get(ctx context.Context, path objectstore.Path, options *object
 		result.Body = &remoteBody{r: r, inner: result.Body, ctx: ctx, path: path, cut: v.cut, lie: v.lie, size: result.End - result.Start, piece: max(1, (result.End-result.Start)/3), download: download}
 	}
 	return result, nil
+}
+
+// isDescribe reports whether a call is a download's HEAD. The mirror's other HEADs without an
+// operation ask for no checksum.
+func isDescribe(o *op, options *objectstore.GetOptions) bool {
+	_, checksum := objectstore.ExtensionOf[objectstore.AskChecksum](options.Extensions)
+	return o == nil && options.Head && checksum
 }
 
 func (r *remote) get(ctx context.Context, op string, path objectstore.Path, detail string, options *objectstore.GetOptions) (*objectstore.GetResult, verdict, error) {
@@ -299,6 +313,9 @@ func (r *remote) List(ctx context.Context, options *objectstore.ListOptions) ite
 		}
 		o := opOf(ctx)
 		r.Store.List(ctx, options)(func(object objectstore.ObjectMeta, err error) bool {
+			if err == nil && mayScan(o) {
+				r.s.scanned(r.l, object)
+			}
 			if err != nil || o == nil || o.kind != opList {
 				return yield(object, err)
 			}

@@ -68,6 +68,23 @@ func TestEverySeedKeepsTheGuarantees(t *testing.T) {
 		ran, *from, time.Since(start).Round(time.Second), sum.Operations, sum.Steps, sum.Faults, sum.Crashes, sum.Restarts)
 }
 
+// These schedules are too rare for the first few thousand seeds.
+func TestRareSchedulesKeepTheGuarantees(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a read finds the object of a running download deleted": 41849,
+		"a read's late not-found meets a newer download":        51023,
+		"a scan's listing counts when its HEAD fails":           13112,
+		"a download gives up on the HEAD for a read's draft":    32398,
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := simtest.Run(t, simtest.Options{Seed: seed})
+			if r.Failure != "" {
+				report(t, r)
+			}
+		})
+	}
+}
+
 // report prints a failure, reduced to the fewest operations that reproduce it.
 func report(t *testing.T, r simtest.Result) {
 	t.Helper()

@@ -21,6 +21,12 @@ type localCopy struct {
 	installed int
 }
 
+// listing is what a scan has seen of a path.
+type listing struct {
+	etag   string
+	failed int // HEADs since
+}
+
 // copyOf returns the copy that reads get now. s.mu is held.
 func (s *simulation) copyOf(l *life, ob *object) localCopy {
 	if l.mirror == nil || !l.mirror.Handle().Contains(ob.path) {
@@ -68,6 +74,9 @@ func (s *simulation) checkDropped(l *life, ob *object, stale localCopy) {
 
 // witness tells the model of the outcome of a GET or HEAD. o is nil for a call of the mirror's own.
 func (r *remote) witness(o *op, path objectstore.Path, options *objectstore.GetOptions, result *objectstore.GetResult, err error) {
+	if o != nil && o.kind != opScan && errors.Is(err, objectstore.ErrNotFound) {
+		r.s.shownGone(r.l, path)
+	}
 	switch {
 	case err == nil:
 		stale := r.s.shown(r.l, path, result.Meta.ETag, o != nil || options.Head)
@@ -78,7 +87,57 @@ func (r *remote) witness(o *op, path objectstore.Path, options *objectstore.GetO
 		r.s.shown(r.l, path, "not "+options.IfMatch, o != nil)
 	case o != nil && o.kind == opList:
 		r.s.shown(r.l, path, o.listed, true) // the listing counts if the HEAD that would decide fails
+	case mayScan(o) && options.Head && !isDescribe(o, options) && errors.Is(err, errInjected):
+		etag := r.s.scanHeadFailed(r.l, path)
+		if etag != "" {
+			r.s.shown(r.l, path, etag, true)
+		}
 	}
+}
+
+// shownGone is told that a client's call has found no object. A download that has seen one must
+// start over: the mirror cannot tell which answer is the newer.
+func (s *simulation) shownGone(l *life, path objectstore.Path) {
+	if s.hasEnded(l) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, running := progressOf(l.mirror.Handle().Stats(), path)
+	if running && now.Size >= 0 {
+		s.object(path).allowed++
+	}
+}
+
+// mayScan reports whether a call for o may be a scan's. The periodic scan has no operation.
+func mayScan(o *op) bool { return o == nil || o.kind == opScan }
+
+// scanned is told of an object in a scan's listing.
+func (s *simulation) scanned(l *life, object objectstore.ObjectMeta) {
+	if s.hasEnded(l) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.object(object.Path).listed = listing{etag: object.ETag}
+}
+
+// scanHeadFailed counts a failure of the HEAD that would decide about a listed object. Once no
+// retry is left the listing counts, and it returns that ETag, once.
+func (s *simulation) scanHeadFailed(l *life, path objectstore.Path) (etag string) {
+	if s.hasEnded(l) {
+		return ""
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ob := s.object(path)
+	if s.config.maxRetries.Or(objectstore.RetryForever).Allow(ob.listed.failed) {
+		ob.listed.failed++
+		return ""
+	}
+	etag = ob.listed.etag
+	ob.listed = listing{}
+	return etag
 }
 
 // showListed has a client's listing yield an object, by which time a stale copy must be gone.
