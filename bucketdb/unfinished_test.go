@@ -1,11 +1,13 @@
 package bucketdb
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -41,6 +43,46 @@ func TestAKilledPushMakesNobodyDiverged(t *testing.T) {
 	mustBeReplica(t, other, follower)
 	if report := collectAll(t, store); report.Packs == 0 {
 		t.Errorf("the abandoned chunks stay: %+v", report)
+	}
+	mustBeReplica(t, other, mustClone(t, store))
+}
+
+// The abandoned chunk is small enough to lie in a batch, where the second GC would not look.
+func TestAbandonedChunksGoAfterAGCHasSparedThem(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "a", []byte("first"))
+	mustPush(t, db, store)
+	other := mustClone(t, store)
+	abandoned := noise.Bytes(1, 1000)
+	put(t, db, "b", abandoned)
+	put(t, db, "c", noise.Bytes(2, 1000))
+	ctx, kill := context.WithCancel(t.Context())
+	defer kill()
+	_, err := Push(ctx, db, store, &PushOptions{batchChunks: 1, Progress: func(p Progress) {
+		if p.Batches > 0 {
+			kill()
+		}
+	}})
+	if !errors.Is(err, context.Canceled) {
+		t.Fatalf("the push was not killed: %v", err)
+	}
+	put(t, other, "b", []byte("another's"))
+	mustPush(t, other, store)
+	isStored := func() bool {
+		for _, data := range objectsOf(t, store, "") {
+			if bytes.Contains(data, abandoned) {
+				return true
+			}
+		}
+		return false
+	}
+	report, err := GC(t.Context(), store, nil)
+	if err != nil || !isStored() {
+		t.Fatalf("within the grace period: %+v, %v", report, err)
+	}
+	report = collectAll(t, store)
+	if isStored() {
+		t.Errorf("the abandoned chunk stays: %+v", report)
 	}
 	mustBeReplica(t, other, mustClone(t, store))
 }
