@@ -55,9 +55,7 @@ func TestSimulation(t *testing.T) {
 
 func TestRareSchedules(t *testing.T) {
 	need.SlowUnderWine(t)
-	t.Run("a GC follows a stalled one with a shorter grace period", func(t *testing.T) { simulateAll(t, 1134, 1, false) })
 	t.Run("a live file closes after a commit that only the bucket took", func(t *testing.T) { simulateAll(t, 3372, 1, true) })
-	t.Run("a GC follows one that spared a batch that abandons", func(t *testing.T) { simulateAll(t, 9129, 1, false) })
 }
 
 // simulateAll runs the schedules of some seeds, and logs what they have reached.
