@@ -100,17 +100,33 @@ func (c *copier) attempt(ctx context.Context, source replica.Position) (err erro
 		return s.send(ctx, c.local, c.beginCommit)
 	}
 	var state *bucketformat.State
-	err = c.from.view(ctx, func(from database) error {
-		goal, err := goalOf(ctx, from, c.options.At, replica.Position{})
-		if err == nil {
-			state, err = stateOf(ctx, from, goal)
-		}
+	err = c.from.view(ctx, func(from database) (err error) {
+		state, err = c.stateToTake(ctx, from)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	return c.takeState(ctx, state, c.bring)
+}
+
+// stateToTake returns the rows of a view of the source, up to the revision of the options. They
+// reach the target's last payload even if that has no name, or the target would lose it.
+func (c *copier) stateToTake(ctx context.Context, from database) (*bucketformat.State, error) {
+	goal, errGoal := goalOf(ctx, from, c.options.At, replica.Position{})
+	end, errEnd := from.Position(ctx)
+	payload, errPayload := lastPayload(ctx, c.db, c.local)
+	err := cmp.Or(errGoal, errEnd, errPayload)
+	if err != nil {
+		return nil, err
+	}
+	named := goal.Payload
+	goal.Payload = max(named, min(payload, end.Payload))
+	goal, err = withChunks(ctx, from, named, goal)
+	if err != nil {
+		return nil, err
+	}
+	return stateOf(ctx, from, goal)
 }
 
 // relate returns an error unless the source has had all that the target has. It reports whether the

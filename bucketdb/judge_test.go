@@ -108,13 +108,20 @@ func (w *world) judgePull(p *process) {
 
 // lacksRevision reports whether the revision that a process was to stop at is not to be had. In
 // the log, it is there from the first batch that has it until a base stands for a forget of it.
+// A file cannot take it from a batch that ends before one of its payloads.
 func (w *world) lacksRevision(p *process) bool {
 	if p.kind == "push" {
 		return p.of.db.gaps.Has(p.at)
 	}
 	o := &w.oracle
 	first := slices.IndexFunc(o.states, func(s *memoryTables) bool { return s.at.Transaction >= p.at })
-	return first < 0 || first > p.length || o.states[max(int64(first), o.last().Base.Number)].gaps.Has(p.at)
+	if first < 0 || first > p.length {
+		return true
+	}
+	for first < len(o.batches) && slices.ContainsFunc(p.began.payloads, func(own replica.Payload) bool { return own.Row > o.states[first].at.Payload }) {
+		first++
+	}
+	return o.states[max(int64(first), o.last().Base.Number)].gaps.Has(p.at)
 }
 
 // judgeBehind checks that the log had something that the file lacked, and all that it had.

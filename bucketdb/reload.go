@@ -42,8 +42,14 @@ func (p *puller) reloadRevision(ctx context.Context, head *batchlog.Batch) error
 	if at == p.local.Transaction {
 		return nil
 	}
+	// The file was compared with the head. A push that stopped at the revision may have left out
+	// content without a name, which an earlier state would take from the file.
+	payload, err := lastPayload(ctx, p.db, p.local)
+	if err != nil {
+		return err
+	}
 	from := func(base bucketformat.Base) error {
-		s, err := p.bucket.LoadUpTo(ctx, base, head, at)
+		s, err := p.bucket.LoadUpTo(ctx, base, head, at, payload)
 		if err == nil {
 			err = checkKept(s.Gaps, at)
 		}

@@ -83,6 +83,19 @@ func goalOf(ctx context.Context, db database, at int64, from replica.Position) (
 	return goal, err
 }
 
+// lastPayload returns the row of the last payload that a file at a position still has, or zero.
+func lastPayload(ctx context.Context, db database, at replica.Position) (int64, error) {
+	last, err := db.LastNamed(ctx)
+	if err != nil {
+		return 0, err
+	}
+	err = replica.PayloadsOf(ctx, db, last, at.Payload).Each(func(p *replica.Payload) error {
+		last = p.Row
+		return nil
+	})
+	return last, err
+}
+
 // checkKept refuses to stop at a revision that was forgotten.
 func checkKept(gaps catalog.Gaps, at int64) error {
 	if !gaps.Has(at) {

@@ -4,11 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
+	"github.com/stardustdb/stardust/objectstore"
 )
 
 // TestAPushStopsAtARevision pushes a history piece by piece: each time the bucket has
@@ -147,4 +151,78 @@ func TestARevisionHasTheChunksOfEarlierPayloadsWithoutAName(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustBeWhole(t, mustClone(t, store))
+}
+
+// contentAfterItsRevision returns a file, its bucket, and a replica of it with a payload without a
+// name. The bucket got the next revision and a forget first, and that payload in a later batch.
+func contentAfterItsRevision(t *testing.T) (db, behind *stardust.DB, store objectstore.Store, at int64) {
+	t.Helper()
+	db, behind, store = newDB(t), newDB(t), newStore()
+	put(t, db, "a", []byte("first"))
+	put(t, db, "a", []byte("second"))
+	mustPush(t, db, store)
+	uploadUnnamed(t, db, "without a name")
+	_, err := Copy(t.Context(), db, behind, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	at = put(t, db, "b", []byte("second")).Revision
+	forget(t, db, 2)
+	_, err = Push(t.Context(), db, store, &PushOptions{At: at})
+	if err != nil {
+		t.Fatal(err)
+	}
+	put(t, db, "c", []byte("later"))
+	return db, behind, store, at
+}
+
+func TestAPullOfARevisionKeepsContentWithoutAName(t *testing.T) {
+	db, behind, store, at := contentAfterItsRevision(t)
+	mustPush(t, db, store)
+	report, err := Pull(t.Context(), behind, store, &PullOptions{At: at})
+	if err != nil || report.Revision != at {
+		t.Fatalf("%+v, %v", report, err)
+	}
+	mustHavePayload(t, behind, "without a name")
+	mustPull(t, behind, store)
+	mustBeReplica(t, db, behind)
+}
+
+func TestAPullRefusesARevisionThatWasForgottenBeforeItsContentCame(t *testing.T) {
+	db, behind, store, at := contentAfterItsRevision(t)
+	forget(t, db, 1)
+	mustPush(t, db, store)
+	_, err := Pull(t.Context(), behind, store, &PullOptions{At: at})
+	if !errors.Is(err, stardust.StatusNotFound) {
+		t.Errorf("pull: %v", err)
+	}
+	mustHavePayload(t, behind, "without a name")
+	_, err = Clone(t.Context(), store, filepath.Join(need.FastDir(t), "clone"), &PullOptions{At: at})
+	if err != nil {
+		t.Errorf("clone: %v", err)
+	}
+}
+
+func TestACopyOfARevisionKeepsContentWithoutAName(t *testing.T) {
+	db, behind, _, at := contentAfterItsRevision(t)
+	forget(t, behind, 1) // so it must take the whole state
+	report, err := Copy(t.Context(), db, behind, &PullOptions{At: at})
+	if err != nil || report.Revision != at {
+		t.Fatalf("%+v, %v", report, err)
+	}
+	mustHavePayload(t, behind, "without a name")
+	_, err = Copy(t.Context(), db, behind, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustBeReplica(t, db, behind)
+}
+
+func mustHavePayload(t *testing.T, db *stardust.DB, text string) {
+	t.Helper()
+	at, rows := rowsOf(t, db)
+	if !slices.ContainsFunc(rows.Payloads, func(p replica.Payload) bool { return p.Digest == digest.Of([]byte(text)) }) {
+		t.Errorf("the file is at %+v, and lacks the payload %q", at, text)
+	}
+	mustBeWhole(t, db)
 }

@@ -56,6 +56,7 @@ func TestSimulation(t *testing.T) {
 func TestRareSchedules(t *testing.T) {
 	need.SlowUnderWine(t)
 	t.Run("a live file closes after a commit that only the bucket took", func(t *testing.T) { simulateAll(t, 3372, 1, true) })
+	t.Run("a pull stops at a revision that was pushed before the file's content", func(t *testing.T) { simulateAll(t, 11190, 1, false) })
 }
 
 // simulateAll runs the schedules of some seeds, and logs what they have reached.

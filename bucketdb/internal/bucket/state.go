@@ -94,15 +94,15 @@ func (b *Bucket) Load(ctx context.Context, head *batchlog.Batch) (*State, error)
 	return s, nil
 }
 
-// LoadUpTo returns the rows of the first batch from a base on that has a revision, before what was
-// forgotten later, in the places that they have after the head.
-func (b *Bucket) LoadUpTo(ctx context.Context, base bucketformat.Base, head *batchlog.Batch, revision int64) (*State, error) {
+// LoadUpTo returns the rows of the first batch from a base on that has reached a revision and a
+// payload's row, before what was forgotten later, in the places that they have after the head.
+func (b *Bucket) LoadUpTo(ctx context.Context, base bucketformat.Base, head *batchlog.Batch, revision, payload int64) (*State, error) {
 	s, err := b.StateAt(ctx, base)
 	if err != nil {
 		return nil, err
 	}
 	err = s.Each(ctx, head, func(l *batchlog.Batch) error {
-		if s.Position.Transaction < revision {
+		if s.Position.Transaction < revision || s.Position.Payload < payload {
 			return s.Take(ctx, l)
 		}
 		s.Abandon(l.Batch) // their numbers are used again
