@@ -52,7 +52,9 @@ func (m *Mirror) discard(path objectstore.Path, why reason) (result discarded) {
 	switch why.cause {
 	case evicted, outdated:
 		result.had, result.err = m.local.Remove(path)
-	case superseded, truncated:
+	case superseded:
+		result.had = m.local.Hide(path, why.of)
+	case truncated:
 		result.had = m.local.Forget(path, why.of)
 	default:
 		result.had = m.hideAndRemove(path, why)
@@ -91,7 +93,7 @@ func (m *Mirror) hideAndRemove(path objectstore.Path, why reason) bool {
 	if why.cause != deletedByOthers {
 		m.dropped.add(path)
 	}
-	if !m.local.Forget(path, why.of) {
+	if !m.local.Hide(path, why.of) {
 		return false
 	}
 	m.evictions.enqueue(path, &eviction{binding: true, guarded: true})

@@ -146,12 +146,28 @@ func (d *Dir) Forget(path objectstore.Path, only *Entry) bool {
 	if e == nil {
 		return false
 	}
-	d.Files.retire(e)
 	d.Layout.release(path, e.hashed)
+	d.dropped(path, e)
+	return true
+}
+
+// Hide is Forget for a caller that puts a Remove in line. The copy keeps its name until that or
+// the next copy: if a twin took the name, the files would be taken for the twin's, and stay.
+func (d *Dir) Hide(path objectstore.Path, only *Entry) bool {
+	e := d.Index.hide(path, only)
+	if e == nil {
+		return false
+	}
+	d.dropped(path, e)
+	return true
+}
+
+// dropped follows the removal of an entry from the map.
+func (d *Dir) dropped(path objectstore.Path, e *Entry) {
+	d.Files.retire(e)
 	if d.Removed != nil {
 		d.Removed(path)
 	}
-	return true
 }
 
 // ForgetVanished drops the entries whose files somebody else has removed. It does nothing
@@ -198,6 +214,10 @@ func (d *Dir) removeFiles(path objectstore.Path) (bool, error) {
 			name = hashed
 		}
 		return true, d.unlink(path, name)
+	}
+	hidden := d.Index.takeHidden(path)
+	if hidden != nil {
+		defer d.Layout.release(path, hidden.hashed)
 	}
 	// The plain name may be a twin's: it is this path's only if no other
 	// claims it.

@@ -99,6 +99,8 @@ type Index struct {
 	entries map[objectstore.Path]*Entry
 	bytes   int64
 	changes uint64
+	// hidden are the former entries whose files wait for their removal. Their paths have no entry.
+	hidden map[objectstore.Path]*Entry
 	// unsettled are the paths of writes that may still be applied, and until when.
 	unsettled map[objectstore.Path]time.Time
 	// common are attributes that several entries share: most objects of a store
@@ -114,7 +116,7 @@ type attributesKey struct{ contentType, encoding, disposition, language, cache s
 func newIndex() *Index {
 	return &Index{
 		entries: map[objectstore.Path]*Entry{}, unsettled: map[objectstore.Path]time.Time{},
-		common: map[attributesKey]*objectstore.Attributes{},
+		common: map[attributesKey]*objectstore.Attributes{}, hidden: map[objectstore.Path]*Entry{},
 	}
 }
 
@@ -126,7 +128,7 @@ func (x *Index) Get(path objectstore.Path) *Entry {
 	return e
 }
 
-// put makes e the entry of path and returns the one before, or nil.
+// put makes e the entry of path and returns the one before, which may be hidden, or nil.
 func (x *Index) put(path objectstore.Path, e *Entry) *Entry {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -134,6 +136,9 @@ func (x *Index) put(path objectstore.Path, e *Entry) *Entry {
 	old := x.entries[path]
 	if old != nil {
 		x.bytes -= old.Size
+	} else {
+		old = x.hidden[path]
+		delete(x.hidden, path)
 	}
 	x.entries[path] = e
 	x.bytes += e.Size
@@ -175,6 +180,30 @@ func (x *Index) share(a *objectstore.Attributes) *objectstore.Attributes {
 func (x *Index) remove(path objectstore.Path, only *Entry) *Entry {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	return x.removeLocked(path, only)
+}
+
+// hide is remove that keeps the entry for put or takeHidden.
+func (x *Index) hide(path objectstore.Path, only *Entry) *Entry {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	old := x.removeLocked(path, only)
+	if old != nil {
+		x.hidden[path] = old
+	}
+	return old
+}
+
+// takeHidden removes and returns the hidden entry of path, or nil.
+func (x *Index) takeHidden(path objectstore.Path) *Entry {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	old := x.hidden[path]
+	delete(x.hidden, path)
+	return old
+}
+
+func (x *Index) removeLocked(path objectstore.Path, only *Entry) *Entry {
 	old := x.entries[path]
 	if old == nil || only != nil && old != only {
 		return nil
