@@ -73,16 +73,17 @@ type bucketCopy struct {
 // rescueWorld is a bucket that two hosts back up to. The n-th job runs n minutes after rescueEpoch.
 type rescueWorld struct {
 	*testing.T
-	random  *rand.Rand
-	store   objectstore.Store
-	caches  [2]*Cache
-	job     int64
-	imports map[int64]string  // the destination of each job that is an import
-	left    map[int64]picture // the tree after each of those
-	named   []string          // the paths that a repair has reported as conflicts
-	secrets []string          // the paths that were purged at any time
-	rescued map[int64]bool    // the jobs that came back at any time
-	copies  []bucketCopy
+	random    *rand.Rand
+	store     objectstore.Store
+	caches    [2]*Cache
+	job       int64
+	imports   map[int64]string  // the destination of each job that is an import
+	left      map[int64]picture // the tree after each of those
+	named     []string          // the paths that a repair has reported as conflicts
+	secrets   []string          // the paths that were purged at any time
+	rescued   map[int64]bool    // the jobs that came back at any time
+	forgotten []int64           // the jobs that were forgotten at any time
+	copies    []bucketCopy
 	timeline
 }
 
@@ -178,7 +179,15 @@ func (w *rescueWorld) step() {
 		})
 		w.Logf("%d: host %d tags", w.job, host)
 	case n < 11:
-		w.as(host, func(db *stardust.DB) { must(w, errOf(db.Forget(ctx, &stardust.ForgetOptions{KeepLast: 1}))) })
+		w.as(host, func(db *stardust.DB) {
+			must(w, errOf(db.Forget(ctx, &stardust.ForgetOptions{KeepLast: 1})))
+			kept := w.pastOf(db).jobs
+			for job := range w.had {
+				if kept[job] == nil {
+					w.forgotten = append(w.forgotten, job)
+				}
+			}
+		})
 		w.Logf("%d: host %d forgets", w.job, host)
 	case n < 13:
 		path := fmt.Sprint("/host", w.random.IntN(2), []string{"/secret", "/d/secret"}[w.random.IntN(2)])
@@ -353,11 +362,11 @@ func (w *rescueWorld) mustEndWithTheNewest(after past) {
 	}
 }
 
-// isOfAForgottenImport reports whether a destination is, as a whole, that of an import without a revision in the
-// bucket, and a repair has named a conflict there. Such files came with a later state, and nothing tells their time.
+// isOfAForgottenImport reports whether a destination is, as a whole, that of an import that was forgotten, and a
+// repair has named a conflict there. Such files came with a later state, and nothing tells their time.
 func (w *rescueWorld) isOfAForgottenImport(got picture, within func(path string) bool) bool {
 	for job, destination := range w.imports {
-		if !w.had[job] && within(destination) && maps.Equal(got, w.left[job].only(within)) {
+		if slices.Contains(w.forgotten, job) && within(destination) && maps.Equal(got, w.left[job].only(within)) {
 			return slices.ContainsFunc(w.named, within)
 		}
 	}
