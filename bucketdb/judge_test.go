@@ -25,14 +25,19 @@ func (w *world) observeReplicas() {
 		if !now.keeps(m.seen) {
 			w.fail("kept: replica %d lost a commit or a payload between %+v and %+v", i, m.seen.at, now.at)
 		}
-		// The chunks of a later state may go ahead of it.
-		if m.session != nil && !slices.ContainsFunc(w.oracle.states, func(s *memoryTables) bool {
-			return now.equal(s) || w.oracle.last().Expiring && now.equalButChunks(s) && now.hasChunksOf(s)
-		}) {
+		if m.session != nil && !w.oracle.endsBatch(now) {
 			w.fail("equal: a live replica is at %+v, where no batch ends, or has something else", now.at)
 		}
 		m.seen = now
 	}
+}
+
+// endsBatch reports whether a replica is in the state after some batch. The chunks of a later
+// state may go ahead of it, and stay if the reload is interrupted.
+func (o *oracle) endsBatch(db *memoryTables) bool {
+	return slices.ContainsFunc(o.states, func(s *memoryTables) bool {
+		return db.equal(s) || o.last().Expiring && db.equalButChunks(s) && db.hasChunksOf(s)
+	})
 }
 
 // judge verifies the result that a process reported.

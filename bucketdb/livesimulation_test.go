@@ -3,7 +3,6 @@ package bucketdb
 import (
 	"errors"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -172,7 +171,7 @@ func (w *world) closeAll() {
 		if s := m.session; s != nil {
 			a := &ask{s: s}
 			w.alone(func() { w.ask(a) })
-			leftBehind := w.oracle.mayLackProof(m.db.tables(), a.err) && slices.ContainsFunc(w.oracle.states, m.db.equal)
+			leftBehind := w.oracle.mayLackProof(m.db.tables(), a.err) && w.oracle.endsBatch(m.db.tables())
 			if !m.db.equal(w.oracle.head()) && !leftBehind {
 				w.fail("equal: in the end a live replica is at %+v, the log at %+v", m.db.at, w.oracle.db.at)
 			}
