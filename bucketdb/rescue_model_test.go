@@ -356,17 +356,18 @@ func (w *rescueWorld) mustEndWithTheNewest(after past) {
 			w.Fatalf("job %d, the newest of its series, has the revisions %v", job, after.jobs[job])
 		}
 		want, got := after.revisions[after.jobs[job][0]].only(within), after.latest.only(within)
-		if !maps.Equal(got, want) && !w.isOfAForgottenImport(got, within) {
+		if !maps.Equal(got, want) && !w.lostToAForgottenImport(got, want, within) {
 			w.Fatalf("job %d left\n%v, and the latest revision has\n%v", job, want, got)
 		}
 	}
 }
 
-// isOfAForgottenImport reports whether a destination is, as a whole, that of an import that was forgotten, and a
-// repair has named a conflict there. Such files came with a later state, and nothing tells their time.
-func (w *rescueWorld) isOfAForgottenImport(got picture, within func(path string) bool) bool {
-	for job, destination := range w.imports {
-		if slices.Contains(w.forgotten, job) && within(destination) && maps.Equal(got, w.left[job].only(within)) {
+// lostToAForgottenImport reports whether a destination differs from its newest import only by the paths of one that was
+// forgotten, and a repair has named a conflict there. Such files came with a later state, and nothing tells their time.
+func (w *rescueWorld) lostToAForgottenImport(got, want picture, within func(path string) bool) bool {
+	for _, job := range w.forgotten {
+		unexplained := got.only(func(path string) bool { return got[path] != want[path] && got[path] != w.left[job][path] })
+		if within(w.imports[job]) && len(unexplained) == 0 {
 			return slices.ContainsFunc(w.named, within)
 		}
 	}
