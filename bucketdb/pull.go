@@ -115,6 +115,9 @@ func (p *puller) attempt(ctx context.Context) (err error) {
 		p.bucket.Skim(ctx)
 	}
 	r, err := relate(ctx, p.db, p.bucket)
+	if errors.Is(err, ErrDiverged) && r.LeftOut && p.options.At == r.Local.Transaction {
+		r.Reload, err = true, nil // a reload of the file's own revision changes nothing
+	}
 	if err != nil {
 		return err
 	}

@@ -226,3 +226,87 @@ func mustHavePayload(t *testing.T, db *stardust.DB, text string) {
 	}
 	mustBeWhole(t, db)
 }
+
+// contentBeforeAPurgedFile returns a file, its bucket, and a replica of it whose last payload the
+// file has purged. A push stopped at a later revision, and so before that payload and the texts,
+// which have no name.
+func contentBeforeAPurgedFile(t *testing.T, texts ...string) (db, behind *stardust.DB, store objectstore.Store) {
+	t.Helper()
+	db, behind, store = newDB(t), newDB(t), newStore()
+	put(t, db, "a", []byte("first"))
+	mustPush(t, db, store)
+	for _, text := range texts {
+		uploadUnnamed(t, db, text)
+	}
+	put(t, db, "b", []byte("second"))
+	put(t, db, "c", []byte("first"))
+	_, err := Copy(t.Context(), db, behind, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = db.Purge(t.Context(), []string{"/b"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	at := put(t, db, "d", []byte("first")).Revision
+	_, err = Push(t.Context(), db, store, &PushOptions{At: at})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return db, behind, store
+}
+
+func TestAPullKeepsContentWithoutANameBeforeAPurgedFile(t *testing.T) {
+	db, behind, store := contentBeforeAPurgedFile(t, "without a name")
+	_, err := Pull(t.Context(), behind, store, nil)
+	if !errors.Is(err, ErrDiverged) {
+		t.Errorf("pull: %v", err)
+	}
+	mustHavePayload(t, behind, "without a name")
+	own, _ := rowsOf(t, behind)
+	_, err = Pull(t.Context(), behind, store, &PullOptions{At: own.Transaction})
+	if err != nil {
+		t.Errorf("pull of the file's own revision: %v", err)
+	}
+	mustHavePayload(t, behind, "without a name")
+	mustPush(t, db, store)
+	mustPull(t, behind, store)
+	mustBeReplica(t, db, behind)
+}
+
+func TestAPullKeepsContentWithoutANameWhoseRowIsUsedAgain(t *testing.T) {
+	_, behind, store := contentBeforeAPurgedFile(t, "without a name")
+	other := mustClone(t, store)
+	put(t, other, "e", []byte("third"))
+	put(t, other, "f", []byte("fourth"))
+	mustPush(t, other, store)
+	_, err := Pull(t.Context(), behind, store, nil)
+	if !errors.Is(err, ErrDiverged) {
+		t.Errorf("pull: %v", err)
+	}
+	mustHavePayload(t, behind, "without a name")
+	uploadUnnamed(t, other, "without a name")
+	mustPush(t, other, store)
+	mustPull(t, behind, store)
+	mustBeReplica(t, other, behind)
+}
+
+func TestAPullDropsAPurgedFileThatTheBucketNeverHad(t *testing.T) {
+	db, behind, store := contentBeforeAPurgedFile(t)
+	mustPull(t, behind, store)
+	mustBeWhole(t, behind)
+	mustPush(t, db, store)
+	mustPull(t, behind, store)
+	mustBeReplica(t, db, behind)
+}
+
+func TestAPullDropsContentWithoutANameThatTheBucketHasForgotten(t *testing.T) {
+	db, behind, store := contentBeforeAPurgedFile(t, "without a name")
+	_, err := db.Forget(t.Context(), &stardust.ForgetOptions{Unnamed: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustPush(t, db, store)
+	mustPull(t, behind, store)
+	mustBeReplica(t, db, behind)
+}

@@ -5,12 +5,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/internal/tree"
 )
@@ -42,7 +44,17 @@ func (c *comparison) behindOrDiverged(ctx context.Context, r *Relation) error {
 		r.What, err = c.describe(ctx, rows, common.Transaction)
 		return err
 	}
-	if r.What, err = c.ownPayload(ctx, rows, common.Payload); err == nil && r.What == "" {
+	named, err := c.file.LastNamed(ctx)
+	if err != nil {
+		return err
+	}
+	r.What, err = c.ownPayload(ctx, rows, max(common.Payload, named))
+	if err != nil || r.What != "" {
+		return err
+	}
+	r.What, err = c.leftOutPayload(ctx, rows, common.Payload, named)
+	r.LeftOut = r.What != ""
+	if err == nil && !r.LeftOut {
 		r.Order, r.Reload = Behind, true
 	}
 	return err
@@ -210,21 +222,61 @@ func (c *comparison) mayBeBehind(ctx context.Context, rows replica.Reader, commo
 	return !differ, err
 }
 
-// ownPayload describes a payload after a row that the file has without a name and the log lacks,
-// or returns "". The log has had the file's transactions, and so all before what they name.
+// ownPayload describes a payload after a row that the file has and the log lacks, or returns "".
+// The file has no named payload after that row.
 func (c *comparison) ownPayload(ctx context.Context, rows replica.Reader, after int64) (what string, err error) {
-	named, err := c.file.LastNamed(ctx)
-	if err != nil {
-		return "", err
-	}
-	after = max(after, named)
 	own, theirs := replica.PayloadsOf(ctx, c.file, after, c.local.Payload), replica.PayloadsOf(ctx, rows, after, c.local.Payload)
 	err = replica.Join(own, theirs, func(own, theirs *replica.Payload) {
 		if own != nil && (theirs == nil || theirs.Digest != own.Digest) {
-			what = fmt.Sprintf("only the file has payload %v, which has no name", own.Digest)
+			what = describePayload(own.Digest)
 		}
 	})
 	return what, err
+}
+
+// leftOutPayload describes a payload without a name between two rows that the log never had, or
+// returns "". A push that stops at a revision ends with the last payload that still has a name,
+// so after a forget the log may have a transaction without all payloads that came before it.
+func (c *comparison) leftOutPayload(ctx context.Context, rows replica.Reader, after, last int64) (string, error) {
+	end := c.head.After.Payload
+	lacked := make(map[digest.Digest]bool)
+	err := replica.Join(replica.PayloadsOf(ctx, c.file, after, last), replica.PayloadsOf(ctx, rows, after, last), func(own, theirs *replica.Payload) {
+		// A row that the log has passed and lacks counts as forgotten.
+		if own != nil && (own.Row > end || theirs != nil && theirs.Digest != own.Digest) {
+			lacked[own.Digest] = true
+		}
+	})
+	if err != nil || len(lacked) == 0 {
+		return "", err
+	}
+	// The log may have one under another row.
+	errRows := replica.PayloadsOf(ctx, rows, after, end).Each(func(p *replica.Payload) error {
+		delete(lacked, p.Digest)
+		return nil
+	})
+	// One with a name was left out because the log has forgotten that name.
+	errNames := replica.RecordsOf(ctx, c.file, 0, c.local.Transaction).Each(func(r *replica.Record) error {
+		t, err := catalog.DecodeRecord(r.Bytes)
+		if err != nil {
+			return err
+		}
+		for i := range t.Facts {
+			if t.Facts[i].Value.Kind == catalog.DigestValue {
+				delete(lacked, t.Facts[i].Value.Digest)
+			}
+		}
+		return nil
+	})
+	err = cmp.Or(errRows, errNames)
+	if err != nil || len(lacked) == 0 {
+		return "", err
+	}
+	first := slices.MinFunc(slices.Collect(maps.Keys(lacked)), func(a, b digest.Digest) int { return bytes.Compare(a[:], b[:]) })
+	return describePayload(first), nil
+}
+
+func describePayload(d digest.Digest) string {
+	return fmt.Sprintf("only the file has payload %v, which has no name", d)
 }
 
 // describe says how the two sides go on after a common transaction.

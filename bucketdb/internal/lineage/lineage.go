@@ -9,7 +9,8 @@
 // # Invariants
 //
 //   - A transaction stands for all rows that came before it. Two sides that have had the same
-//     transaction were equal when it was committed.
+//     transaction were equal when it was committed. But after a forget, a push that stops at a
+//     revision may leave out content without a name.
 //   - Two sides that differ in one transaction have no later one in common, however alike it looks.
 //   - A chunk or a payload stands only for itself. Two files may store the same one under the same
 //     number, after different ones.

@@ -41,6 +41,9 @@ type Relation struct {
 	// MayBeBehind says that nothing shows a difference: the log has deleted the tombstone that
 	// would tell whether it had the file's last commit.
 	MayBeBehind bool
+	// LeftOut says that the log has had the file's last commit, and only lacks content without a
+	// name from before it.
+	LeftOut bool
 	// What describes the first difference.
 	What string
 }
