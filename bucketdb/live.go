@@ -136,7 +136,7 @@ func Open(ctx context.Context, store objectstore.Store, path string, options *Li
 // goLive syncs an open file with the bucket, and sends its commits there from now on.
 func goLive(ctx context.Context, inner *stardust.DB, store objectstore.Store, o *LiveOptions) (*DB, error) {
 	db := &DB{DB: inner, live: newLive(rowsOfFile(inner), o)}
-	db.live.reclaim = reclaimer(inner)
+	db.live.reclaim = newReclaimer(inner)
 	if err := db.live.attach(ctx, store); err != nil {
 		db.live.content.Close()
 		_ = inner.Replica().Attach(context.WithoutCancel(ctx), nil) // it fails only if no write can be made
@@ -259,7 +259,7 @@ type live struct {
 	wrote   atomic.Bool                    // whether it has appended any
 	shared  atomic.Pointer[batchlog.Batch] // the last batch that the file has, or was about to commit; for any goroutine
 	freed   atomic.Bool                    // others' forgets have freed space in the file
-	reclaim func(context.Context) error    // gives that back; may be nil
+	reclaim *reclaimer                     // gives that back; may be nil
 	bundled int64                          // bundles are handled up to here; used by poll, then by finish
 
 	// These say when to write; the queue's goroutine uses them.
@@ -380,8 +380,9 @@ func (l *live) look(ctx context.Context) (came bool, err error) {
 	if err := l.bundles(ctx); err != nil {
 		return false, err
 	}
-	if l.reclaim != nil && l.freed.Swap(false) {
-		if err := l.reclaim(ctx); err != nil {
+	if l.reclaim != nil {
+		err := l.reclaim.afterLook(ctx, l.freed.Swap(false))
+		if err != nil {
 			return false, err
 		}
 	}

@@ -88,14 +88,13 @@ type tracker struct {
 }
 
 func (t *tracker) run(ctx context.Context, look func(context.Context, *Report) error) error {
-	o, reclaim := &t.options, reclaimer(t.db)
+	o, reclaim := &t.options, newReclaimer(t.db)
 	for idle := 0; ; {
 		var report Report
 		err := advise(look(ctx, &report), pullRights)
-		if err == nil && report.Forgot {
-			if err := reclaim(ctx); err != nil && ctx.Err() == nil && o.Problem != nil {
-				o.Problem(err)
-			}
+		errReclaim := reclaim.afterLook(ctx, report.Forgot)
+		if errReclaim != nil && ctx.Err() == nil && o.Problem != nil {
+			o.Problem(errReclaim)
 		}
 		if report.Transactions > 0 && o.Changed != nil {
 			o.Changed(report.Revision)

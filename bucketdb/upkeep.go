@@ -22,21 +22,43 @@ func (l *live) finish(ctx context.Context) {
 	}
 }
 
-// reclaimer returns a function that gives back the space of what others have forgotten, in a file that stays
-// open. After a purge it leaves no byte of that.
-func reclaimer(db *stardust.DB) func(context.Context) error {
+// mostIdleLooks is how many looks at the bucket may pass before an unfinished compaction is tried again.
+const mostIdleLooks = 64
+
+// reclaimer gives back the space of what others have forgotten, in a file that stays open. After a purge it
+// leaves no byte of that. Only one goroutine may call afterLook.
+type reclaimer struct {
+	db     *stardust.DB
+	erased int64 // the last purge of which no byte is left
+	// pause is how many looks lie between two tries, or zero if nothing is left to do. looks counts them.
+	pause, looks int
+}
+
+func newReclaimer(db *stardust.DB) *reclaimer {
 	erased, _ := db.LastPurge() // without it, the first compaction is a full one
-	return func(ctx context.Context) error {
-		purged, err := db.LastPurge()
-		if err == nil {
-			_, err = db.Compact(ctx, &stardust.CompactOptions{Quick: purged == erased})
-		}
-		if err != nil {
-			return fmt.Errorf("give back the space of what was forgotten: %w", err)
-		}
-		erased = purged
+	return &reclaimer{db: db, erased: erased}
+}
+
+// afterLook compacts if a forget has come. If that fails, or a reader keeps purged bytes, later calls try again.
+func (r *reclaimer) afterLook(ctx context.Context, forgot bool) error {
+	r.looks++
+	if !forgot && (r.pause == 0 || r.looks < r.pause) {
 		return nil
 	}
+	r.looks = 0
+	r.pause = min(max(2*r.pause, 1), mostIdleLooks)
+	purged, err := r.db.LastPurge()
+	var report *stardust.CompactReport
+	if err == nil {
+		report, err = r.db.Compact(ctx, &stardust.CompactOptions{Quick: purged == r.erased})
+	}
+	if err != nil {
+		return fmt.Errorf("give back the space of what was forgotten: %w", err)
+	}
+	if purged == r.erased || !report.Unerased {
+		r.erased, r.pause = purged, 0
+	}
+	return nil
 }
 
 // bundles writes the missing bundles when the log has passed a multiple of their size.

@@ -245,6 +245,13 @@ func (h *Heap) Free(loc Location) {
 	h.release(loc)
 }
 
+// Erase is Free, and leaves no byte of the record. The space is free even after an error.
+func (h *Heap) Erase(loc Location) error {
+	_, err := h.file.Erase(loc.Offset, h.span(loc))
+	h.Free(loc)
+	return err
+}
+
 // FreeBytes returns how many bytes of the file are free for new records, as far as
 // that can be known.
 func (h *Heap) FreeBytes() int64 {

@@ -137,11 +137,24 @@ func (h *Heap) holes() []container.Extent {
 func (h *Heap) Punch(hole container.Extent, erase bool) (bool, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.free.size[hole.Offset] != hole.Size {
-		return true, nil // now in use
-	}
+	punch := h.file.Punch
 	if erase {
-		return h.file.Erase(hole.Offset, hole.Size)
+		punch = h.file.Erase
 	}
-	return h.file.Punch(hole.Offset, hole.Size)
+	if h.free.size[hole.Offset] == hole.Size {
+		return punch(hole.Offset, hole.Size)
+	}
+	// A record has taken a part of it since it was listed, or a neighbour has joined it.
+	all := true
+	for off, size := range h.free.size {
+		if off >= hole.Offset+hole.Size || off+size <= hole.Offset {
+			continue
+		}
+		can, err := punch(off, size)
+		if err != nil {
+			return false, err
+		}
+		all = all && can
+	}
+	return all, nil
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -207,7 +208,7 @@ func (k *Keeper) Flush(ctx context.Context) error {
 			case found && now.Offset == one.chunk.Offset:
 				err = tx.MoveChunk(now.ID, one.location.Offset, one.location.Stored)
 			default:
-				spare = append(spare, one.location) // an upload came first
+				spare = append(spare, one.location) // an upload came first, or the chunk was forgotten
 			}
 			if err != nil {
 				return err
@@ -226,10 +227,11 @@ func (k *Keeper) Flush(ctx context.Context) error {
 			k.bytes -= all[i].location.Stored
 		}
 	}
+	// The compaction of a purge could not know of these records.
 	for _, location := range spare {
-		k.db.parts.Heap.Free(location)
+		err = errors.Join(err, k.db.parts.Heap.Erase(location))
 	}
-	return nil
+	return err
 }
 
 // Close keeps what has landed, makes room, and ends the background work.
