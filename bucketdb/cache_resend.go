@@ -47,7 +47,8 @@ type ResendReport struct {
 // Each lost run comes back with the files and the time that it had, and once, however many machines call this.
 // Where the bucket has newer changes, its latest revision keeps them. A node is touched only if a lost commit
 // changed its path, or a lost run has it in a destination. Elsewhere the revisions that come back show newer files.
-// A run that the bucket has forgotten may return, if the lost commits include a repair that brought it back.
+// A run that the bucket has forgotten may return, if a lost repair had brought it back, or both sides have
+// forgotten their last common revision.
 // An import that found nothing to change has left no trace, so a lost one may become the latest: import again afterwards.
 //
 // It returns the errors of [Clone] and [Push]. If the content of some commits is gone, it sends the others, and
