@@ -42,6 +42,7 @@ func TestContentThatWasJustFetchedGoesWithItsPurge(t *testing.T) {
 	m := newLiveMachine(t, store).hold()
 	reader := m.worker()
 	content(t, reader, "secret")
+	put(t, reader, "later", noise.Bytes(2, 10<<10)) // so that cutting the file's end does not remove it
 	kit.Must(t, errOf(reader.Erase(t.Context(), "secret", nil)), reader.Close(), m.end())
 	file, err := os.ReadFile(m.path)
 	kit.Must(t, err)
