@@ -122,8 +122,8 @@ func (o *PushOptions) normalize() PushOptions {
 // value.
 type PullOptions struct {
 	// At stops at a revision: the file is then as the database was at that time.
-	// It keeps the content without a name that it has. If that reached the bucket
-	// only after the revision was forgotten there, only a Clone gets the revision.
+	// The file keeps its content without a name. So the pull fails if the bucket
+	// forgot the revision before it got that content; use Clone then.
 	// Zero means the latest.
 	At int64
 	// Workers is how many packs are received at a time; zero means the number of

@@ -107,7 +107,7 @@ func (k *packer) commit(ctx context.Context, u *update) error {
 func (k *packer) write(ctx context.Context, u *update) error {
 	b := k.batch
 	// A little content lies in the batch's own object, and takes one request to write and to read.
-	// Not so if it may yet be abandoned: a GC that skips the batches notices only a pack that is left over.
+	// An unfinished push uses a pack instead: if it is abandoned, GC finds that without reading the batches.
 	size := k.pack.Len()
 	if u.tip != nil && len(b.Packs) == 0 && 0 < size && size <= k.options.inBatch {
 		b.Pack = k.finishPack(bucketformat.LogName(b.Number))

@@ -18,7 +18,7 @@
 //  1. List the lost states, and find those that the bucket has had already (states.go).
 //  2. Find out what either side has purged (purges.go).
 //  3. For each other state, make the bucket's tree equal to it within its scope (scope.go, editor.go).
-//     The scope has the changes of the states that were skipped for missing content, which are tried again after it.
+//     A state that lacks content is skipped, and the next scope has its changes. A skipped import is tried again at the end.
 //  4. In a last commit, go back to the bucket's own latest tree, with the lost changes that
 //     nothing newer contradicts (latest.go).
 //  5. Set the lost tags, and list the forgets, purges and policies that were left out (leftout.go).

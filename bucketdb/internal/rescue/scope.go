@@ -27,7 +27,8 @@ func (s scope) add(at string, e extent) {
 }
 
 // scopeOf returns the destinations of a lost state's run, and what has changed since an earlier lost revision.
-// A change in the destination of any lost run takes all of that, or it would mix the files of several runs.
+// If a change lies in the destination of any lost run, the scope has that whole directory. A part of it
+// would mix the files of several runs.
 func (r *rescuer) scopeOf(ctx context.Context, from int64, to node, destinations []string) (scope, error) {
 	s, err := r.changesSince(ctx, from, to)
 	if err != nil {
@@ -50,7 +51,7 @@ func (r *rescuer) changesSince(ctx context.Context, from int64, to node) (scope,
 	s := make(scope)
 	base, err := r.baseAt(ctx, from)
 	if err == nil && !base.exists() {
-		base, err = r.rootBefore(ctx, from) // which can only add paths
+		base, err = r.rootBefore(ctx, from) // an earlier base makes the scope larger, which is safe
 	}
 	if err != nil {
 		return nil, err
