@@ -29,9 +29,9 @@ type BatchOptions struct {
 	// machine then wait until the batch ends, so it meets no conflict from them. Readers go on, and so
 	// does [Tree.Publish].
 	//
-	// A write that has waited for it for 30 seconds fails with CodeWritesHeld. So does one that the batch's
-	// owner makes outside of it. A guest that is stopped loses its turn after ten seconds. The commit checks
-	// the reads all the same.
+	// A write that has waited for it for 30 seconds fails with CodeWritesHeld. But if the batch and its streams have had
+	// no call and moved no byte for 20 seconds when a write would give up, the batch loses its turn instead.
+	// A guest that is stopped loses it after ten seconds. The commit checks the reads all the same.
 	Exclusive bool
 	// Timeout, unless it is zero, ends the wait of an exclusive batch with StatusCanceled. So does the tree's
 	// context. Without a deadline from either, it gives up as a write does.
@@ -60,12 +60,12 @@ type Batch struct {
 	tree      Tree
 	limit     int
 	separable bool
+	turn      *heldTurn // or nil; set before the caller gets the batch
 
 	mu          sync.Mutex
-	try         *try      // nil outside a Retry
-	turn        *heldTurn // or nil
-	began       int64     // the latest revision at its beginning
-	staleBefore bool      // see wasStale
+	try         *try  // nil outside a Retry
+	began       int64 // the latest revision at its beginning
+	staleBefore bool  // see wasStale
 	// These three have an element for each edit, and for each read that the commit checks.
 	edits  []commit.Edit
 	labels []editLabel
@@ -166,6 +166,7 @@ func (b *Batch) begin() error {
 
 // Err returns what has ended the batch, or nil while it takes edits.
 func (b *Batch) Err() error {
+	b.turn.activity().Touch()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.err
@@ -174,6 +175,8 @@ func (b *Batch) Err() error {
 // add appends the edit that prepare returns, with its content if it has any. prepare runs without
 // the lock, since it may wait for a caller's reader.
 func (b *Batch) add(verb, path string, prepare func() (commit.Edit, *payload.Draft, error)) error {
+	b.turn.activity().Touch()
+	defer b.turn.activity().Touch()
 	var edit commit.Edit
 	var draft *payload.Draft
 	err := b.admit()
@@ -228,6 +231,8 @@ func (b *Batch) admit() error {
 // another writer has made untrue, unless the batch has only read. Commit returns StatusInvalidArgument while an
 // edit is being added, and with CodeTooLarge if the batch changes more than a million names and attributes, or 32 MiB of them.
 func (b *Batch) Commit() (BatchResult, error) {
+	b.turn.activity().Begin()
+	defer b.turn.activity().End()
 	db := b.tree.db
 	if err := db.enter(); err != nil {
 		return BatchResult{}, withOp(opBatch, err)

@@ -30,6 +30,7 @@ func (b *Batch) Put(path string, from io.Reader, options *PutOptions) error {
 			return nil, err
 		}
 		defer func() { _ = stream.Close() }() // always nil
+		stream.activity = b.turn.activity()
 		if _, err := stream.ReadFrom(from); err != nil {
 			return nil, err
 		}

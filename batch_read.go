@@ -62,6 +62,8 @@ func (b *Batch) read(verb commit.Verb, path string, use func(*catalog.View, *com
 
 // reading calls fn while the batch has a view, and b.mu is held. An error ends the batch.
 func (b *Batch) reading(fn func() error) error {
+	b.turn.activity().Begin()
+	defer b.turn.activity().End()
 	if err := b.tree.db.enter(); err != nil {
 		return withOp(opBatch, err)
 	}
@@ -274,7 +276,7 @@ func (b *Batch) openFile(verb commit.Verb, path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	stream, err := b.tree.newStream(opOpen, &PluginStream{reader: reader})
+	stream, err := b.tree.newStream(opOpen, &PluginStream{reader: reader, activity: b.turn.activity()})
 	if err != nil {
 		return nil, err
 	}
@@ -283,6 +285,8 @@ func (b *Batch) openFile(verb commit.Verb, path string) (*File, error) {
 
 // ReadFile is [Tree.ReadFile] of what the batch sees.
 func (b *Batch) ReadFile(path string) (data []byte, err error) {
+	b.turn.activity().Begin()
+	defer b.turn.activity().End()
 	reader, _, err := b.open(commit.Stat, (*payload.Store).NewWholeReader, path)
 	if err != nil {
 		return nil, err

@@ -4,12 +4,13 @@ import (
 	"context"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/engine"
 )
 
 // heldTurn is the turn of a batch.
 type heldTurn struct {
-	engine.Turn
+	*engine.Turn
 	unwatch [2]func() bool
 }
 
@@ -28,7 +29,7 @@ func (b *Batch) takeExclusiveTurn(timeout time.Duration) error {
 func (b *Batch) takeTurn(wait context.Context, patience time.Duration) error {
 	db := b.tree.db
 	return db.run(wait, opBatch, func(ctx context.Context) error {
-		turn, err := db.takeTurn(ctx, patience)
+		turn, err := db.engine().TakeTurn(ctx, patience)
 		if err != nil {
 			return err
 		}
@@ -41,16 +42,12 @@ func (b *Batch) takeTurn(wait context.Context, patience time.Duration) error {
 	})
 }
 
-// takeTurn returns a turn of the engine that new calls use, or nil if its holder gives none.
-func (db *DB) takeTurn(ctx context.Context, patience time.Duration) (engine.Turn, error) {
-	for {
-		e := db.engine()
-		turn, err := e.TakeTurn(ctx, patience)
-		if turn == nil || e == db.engine() {
-			return turn, err
-		}
-		turn.End() // this process has taken over meanwhile
+// activity returns where the batch records that it is in use. t may be nil.
+func (t *heldTurn) activity() *commit.Activity {
+	if t == nil {
+		return nil
 	}
+	return t.Activity
 }
 
 // within returns the context for the batch's commit. t may be nil.
@@ -58,7 +55,7 @@ func (t *heldTurn) within(ctx context.Context) context.Context {
 	if t == nil {
 		return ctx
 	}
-	return t.Within(ctx)
+	return commit.WithTurn(ctx, t.ID)
 }
 
 // end lets other writers go on. t may be nil.

@@ -15,3 +15,7 @@ func (db *DB) Leaving() (stop func()) { return db.opened.Leaving() }
 func (db *DB) Outlast(ctx context.Context) (_ context.Context, stop func()) {
 	return db.engine().Outlast(ctx)
 }
+
+// Hurry says that a waiting write is about to be canceled, at a deadline that its context does not have. The turn
+// of a retry then yields, and so does an abandoned one. It is for use within this module.
+func (db *DB) Hurry() { db.engine().Hurry() }

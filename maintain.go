@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/retain"
@@ -78,7 +79,7 @@ func (db *DB) Maintain(ctx context.Context, options *MaintainOptions) error {
 		}
 		resign, elected := db.opened.Container.TakeJob(container.JobMaintain)
 		if elected {
-			m.run(ctx)
+			m.run(commit.Unattended(ctx))
 			resign()
 		}
 	}

@@ -82,7 +82,8 @@ func (db *DB) storeRules(ctx context.Context, change func(*catalog.View) (retain
 	if err := db.writable(); err != nil {
 		return err
 	}
-	if db.engine().Catalog.IsLive() { // a service stores its policy at each start, also in an outage
+	// A service stores its policy at each start, which must wait for no turn and no bucket.
+	if db.engine().Catalog.IsLive() || !db.engine().Queue.HasUpstream() {
 		differs := true
 		err := db.view(ctx, catalog.Live, true, func(v *catalog.View) (err error) {
 			_, differs, err = changedRules(v, change)

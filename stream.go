@@ -32,6 +32,8 @@ type PluginStream struct {
 	// way when the database closes is waited for.
 	request context.Context //nolint:containedctx // see above
 
+	activity *commit.Activity // of its batch, or nil
+
 	turn turn
 	// Exactly one of the two is set.
 	upload *payload.Upload
@@ -53,6 +55,7 @@ func (s *PluginStream) begin() error {
 	if s == nil {
 		return &Error{Status: StatusClosed, Message: "the stream is nil"}
 	}
+	s.activity.Touch()
 	if err := s.db.enter(); err != nil {
 		return err
 	}

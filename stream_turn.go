@@ -55,6 +55,7 @@ func (s *PluginStream) stepOut() {
 // stepIn undoes stepOut. It reports false when the database closed meanwhile; then the
 // call must return without using the database.
 func (s *PluginStream) stepIn() bool {
+	s.activity.Touch()
 	<-s.turn.away
 	s.turn.gone = s.db.enter() != nil
 	return !s.turn.gone

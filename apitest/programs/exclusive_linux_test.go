@@ -3,15 +3,20 @@ package programs
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -76,7 +81,19 @@ func TestChildHoldsTheFile(t *testing.T) {
 	bufio.NewScanner(os.Stdin).Scan()
 }
 
-func TestAnExclusiveBatchStillChecksItsReadsAfterATakeover(t *testing.T) {
+// wantTurnOf waits until a write names a process as the owner of the turn.
+func wantTurnOf(t *testing.T, tree stardust.Tree, process int) {
+	t.Helper()
+	kit.Eventually(t, "an error that names the owner", func() bool {
+		_, err := briefly(t, tree).WriteFile("count", []byte("100"), nil)
+		if err == nil {
+			t.Fatal("a write has passed an exclusive batch")
+		}
+		return strings.Contains(err.Error(), fmt.Sprintf("process %d has had its turn for", process))
+	})
+}
+
+func TestATurnOutlivesAHolderFromWhichItsOwnerTakesOver(t *testing.T) {
 	path := newPath(t)
 	holder := startTalker(t, "TestChildHoldsTheFile", path)
 	_, tree := openAt(t, path, &stardust.Options{Shared: true})
@@ -85,9 +102,58 @@ func TestAnExclusiveBatchStillChecksItsReadsAfterATakeover(t *testing.T) {
 	ok(t, increment(b))
 	waiting := make(chan error)
 	go func() { waiting <- errorOf(tree.Exclusively(increment)) }()
-	ok(t, cmp.Or(holder.Process.Kill(), <-waiting))
-	wantCode(t, errorOf(b.Commit()), stardust.CodeStaleRevision)
-	wantContent(t, tree, "count", "1")
+	ok(t, holder.Process.Kill())
+	_ = holder.Wait() // it was killed
+	wantTurnOf(t, tree, os.Getpid())
+	ok(t, errorOf(b.Commit()), <-waiting)
+	wantContent(t, tree, "count", "2")
+}
+
+func TestAnInheritedTurnEndsWithItsOwner(t *testing.T) {
+	for fate, count := range map[string]string{"commits": "2", "is killed": "1", "stays stopped": "1"} {
+		t.Run(fate, func(t *testing.T) {
+			t.Parallel() // it mostly waits
+			path := newPath(t)
+			holder := startTalker(t, "TestChildHoldsTheFile", path)
+			db, tree := openAt(t, path, &stardust.Options{Shared: true})
+			write(t, tree, "count", "0")
+			owner := startTalker(t, "TestChildTakesItsTurn", path)
+			suspend(t, owner.Process)
+			ok(t, holder.Process.Kill())
+			kit.Eventually(t, "the takeover", func() bool { return !db.IsGuest() })
+			wantCode(t, errorOf(briefly(t, tree).Mkdir("d", nil)), "canceled")
+			switch fate {
+			case "commits":
+				ok(t, owner.Process.Signal(syscall.SIGCONT))
+				wantTurnOf(t, tree, owner.Process.Pid)
+				owner.tell("commit")
+			case "is killed":
+				ok(t, owner.Process.Kill())
+			}
+			ok(t, errorOf(tree.Exclusively(increment)))
+			wantContent(t, tree, "count", count)
+		})
+	}
+}
+
+func TestOnlyAnIdleGuestLosesItsTurn(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel() // it only waits
+	var batches [2]*stardust.Batch
+	var others [2]errgroup.Group
+	for i := range batches {
+		tree := openGuest(t).Tree()
+		write(t, tree, "count", "0")
+		batches[i] = tree.NewBatch(exclusive)
+		ok(t, increment(batches[i]))
+		others[i].Go(func() error { return errorOf(tree.Exclusively(increment)) })
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	go func() { _ = kit.Poll(ctx, func() bool { return errorOf(batches[0].Stat("count")) != nil }) }()
+	wantCode(t, others[0].Wait(), stardust.CodeWritesHeld)
+	stop()
+	ok(t, errorOf(batches[0].Commit()), others[1].Wait())
+	wantCode(t, errorOf(batches[1].Commit()), stardust.CodeStaleRevision)
 }
 
 func TestOnlyAStoppedOwnerLosesItsTurn(t *testing.T) {

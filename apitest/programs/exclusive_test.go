@@ -4,14 +4,18 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -158,10 +162,76 @@ func TestASlowFunctionCommitsAtItsSecondTryBesideASteadyWriter(t *testing.T) {
 			if calls == 1 {
 				write(t, tree, "count", "10")
 			} else {
-				_, _ = briefly(t, tree).WriteFile("count", []byte("20"), nil) // it waits in vain
+				ctx, cancel := context.WithCancel(t.Context())
+				time.AfterFunc(50*time.Millisecond, cancel)
+				_, _ = tree.WithContext(ctx).WriteFile("count", []byte("20"), nil) // it waits in vain
 			}
 			return err
 		})))
 		wantContent(t, tree, "count", "11")
 	})
+}
+
+// slowReader takes some seconds for each read.
+type slowReader struct{ io.Reader }
+
+func (r slowReader) Read(p []byte) (int, error) {
+	_ = clock.Sleep(context.Background(), 7*time.Second)
+	return iotest.OneByteReader(r.Reader).Read(p)
+}
+
+func TestABatchKeepsItsTurnWhileItMakesCallsOrMovesBytes(t *testing.T) {
+	const text = "twelve bytes"
+	repeat := func(call func() error) (err error) {
+		for range len(text) {
+			err = cmp.Or(err, clock.Sleep(context.Background(), 7*time.Second), call())
+		}
+		return err
+	}
+	for name, work := range map[string]func(*stardust.Batch) error{
+		"reads":   func(b *stardust.Batch) error { return repeat(func() error { return errorOf(b.Stat("text")) }) },
+		"edits":   func(b *stardust.Batch) error { return repeat(func() error { return b.Require("text", 0) }) },
+		"uploads": func(b *stardust.Batch) error { return b.Put("upload", slowReader{strings.NewReader(text)}, nil) },
+		"downloads": func(b *stardust.Batch) error {
+			file, err := b.OpenFile("text")
+			return cmp.Or(err, errorOf(io.ReadAll(slowReader{file})), file.Close())
+		},
+		"stalls": func(b *stardust.Batch) error {
+			from, to := io.Pipe()
+			time.AfterFunc(time.Minute, func() { _ = to.Close() })
+			return b.Put("upload", from, nil)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				_, tree := openAt(t, newPath(t), nil)
+				write(t, tree, "count", "0")
+				write(t, tree, "text", text)
+				b := tree.NewBatch(exclusive)
+				var other errgroup.Group
+				other.Go(func() error { return errorOf(tree.Exclusively(increment)) })
+				own := cmp.Or(increment(b), work(b), errorOf(b.Commit()))
+				if name == "stalls" {
+					ok(t, other.Wait())
+					wantCode(t, own, stardust.CodeStaleRevision)
+				} else {
+					ok(t, own)
+					wantCode(t, other.Wait(), stardust.CodeWritesHeld)
+				}
+				wantContent(t, tree, "count", "1")
+			})
+		})
+	}
+}
+
+func TestAServiceStartsBesideAnExclusiveBatch(t *testing.T) {
+	need.NotOnWindows(t, need.NoGuests)
+	path, policy := newPath(t), &stardust.ForgetOptions{KeepLast: 3}
+	db, tree := openAt(t, path, &stardust.Options{Shared: true})
+	ok(t, db.SetRetention(t.Context(), policy))
+	b := tree.NewBatch(exclusive)
+	defer b.Close()
+	started, _ := openAt(t, path, &stardust.Options{Shared: true})
+	ok(t, started.SetRetention(t.Context(), policy))
+	wantCode(t, errorOf(briefly(t, tree).Mkdir("d", nil)), "canceled") // the turn is still there
 }

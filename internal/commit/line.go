@@ -1,8 +1,8 @@
 package commit
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -28,13 +28,19 @@ import (
 //  3. A turn with a patience ends once somebody has waited for it that long. Writes also overtake
 //     such turns, so they never wait for two in a row.
 //  4. A turn without one is exclusive: it lasts until its owner ends it. Whoever has waited for it for
-//     MaxWait gives up, unless that is a turn with a deadline.
+//     MaxWait gives up, unless that is a batch's turn with a deadline.
+//  5. Just before a waiter gives up, two kinds of turn yield to it: that of a batch with a patience, and one whose
+//     owner has been idle for MaxIdle. A cancellation comes without notice. It ends an idle turn for the next write.
 
 const (
 	// Patience is how long others wait for a turn that no caller has asked for.
 	Patience = 2 * time.Second
 	// MaxWait is how long a write waits for one exclusive turn.
 	MaxWait = 30 * time.Second
+	// MaxIdle is after how long without [Activity] a turn counts as abandoned.
+	MaxIdle = 20 * time.Second
+	// A waiter keeps a quarter of its time for its own commit, and at most this.
+	maxMargin = time.Second
 )
 
 // line admits writes and turns to a queue. Its methods may be called concurrently.
@@ -46,62 +52,21 @@ type line struct {
 	writes  int           // admitted, and not finished
 	turn    *Turn         // the one under way, or nil
 	begun   chan struct{} // closed when the next turn begins
+	last    TurnID        // of the latest turn
 }
 
 // waiter is a write or a turn in the line.
 type waiter struct {
 	turn     *Turn // nil for a write
+	arrived  time.Time
 	admitted chan struct{}
 }
 
-// Turn is the right to make the next commit. Its methods may be called concurrently.
-type Turn struct {
-	queue    *Queue
-	patience time.Duration // zero if it is exclusive
-}
-
-type turnKey struct{}
-
-// TakeTurn waits until all earlier writes and turns have finished, or ctx ends. The turn lasts until its
-// commit or End. If patience is not zero, it also ends when somebody has waited for it that long.
-func (q *Queue) TakeTurn(ctx context.Context, patience time.Duration) (*Turn, error) {
-	t := &Turn{q, patience}
-	q.line.mu.Lock()
-	w := q.line.join(t)
-	q.line.mu.Unlock()
-	if err := q.line.await(ctx, w); err != nil {
-		return nil, err
-	}
-	return t, nil
-}
-
-// Within returns a context whose next write is the turn's commit. If the turn is over by then, that write
-// waits like any other.
-func (t *Turn) Within(ctx context.Context) context.Context {
-	return context.WithValue(ctx, turnKey{}, t)
-}
-
-// End lets the next in line go on. It may be called again.
-func (t *Turn) End() {
-	l := &t.queue.line
+// present returns the turn that is under way, or nil, and a channel that is closed when the next begins.
+func (l *line) present() (*Turn, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.turn == t {
-		l.turn = nil
-		t.queue.release()
-		l.admit(true)
-	}
-}
-
-// Commit is [Queue.Commit] for the turn's write. It ends the turn, and returns ErrLate if that was over already.
-func (t *Turn) Commit(ctx context.Context, w Write) (int64, error) {
-	q := t.queue
-	if !q.line.enterIn(t) {
-		return 0, ErrLate
-	}
-	defer q.line.leave()
-	defer t.End()
-	return q.commitAdmitted(ctx, w)
+	return l.turn, l.begun
 }
 
 // enterIn admits the commit of a turn, if that is under way. The caller then calls leave.
@@ -137,7 +102,7 @@ func (l *line) leave() {
 
 // join adds a turn, or a write for nil, to the end of the line. l.mu is held.
 func (l *line) join(t *Turn) *waiter {
-	w := &waiter{t, make(chan struct{})}
+	w := &waiter{t, now(), make(chan struct{})}
 	l.waiting = append(l.waiting, w)
 	l.admit(false)
 	return w
@@ -151,7 +116,7 @@ func (l *line) admit(afterTurn bool) {
 	blocked := false
 	l.waiting = slices.DeleteFunc(l.waiting, func(w *waiter) bool {
 		if w.turn != nil || blocked {
-			blocked = blocked || !afterTurn || w.turn.patience == 0
+			blocked = blocked || !afterTurn || w.turn.isExclusive()
 			return false
 		}
 		l.writes++
@@ -161,49 +126,90 @@ func (l *line) admit(afterTurn bool) {
 	if l.writes > 0 || len(l.waiting) == 0 {
 		return
 	}
-	l.turn = l.waiting[0].turn
+	l.begin(l.waiting[0].turn, l.last.Next())
 	close(l.waiting[0].admitted)
 	l.waiting = slices.Delete(l.waiting, 0, 1)
+}
+
+// begin makes a turn the present one. l.mu is held.
+func (l *line) begin(t *Turn, id TurnID) {
+	t.id = id
+	t.Activity.Touch()
+	l.turn, l.last = t, id
 	close(l.begun)
 	l.begun = make(chan struct{})
 }
 
 // await returns nil once a waiter is admitted. After an error it has left the line.
 func (l *line) await(ctx context.Context, w *waiter) error {
-	_, hasDeadline := ctx.Deadline()
-	outwaits := w.turn != nil && hasDeadline
 	for {
-		l.mu.Lock()
-		present, next := l.turn, l.begun
-		l.mu.Unlock()
-		var expired <-chan time.Time
-		if present != nil && (present.patience > 0 || !outwaits) {
-			expired = time.After(cmp.Or(present.patience, MaxWait))
+		present, next := l.present()
+		var expired, urgent <-chan time.Time
+		if present != nil && present != w.turn {
+			expired, urgent = w.timers(ctx, present)
 		}
-		select {
-		case <-w.admitted:
-			return nil
-		case <-next:
-		case <-expired:
-			if present.patience == 0 {
-				return l.quit(w, errKeptWaiting())
+		for same := true; same; {
+			select {
+			case <-w.admitted:
+				return nil
+			case <-next:
+				same = false
+			case <-urgent:
+				present.yield()
+			case <-expired:
+				if !present.isExclusive() || mayTakeAway(ctx, present) {
+					present.End()
+				}
+				if !present.IsOver() {
+					return l.quit(w, errKeptWaiting())
+				}
+			case <-ctx.Done():
+				err := l.quit(w, errWaiting(ctx))
+				if mayTakeAway(ctx, present) {
+					present.End()
+				}
+				return err
+			case <-l.stop:
+				return l.quit(w, ErrClosed)
 			}
-			present.End()
-		case <-ctx.Done():
-			return l.quit(w, errWaiting(ctx))
-		case <-l.stop:
-			return l.quit(w, ErrClosed)
 		}
 	}
 }
 
+// timers say when a waiter has waited long enough for a turn, and when its deadline is near. Nil means never.
+func (w *waiter) timers(ctx context.Context, present *Turn) (expired, urgent <-chan time.Time) {
+	deadline, hasDeadline := ctx.Deadline()
+	if hasDeadline && !IsUnattended(ctx) {
+		margin := min(deadline.Sub(w.arrived)/4, maxMargin)
+		urgent = time.After(time.Until(deadline) - margin)
+	}
+	isBatch := w.turn != nil && !w.turn.options.Plan
+	switch {
+	case !present.isExclusive():
+		expired = time.After(present.options.Patience)
+	case !isBatch || !hasDeadline:
+		expired = time.After(MaxWait)
+	}
+	return expired, urgent
+}
+
+// mayTakeAway reports whether a waiter that gives up ends a turn, which may be nil.
+func mayTakeAway(ctx context.Context, t *Turn) bool {
+	return t != nil && t.isAbandoned() && !IsUnattended(ctx)
+}
+
 // quit takes a waiter from the line, and returns why. It returns nil if the waiter has just been admitted.
+// To a [*status.Error] it adds whose turn it is.
 func (l *line) quit(w *waiter, why error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.Index(l.waiting, w)
 	if i < 0 {
 		return nil
+	}
+	explained, ok := errors.AsType[*status.Error](why)
+	if ok && l.turn != nil {
+		explained.Message += " (" + l.turn.describe() + ")"
 	}
 	l.waiting = slices.Delete(l.waiting, i, i+1)
 	l.admit(false)
@@ -217,10 +223,19 @@ func errWaiting(ctx context.Context) error {
 func errKeptWaiting() error {
 	return &status.Error{
 		Status: status.Conflict, Code: status.CodeWritesHeld,
-		Message: "an exclusive transaction has kept this write waiting for 30 seconds; " +
-			"if that is the caller's own, make the write in it, or after it",
+		Message: "an exclusive transaction has kept this write waiting for 30 seconds",
 	}
 }
+
+type unattendedKey struct{}
+
+// Unattended returns a context for writes whose failure no caller sees. No turn yields to them.
+func Unattended(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unattendedKey{}, true)
+}
+
+// IsUnattended reports whether a context comes from [Unattended].
+func IsUnattended(ctx context.Context) bool { return ctx.Value(unattendedKey{}) != nil }
 
 type ownerKey struct{}
 

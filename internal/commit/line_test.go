@@ -1,8 +1,10 @@
 package commit
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -16,7 +18,7 @@ import (
 
 func (q *testQueue) take(patience time.Duration) *Turn {
 	q.t.Helper()
-	turn, err := q.TakeTurn(q.t.Context(), patience)
+	turn, err := q.TakeTurn(q.t.Context(), TurnOptions{Patience: patience, Process: 4711})
 	if err != nil {
 		q.t.Fatal(err)
 	}
@@ -33,7 +35,7 @@ func (q *testQueue) served(names ...string) (order []string) {
 			ctx := q.t.Context()
 			patience, takesTurn := map[byte]time.Duration{'x': 0, 'p': Patience}[name[0]]
 			if takesTurn {
-				ctx = q.take(patience).Within(ctx)
+				ctx = WithTurn(ctx, q.take(patience).ID())
 			}
 			if _, err := q.Commit(ctx, Write{Plan: func(*Plan) error { order = append(order, name); return nil }}); err != nil {
 				q.t.Error(err)
@@ -75,7 +77,7 @@ func TestATurnWithAPatienceEndsOnlyWhenSomebodyHasWaited(t *testing.T) {
 		if _, err := turn.Commit(t.Context(), mkdir("late")); !errors.Is(err, ErrLate) {
 			t.Errorf("a plan of the turn: %v", err)
 		}
-		if _, err := q.Commit(turn.Within(t.Context()), mkdir("c")); err != nil {
+		if _, err := q.Commit(WithTurn(t.Context(), turn.ID()), mkdir("c")); err != nil {
 			t.Errorf("a batch of the turn: %v", err)
 		}
 		q.mustHave("a b c")
@@ -84,7 +86,8 @@ func TestATurnWithAPatienceEndsOnlyWhenSomebodyHasWaited(t *testing.T) {
 
 func TestAWaitForAnExclusiveTurnEndsAndSaysWhy(t *testing.T) {
 	withQueue(t, func(t *testing.T, q *testQueue) {
-		turn := q.take(0)
+		turn, taken := q.take(0), time.Now()
+		turn.Activity.Begin()
 		patient, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		for _, c := range []struct {
@@ -94,11 +97,13 @@ func TestAWaitForAnExclusiveTurnEndsAndSaysWhy(t *testing.T) {
 			want  status.Status
 		}{
 			{"a write", func() error { _, err := q.Commit(t.Context(), mkdir("b")); return err }, MaxWait, status.Conflict},
-			{"a turn", func() error { _, err := q.TakeTurn(t.Context(), 0); return err }, MaxWait, status.Conflict},
-			{"a turn with a deadline", func() error { _, err := q.TakeTurn(patient, 0); return err }, time.Hour - 2*MaxWait, status.Canceled},
+			{"a turn", func() error { _, err := q.TakeTurn(t.Context(), TurnOptions{}); return err }, MaxWait, status.Conflict},
+			{"a turn with a deadline", func() error { _, err := q.TakeTurn(patient, TurnOptions{}); return err }, time.Hour - 2*MaxWait, status.Canceled},
 		} {
 			began := time.Now()
-			if err := c.wait(); !errors.Is(err, c.want) || !strings.Contains(err.Error(), "transaction") || time.Since(began) != c.lasts {
+			err := c.wait()
+			owner := fmt.Sprintf("process 4711 has had its turn for %.1f seconds", time.Since(taken).Seconds())
+			if !errors.Is(err, c.want) || !strings.Contains(err.Error(), owner) || time.Since(began) != c.lasts {
 				t.Errorf("%s, after %v: %v", c.name, time.Since(began), err)
 			}
 		}
@@ -127,4 +132,58 @@ func TestAWriteOutwaitsAnyNumberOfShorterTurns(t *testing.T) {
 		}
 		turns.Wait()
 	})
+}
+
+func TestATurnYieldsOnlyToAWriteThatWouldFail(t *testing.T) {
+	const second = time.Second
+	retry, plan := TurnOptions{Patience: Patience}, TurnOptions{Patience: Patience, Plan: true}
+	for name, c := range map[string]struct {
+		turn             TurnOptions
+		busy             time.Duration // for how long the owner makes calls
+		deadline, cancel time.Duration // of the writes
+		unattended       bool
+
+		waits        time.Duration
+		writes, ends bool
+	}{
+		"abandoned":                  {waits: MaxWait, writes: true, ends: true},
+		"abandoned later":            {busy: 9 * second, waits: MaxWait, writes: true, ends: true},
+		"used not long ago":          {busy: 11 * second, waits: MaxWait},
+		"abandoned, with a deadline": {deadline: 25 * second, waits: 24 * second, writes: true, ends: true},
+		"not idle for long enough":   {deadline: 15 * second, waits: 15 * second},
+		"abandoned, and canceled":    {cancel: 21 * second, waits: 21 * second, ends: true},
+		"abandoned, and unattended":  {unattended: true, waits: MaxWait},
+		"a retry":                    {turn: retry, busy: 5 * second, deadline: second, waits: second * 3 / 4, writes: true, ends: true},
+		"a retry, and canceled":      {turn: retry, cancel: second, waits: second},
+		"a plan":                     {turn: plan, deadline: second, waits: second},
+	} {
+		withQueue(t, func(t *testing.T, q *testQueue) {
+			turn, err := q.TakeTurn(t.Context(), c.turn)
+			if err != nil {
+				t.Fatal(err)
+			}
+			turn.Activity.Begin()
+			time.AfterFunc(c.busy, turn.Activity.End)
+			ctx, cancel := context.WithTimeout(t.Context(), cmp.Or(c.deadline, time.Hour))
+			defer cancel()
+			time.AfterFunc(cmp.Or(c.cancel, time.Hour), cancel)
+			if c.unattended {
+				ctx = Unattended(ctx)
+			}
+			began := time.Now()
+			var writers sync.WaitGroup
+			for _, directory := range []string{"a", "b", "c"} {
+				writers.Go(func() {
+					_, err := q.Commit(ctx, mkdir(directory))
+					if (err == nil) != c.writes || time.Since(began) != c.waits {
+						t.Errorf("%s: after %v: %v", name, time.Since(began), err)
+					}
+				})
+			}
+			writers.Wait()
+			if turn.IsOver() != c.ends {
+				t.Errorf("%s: that the turn is over is %v", name, turn.IsOver())
+			}
+		})
+	}
 }

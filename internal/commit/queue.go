@@ -129,8 +129,8 @@ func (q *Queue) Commit(ctx context.Context, w Write) (int64, error) {
 	if w.Local {
 		return q.commitAdmitted(ctx, w)
 	}
-	t, _ := ctx.Value(turnKey{}).(*Turn)
-	if t != nil && t.queue == q {
+	t := q.FindTurn(TurnOf(ctx))
+	if t != nil {
 		revision, err := t.Commit(ctx, w)
 		if !errors.Is(err, ErrLate) {
 			return revision, err
@@ -164,7 +164,8 @@ func (q *Queue) commit(r *request) (int64, error) {
 		return 0, ErrClosed
 	default:
 	}
-	if q.holder != nil && r.Local && r.run == nil { // the write before it may be waiting for its caller's turn
+	needsNoTurn := r.Local || TurnOf(r.ctx) != 0
+	if q.holder != nil && needsNoTurn && r.run == nil { // the write before it may be waiting for its caller's turn
 		q.proposeAll([]*request{r})
 		return r.revision, r.err
 	}

@@ -28,6 +28,8 @@ const (
 	PinOpen
 	// PinLease is of a lease: a random number, under which its owner keeps rows in the file for as long as it lives.
 	PinLease
+	// PinTurn is of the id of a guest's exclusive turn, which the next holder continues.
+	PinTurn
 )
 
 const pinBytes = lockBase + 5*nameBytes

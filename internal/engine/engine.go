@@ -51,6 +51,7 @@ type Engine struct {
 	predecessor *Engine      // nil unless it has taken over from a guest of this process, and shares the next two with that
 	inUse       *inUse
 	needs       *needs
+	loans       loans
 	forgets     atomic.Int64 // counts the commits of forgets
 	compacted   atomic.Bool  // Expire has nothing to give back
 	hasDeparted atomic.Bool  // some departed rows may be this writer's own
@@ -122,6 +123,7 @@ func (e *Engine) start(ctx context.Context) error {
 	}
 	e.Queue = commit.Start(e.Catalog, e.Heap.Sync, e.options.Now, last)
 	e.Queue.WithRoom = e.withRoom
+	e.inheritTurn()
 	return nil
 }
 
@@ -130,6 +132,7 @@ func (e *Engine) Close() error {
 	if e.Queue != nil {
 		e.Queue.Close()
 	}
+	e.loans.close()
 	if e.guest != nil {
 		e.guest.link.close()
 	}

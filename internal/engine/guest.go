@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,7 +29,9 @@ type guest struct {
 	receipts receipts      // only with copies
 	sending  chan struct{} // has a token for each chunk under way
 	forgets  atomic.Int32  // under way
-	turns    atomic.Uint64 // counts those that its batches have asked for
+
+	numbering sync.Mutex
+	lastTurn  commit.TurnID // the last NewTurn
 
 	planning sync.Mutex // held while a plan runs, which uses these two
 	turn     *turn
@@ -70,7 +73,7 @@ func (g *guest) dial(ctx context.Context, rank container.Rank) (*peer, error) {
 		return nil, err
 	}
 	to := &peer{Conn: conn}
-	to.hello, err = to.ask(ctx, &message{Op: opHello, Shared: e.options.Shared, Awaited: e.inUse.waiting(e.options.Now())})
+	to.hello, err = to.ask(ctx, &message{Op: opHello, Shared: e.options.Shared, AsksForTurns: true, Awaited: e.inUse.waiting(e.options.Now())})
 	if errors.Is(err, holder.ErrEnded) || ctx.Err() != nil {
 		conn.Close()
 		return nil, errors.Join(holder.ErrNoHolder, err)
@@ -154,7 +157,8 @@ var errUnsent = errors.New("the holder lacks content of the write")
 
 // Turn implements commit.Holder.
 func (g *guest) Turn(ctx context.Context, patience time.Duration, local bool, plan func() (*commit.Proposal, error)) (revision int64, err error) {
-	request := &message{Op: opTurn, Patience: patience, Local: local, InTurn: turnOf(ctx), Forgets: g.forgets.Load() > 0}
+	request := &message{Op: opTurn, Patience: patience, Local: local, InTurn: commit.TurnOf(ctx), Forgets: g.forgets.Load() > 0, Process: os.Getpid()}
+	request.Deadline, _ = ctx.Deadline()
 	err = g.link.use(ctx, func(to *peer) (err error) {
 		for {
 			write := new(guestWrite)

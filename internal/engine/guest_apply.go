@@ -26,7 +26,7 @@ func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err erro
 	if err := commit.CheckOwner(ctx); err != nil {
 		return r, err
 	}
-	m := &message{Op: opApply, Data: c.Bytes, InTurn: turnOf(ctx)}
+	m := &message{Op: opApply, Data: c.Bytes, InTurn: commit.TurnOf(ctx)}
 	m.Change = &guestChange{Edits: c.Edits, Author: commit.AuthorOf(ctx), Inline: c.Bytes != nil}
 	m.Change.Deadline, _ = ctx.Deadline()
 	for i, d := range c.Drafts {

@@ -28,6 +28,7 @@ func noPeer() *peer { return &peer{holder.Ended[message](), new(message)} }
 
 // call begins a call, which the caller closes. After an error nothing was sent.
 func (p *peer) call(ctx context.Context, m *message) (*holder.Call[message], error) {
+	m.Unattended = m.Unattended || commit.IsUnattended(ctx)
 	call, err := p.Call(ctx, m)
 	if errors.Is(err, holder.ErrEnded) {
 		err = errHolderEnded(holder.ErrUnsent)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,13 +26,13 @@ func (e *Engine) AcceptGuests(admits container.Rank, explain func(error) error) 
 	if e.Catalog.IsLive() {
 		readers = (&visit{engine: e, explain: explain}).fetch
 	}
-	lent := new(loans)
+	lending := new(sync.RWMutex)
 	server, err := holder.Listen(e.Container, admits, e.version(), readers, func(excuse func()) (holder.Handler[message], func()) {
-		v := &visit{engine: e, explain: explain, loans: lent, excuse: excuse, served: e.Serve(), drafts: make(map[uint64]*guestDraft)}
+		v := &visit{engine: e, explain: explain, lending: lending, excuse: excuse, served: e.Serve(), drafts: make(map[uint64]*guestDraft)}
 		return v.handle, v.end
 	})
 	if err == nil {
-		server.Drain = lent.drain
+		server.Drain = func() { drain(lending) }
 	}
 	return server, err
 }
@@ -41,10 +42,11 @@ func (e *Engine) AcceptGuests(admits container.Rank, explain func(error) error) 
 type visit struct {
 	engine         *Engine
 	explain        func(error) error
-	loans          *loans // of all guests
+	lending        *sync.RWMutex // of all guests; see drain
 	excuse, served func()
 	receipted      atomic.Bool // the guest has asked for a receipt before
-	turns          sync.Map    // the *commit.Turn of each of its batches that has one, by number
+	turns          sync.Map    // the *commit.Turn of each of its batches that has one, by NewTurn
+	retries        oldRetries
 
 	mu     sync.Mutex
 	drafts map[uint64]*guestDraft
@@ -63,6 +65,7 @@ func (v *visit) end() {
 	for _, d := range v.drafts {
 		d.Abandon()
 	}
+	v.retries.stop()
 	v.served()
 }
 
@@ -112,6 +115,9 @@ func addToDraft(ctx context.Context, d *payload.Draft, m *message) (stored int64
 
 func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *message) {
 	e, answer := v.engine, &message{Op: m.Op}
+	if m.Unattended {
+		ctx = commit.Unattended(ctx)
+	}
 	var err error
 	switch m.Op {
 	case opKeep, opComplete:
@@ -134,7 +140,16 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 	case opCompact:
 		answer.Compacted, err = e.compact(ctx, compactOptions{m.Quick, m.Unattended}, func(p CompactProgress) { call.Send(&message{Progress: &p}) })
 	case opTurn:
-		err = v.lend(ctx, call, m, answer)
+		if m.NewTurn != 0 {
+			err = v.lendToBatch(ctx, call, m)
+		} else {
+			err = v.lendToPlan(ctx, call, m, answer)
+		}
+	case opResume:
+		err = v.resume(ctx, call, m)
+	case opHurry:
+		e.Hurry()
+		return
 	case opApply:
 		answer.Result, err = v.apply(ctx, m)
 	case opNeeds:
@@ -152,6 +167,9 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 	case opHello:
 		if m.Shared {
 			v.excuse()
+		}
+		if m.AsksForTurns {
+			v.retries.stop()
 		}
 		e.inUse.await(m.Awaited, e.options.Now())
 		answer.TakesContent, answer.Erases = true, true
@@ -206,11 +224,14 @@ func (v *visit) apply(ctx context.Context, m *message) (*commit.Result, error) {
 	}
 	ctx, cancel := withDeadline(ctx, sent.Deadline) // a holder that was stopped must not make it long after
 	defer cancel()
-	t := v.lentTurn(m.InTurn)
+	t := cmp.Or(v.findTurn(m.InTurn), v.retries.take(v.engine.options.Now()))
 	if t != nil {
-		ctx = t.Within(ctx)
+		ctx = commit.WithTurn(ctx, t.ID())
 	}
 	r, err := v.engine.Apply(commit.WithAuthor(ctx, sent.Author), c)
+	if c.Together && tree.ReasonOf(err) == tree.Stale {
+		v.retries.prepare(ctx, v.engine)
+	}
 	if err != nil {
 		return nil, err
 	}

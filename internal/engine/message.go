@@ -28,7 +28,7 @@ const (
 	// has nothing; the last answer has Number, the revision. A holder that says LendsTurns also knows Local,
 	// InTurn, NewTurn and Deadline, and its last answer has Deduplicated.
 	opTurn
-	// opHello has Shared and Awaited. It is answered with Shared and TakesEdits; holders up to release a38e37b7
+	// opHello has Shared, AsksForTurns and Awaited. It is answered with Shared and TakesEdits; holders up to release a38e37b7
 	// answer with a Failure.
 	opHello
 	// Only a holder that takes edits knows the rest.
@@ -38,12 +38,15 @@ const (
 	opReserve // not answered
 	// opForget has Decision, and is answered with Forgot. Only a holder that says TakesDecisions knows it.
 	opForget
-	opAlive // sent within an opTurn that has NewTurn
+	opAlive // Idle; sent within an opResume, or an opTurn that has NewTurn
 	// The readers of a live file send these, with Chunks, on a connection of their own.
 	opFetch  // answered with Data
 	opExpect // not answered
 	// opErase has Path, Author and Deadline. It is answered with Erased twice: with the plan and no Op, and with the result.
 	opErase
+	// Holders up to release b3226886 answer these with a Failure.
+	opResume // InTurn, Process, Idle; answered when the turn is over
+	opHurry  // not answered
 )
 
 // message is what a guest and its holder send each other.
@@ -56,13 +59,17 @@ type message struct {
 	Chunks     []catalog.ChunkRef
 	Number     int64
 	Quick      bool
-	Unattended bool
+	Unattended bool          // in any call; see commit.Unattended
 	Patience   time.Duration // zero asks for an exclusive turn
 	Forgets    bool
 	Local      bool      // see commit.Write
 	Deadline   time.Time // of the wait for a turn, or zero
-	// NewTurn numbers a turn that a batch keeps until it cancels the call. Its commit has that number in InTurn.
-	NewTurn, InTurn uint64
+	// NewTurn numbers a turn that a batch keeps until it cancels the call. The answer and the commit have the turn's
+	// id in InTurn. If either process is of release b3226886, the commit has that number instead.
+	NewTurn, InTurn commit.TurnID
+	Process         int           // of a turn's owner
+	Idle            time.Duration // see commit.Activity
+	AsksForTurns    bool          // see oldRetries
 	// Shared says of a holder that it expects a guest to take over when it ends, and of a guest that it will.
 	Shared         bool
 	TakesEdits     bool

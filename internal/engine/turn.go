@@ -4,13 +4,30 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"sync"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/holder"
 )
+
+// A guest's exclusive turn outlives the holder that has lent it.
+//
+// The problem: the line is in the holder's memory, and that process may end at any moment.
+//
+// Invariant: a guest uses an exclusive turn only if it has pinned the turn's id while the lender still held
+// the file. So every later holder finds the pin.
+//
+// Steps:
+//
+//  1. The guest gets the turn, pins it, and checks that the lender is still there. Otherwise it asks the next holder.
+//  2. It reports regularly for how long its batch has been idle. It unpins the turn when either side has ended that.
+//  3. A new holder begins with the latest pinned turn under way. Any earlier one was over before that began.
+//  4. The guest resumes its reports there. The turn ends if the pin goes, or if the reports stay away.
+//
+// This file has the owner's side, and turn_lend.go the holder's.
 
 // A guest that has an exclusive turn says so often that it runs. It loses the turn after so long a silence.
 const (
@@ -19,65 +36,67 @@ const (
 )
 
 // Turn is a batch's right to make the next commit, in the holder or in a guest. It may be lost at any
-// time, as when the holder is killed. The commit then waits like any other write.
-type Turn interface {
-	// Within returns the context for the turn's commit, which ends the turn.
-	Within(context.Context) context.Context
+// time. The commit then waits like any other write.
+type Turn struct {
+	// ID is for the commit, which ends the turn; see [commit.WithTurn].
+	ID commit.TurnID
+	// Activity is where the batch records its calls.
+	Activity *commit.Activity
 	// End may be called again, and concurrently.
-	End()
+	End func()
 }
 
 // TakeTurn is [commit.Queue.TakeTurn] in whichever process holds the file. It returns nil, and no
 // error, if that one gives no turns to batches, as those up to release c762c764 do not.
-func (e *Engine) TakeTurn(ctx context.Context, patience time.Duration) (Turn, error) {
+func (e *Engine) TakeTurn(ctx context.Context, patience time.Duration) (*Turn, error) {
 	if err := commit.CheckOwner(ctx); err != nil {
 		return nil, err
 	}
 	if e.guest != nil {
 		return e.guest.borrowTurn(ctx, patience)
 	}
-	t, err := e.ownTurn(ctx, patience)
+	e.loans.asked.Add(1)
+	t, err := e.ownTurn(ctx, commit.TurnOptions{Patience: patience, Process: os.Getpid()})
 	if err != nil {
 		return nil, err
 	}
-	return t, nil
+	return &Turn{t.ID(), &t.Activity, t.End}, nil
 }
 
 // ownTurn takes a turn in this engine's queue.
-func (e *Engine) ownTurn(ctx context.Context, patience time.Duration) (*commit.Turn, error) {
-	t, err := e.Queue.TakeTurn(ctx, patience)
+func (e *Engine) ownTurn(ctx context.Context, options commit.TurnOptions) (*commit.Turn, error) {
+	t, err := e.Queue.TakeTurn(ctx, options)
 	if err != nil {
 		return nil, err
 	}
-	if err := e.Queue.Reserve(ctx); err != nil {
+	return t, e.reserve(ctx, t)
+}
+
+// reserve calls [commit.Queue.Reserve] for a turn that begins. An error ends the turn.
+func (e *Engine) reserve(ctx context.Context, t *commit.Turn) error {
+	t.Activity.Begin()
+	defer t.Activity.End()
+	err := e.Queue.Reserve(ctx)
+	if err != nil {
 		t.End()
-		return nil, err
 	}
-	return t, nil
+	return err
 }
 
-// borrowedTurn is the guest's side of a turn. It lasts as long as its call.
-type borrowedTurn struct {
-	number uint64
-	end    func()
+// Hurry is [commit.Queue.Hurry] in whichever process holds the file. It does not wait.
+func (e *Engine) Hurry() {
+	if e.guest != nil {
+		e.guest.link.tell(&message{Op: opHurry})
+	} else if e.Queue != nil {
+		e.Queue.Hurry()
+	}
 }
 
-type borrowedKey struct{}
-
-func (t *borrowedTurn) Within(ctx context.Context) context.Context {
-	return context.WithValue(ctx, borrowedKey{}, t.number)
-}
-
-func (t *borrowedTurn) End() { t.end() }
-
-// turnOf returns the number of the turn that a guest's write is made in, or zero.
-func turnOf(ctx context.Context) uint64 {
-	number, _ := ctx.Value(borrowedKey{}).(uint64)
-	return number
-}
-
-func (g *guest) borrowTurn(ctx context.Context, patience time.Duration) (t Turn, err error) {
-	m := &message{Op: opTurn, Patience: patience, NewTurn: g.turns.Add(1)}
+func (g *guest) borrowTurn(ctx context.Context, patience time.Duration) (t *Turn, err error) {
+	g.numbering.Lock()
+	g.lastTurn = g.lastTurn.Next()
+	m := &message{Op: opTurn, Patience: patience, NewTurn: g.lastTurn, Process: os.Getpid()}
+	g.numbering.Unlock()
 	m.Deadline, _ = ctx.Deadline()
 	err = g.link.use(ctx, func(to *peer) error {
 		if !to.hello.LendsTurns {
@@ -87,140 +106,77 @@ func (g *guest) borrowTurn(ctx context.Context, patience time.Duration) (t Turn,
 		if err != nil {
 			return err
 		}
-		_, err = receive(ctx, call)
+		answer, err := receive(ctx, call)
 		if err != nil || ctx.Err() != nil { // a canceled call has no turn, whatever its answer
-			call.Cancel()
-			call.Close()
+			hangUp(call)
 			return cmp.Or(err, ctx.Err())
 		}
-		t = &borrowedTurn{m.NewTurn, keepAlive(call)}
+		t = &Turn{ID: cmp.Or(answer.InTurn, m.NewTurn), End: sync.OnceFunc(func() { hangUp(call) })}
+		if patience != 0 {
+			return nil
+		}
+		g.keepTurn(t, call)
+		if !to.IsAnnounced(g.engine.Container) {
+			t.End()
+			t = nil
+			return errHolderEnded(holder.ErrEnded)
+		}
 		return nil
 	})
 	return t, err
 }
 
-// keepAlive tells the holder that this process runs, until end is called. That ends the call too.
-func keepAlive(call *holder.Call[message]) (end func()) {
+func hangUp(call *holder.Call[message]) {
+	call.Cancel()
+	call.Close()
+}
+
+// keepTurn pins an exclusive turn, and reports on it to each holder until it ends. It takes the turn's call over.
+func (g *guest) keepTurn(t *Turn, call *holder.Call[message]) {
+	unpin := g.engine.Container.Pin(container.PinTurn, int64(t.ID))
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
-	work.Go(func() {
-		for clock.Sleep(ctx, alivePeriod) == nil {
-			call.Send(&message{Op: opAlive})
-		}
-	})
-	return sync.OnceFunc(func() {
-		call.Cancel()
-		call.Close()
+	t.Activity = new(commit.Activity)
+	t.Activity.Touch()
+	t.End = func() {
+		unpin() // first, or the holder would wait for the pin to go
 		cancel()
 		work.Wait()
+	}
+	work.Go(func() {
+		defer unpin()
+		err := t.report(ctx, call)
+		if g.link.lost(err) {
+			_ = g.link.use(ctx, func(to *peer) error { return t.resume(ctx, to) }) // the turn is over either way
+		}
 	})
 }
 
-// lend gives a guest a turn, and commits what it plans in that. A batch sends its edits by another call.
-func (v *visit) lend(ctx context.Context, call *holder.Call[message], m, answer *message) error {
-	e := v.engine
-	if m.Forgets {
-		if err := e.needSound(ctx); err != nil {
-			return err
-		}
-		if err := e.UpdateNeeds(ctx); err != nil {
-			return err
-		}
-	}
-	write := e.Queue.Commit
-	if !m.Local {
-		t, err := v.turnFor(ctx, m)
-		if err != nil {
-			return err
-		}
-		defer t.End()
-		write = t.Commit
-		if m.Patience == 0 {
-			if !v.loans.out.TryRLock() { // the guest asks the next holder, once this one has hung up
-				t.End()
-				<-ctx.Done()
-				return ctx.Err()
-			}
-			defer v.loans.out.RUnlock()
-		}
-		if m.NewTurn != 0 {
-			v.turns.Store(m.NewTurn, t)
-			defer v.turns.Delete(m.NewTurn)
-		}
-	}
-	used := new(turn)
-	if m.Forgets {
-		if err := e.describeUse(ctx, used); err != nil {
-			return err
-		}
-	}
-	call.Send(&message{Op: opTurn, Turn: used})
-	planned, err := awaitPlan(ctx, call, m.Patience == 0)
-	if err != nil || planned == nil {
+// resume is report to a holder that has inherited the turn.
+func (t *Turn) resume(ctx context.Context, to *peer) error {
+	call, err := to.call(ctx, &message{Op: opResume, InTurn: t.ID, Process: os.Getpid(), Idle: t.Activity.Idle()})
+	if err != nil {
 		return err
 	}
-	return v.commit(ctx, planned, write, answer)
+	return t.report(ctx, call)
 }
 
-// loans lets a guest's exclusive transaction finish before its holder leaves.
-type loans struct {
-	out sync.RWMutex // shared while an exclusive turn is lent
-}
-
-// drain refuses new exclusive turns. It waits for the present one as long as a write would.
-func (l *loans) drain() {
-	returned := make(chan struct{})
-	go func() {
-		l.out.Lock() // for good
-		close(returned)
-	}()
-	select {
-	case <-returned:
-	case <-time.After(commit.MaxWait):
+// report tells the holder that this process runs, and then ends the call. It returns nil if the holder has ended the turn.
+func (t *Turn) report(ctx context.Context, call *holder.Call[message]) error {
+	defer hangUp(call)
+	for {
+		_, err := receiveWithin(ctx, call, alivePeriod)
+		if !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		call.Send(&message{Op: opAlive, Idle: t.Activity.Idle()})
 	}
 }
 
-// turnFor waits for the turn that an opTurn asks for, unless its batch has it already.
-func (v *visit) turnFor(ctx context.Context, m *message) (*commit.Turn, error) {
-	t := v.lentTurn(m.InTurn)
-	if t != nil {
-		return t, nil
-	}
-	ctx, cancel := withDeadline(ctx, m.Deadline)
+func receiveWithin(ctx context.Context, call *holder.Call[message], limit time.Duration) (*message, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return v.engine.ownTurn(ctx, m.Patience)
-}
-
-// lentTurn returns the turn of a number for its one commit, or nil if it is unknown.
-func (v *visit) lentTurn(number uint64) *commit.Turn {
-	stored, _ := v.turns.LoadAndDelete(number)
-	t, _ := stored.(*commit.Turn)
-	return t
-}
-
-// awaitPlan returns the write that a guest has planned, or nil if it has none. It returns commit.ErrLate
-// if the guest of an exclusive turn falls silent.
-func awaitPlan(ctx context.Context, call *holder.Call[message], exclusive bool) (*guestWrite, error) {
-	// Periods are counted, so that a pause of this process is not taken for the guest's silence.
-	for silence := time.Duration(0); silence < silenceLimit; {
-		patient, cancel := ctx, func() {}
-		if exclusive {
-			patient, cancel = context.WithTimeout(ctx, alivePeriod)
-		}
-		m, err := call.Receive(patient)
-		cancel()
-		switch {
-		case errors.Is(err, context.DeadlineExceeded):
-			silence += alivePeriod
-		case err != nil:
-			return nil, err
-		case m.Op != opAlive:
-			return m.Write, nil
-		default:
-			silence = 0
-		}
-	}
-	return nil, commit.ErrLate
+	return call.Receive(ctx)
 }
 
 // withDeadline is context.WithDeadline, for which the zero time is none.

@@ -30,9 +30,10 @@ type Conn[M any] struct {
 	// Admits is the least rank that the holder admits. Only a guest knows it.
 	Admits container.Rank
 
-	conn  net.Conn
-	work  sync.WaitGroup
-	ended chan struct{}
+	address int64 // of the holder, in a guest
+	conn    net.Conn
+	work    sync.WaitGroup
+	ended   chan struct{}
 
 	// Frames wait in unsent for one goroutine to write them. So no sender waits for a process that is stopped.
 	sending sync.Mutex // guards these four

@@ -154,7 +154,13 @@ func dialAs[M any](ctx context.Context, role string, file File, rank container.R
 		return nil, errors.Join(ErrNoHolder, err, conn.Close())
 	}
 	c := newConn[M](conn)
-	c.Admits = admits
+	c.Admits, c.address = admits, address
 	c.work.Go(func() { c.receive(nil) })
 	return c, nil
+}
+
+// IsAnnounced reports whether a guest's holder still accepts guests. If so, no other process has taken over yet.
+func (c *Conn[M]) IsAnnounced(file File) bool {
+	address, _, found := file.Announced(c.Admits)
+	return found && address == c.address
 }
