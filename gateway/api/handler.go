@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"reflect"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -95,6 +96,8 @@ func New(db *stardust.DB, options *Options) *Handler {
 		"password": {Type: "http", Scheme: "basic"},
 	}
 	config.Security = []map[string][]string{{"token": {}}, {"password": {}}, {}} // a server may ask for neither
+	// No answer has this schema, but generated clients have a type for it. huma drops one that nothing refers to.
+	config.Extensions = map[string]any{"x-unused": config.Components.Schemas.Schema(reflect.TypeFor[huma.ErrorModel](), true, "")}
 	h.api = humago.New(h.mux, config)
 	h.addCalls()
 	h.addPayloads()

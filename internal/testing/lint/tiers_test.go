@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -18,7 +19,7 @@ func TestEveryTestBelongsToATier(t *testing.T) {
 		switch {
 		case err != nil:
 			return err
-		case name == "bin" || name == ".git" || entry.Name() == "node_modules":
+		case entry.IsDir() && slices.Contains([]string{"bin", ".git", "node_modules"}, entry.Name()):
 			return fs.SkipDir
 		case !strings.HasSuffix(name, "_test.go"):
 			return nil
