@@ -23,7 +23,7 @@ func TestOnlyItsOwnJobShortensASeries(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
 	need.SlowUnderWine(t)
-	for _, seed := range need.Seeds(t, 40, 2000) {
+	for seed := range need.Seeds(t, 40, 2000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			quiet, disturbed := playJobs(t, seed, false), playJobs(t, seed, true)
 			compared := 0

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -30,7 +29,7 @@ func TestReplicasFollowEveryKindOfForget(t *testing.T) {
 	need.AlsoEncrypted(t)
 	need.Long(t)
 	need.SlowUnderWine(t)
-	for seed := range uint64(seedsOfFiles()) {
+	for seed := range need.Seeds(t, 5, 200) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			db, store, second := newDB(t), newStore(), newStore()
@@ -100,13 +99,6 @@ func TestAnOpenFileOutlastsAForgetThatIsPulled(t *testing.T) {
 	if err != nil || !bytes.Equal(got, want) {
 		t.Errorf("read %d bytes: %v", len(got), err)
 	}
-}
-
-func seedsOfFiles() int {
-	if os.Getenv("STARDUST_LONG") != "" {
-		return 200
-	}
-	return 5
 }
 
 // lazyClone returns a clone that reads its content from the store.

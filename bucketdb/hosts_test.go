@@ -15,6 +15,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -24,20 +25,18 @@ import (
 // a text says who wrote it, and the judge needs nothing but the trees before and after a replay.
 func TestSimulationOfHosts(t *testing.T) {
 	need.NoRace(t)
+	need.Long(t)
 	need.SlowUnderWine(t)
-	for seed := range seedsOfFiles() {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
-			w := newHosts(t, uint64(seed))
-			for range 70 {
-				w.step(w.hosts[w.rand.IntN(len(w.hosts))])
-			}
-			for _, h := range w.hosts {
-				w.sync(h)
-			}
-			w.judgeEnd()
-		})
-	}
+	kit.EachSeed(t, need.Seeds(t, 5, 200), func(t *testing.T, seed uint64) {
+		w := newHosts(t, seed)
+		for range 70 {
+			w.step(w.hosts[w.rand.IntN(len(w.hosts))])
+		}
+		for _, h := range w.hosts {
+			w.sync(h)
+		}
+		w.judgeEnd()
+	})
 }
 
 // keptNights is the count of each host's retention rule.

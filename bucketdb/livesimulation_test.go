@@ -2,7 +2,6 @@ package bucketdb
 
 import (
 	"errors"
-	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -187,12 +186,5 @@ func TestSimulationOfLiveDatabases(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
-	count, first := schedules()
-	switch {
-	case os.Getenv("STARDUST_LONG") != "":
-		count = 10000
-	case count > 1 && os.Getenv("STARDUST_SCHEDULES") == "":
-		count /= 3
-	}
-	simulateAll(t, first, count, true)
+	simulateAll(t, need.Seeds(t, schedules()/3, 10_000), variant{live: true})
 }

@@ -382,7 +382,7 @@ func TestARepairOnlyAdds(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
-	for _, seed := range need.Seeds(t, 10, 1000) {
+	for seed := range need.Seeds(t, 10, 1000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulateRescues(t, seed) })
 	}
 }

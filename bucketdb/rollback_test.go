@@ -62,7 +62,7 @@ func TestSimulationOfARollback(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
-	for _, seed := range need.Seeds(t, 40, 3000) {
+	for seed := range need.Seeds(t, 40, 3000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { simulateRollback(t, rand.New(rand.NewPCG(seed, 0))) })
 		})

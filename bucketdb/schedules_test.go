@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"testing"
 
@@ -284,17 +282,14 @@ func TestSchedulesOfFiles(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
 	need.SlowUnderWine(t)
-	count, first := 16, 1
+	count := uint64(16)
 	if testing.Short() {
 		count = 6
 	}
-	if os.Getenv("STARDUST_LONG") != "" {
-		count = 1000
-	}
 	var acked, writes int
-	for seed := first; seed < first+count; seed++ {
-		ok := t.Run(strconv.Itoa(seed), func(t *testing.T) {
-			s := &simulation{t: t, random: rand.New(rand.NewPCG(uint64(seed), 1)), inner: newStore()}
+	for seed := range need.Seeds(t, count, 1000) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			s := &simulation{t: t, random: rand.New(rand.NewPCG(seed, 1)), inner: newStore()}
 			s.rate = s.random.Float64() * 0.3
 			// All replicas belong to one database, so the rest are cloned from the first.
 			s.dbs = make([]*stardust.DB, 2+s.random.IntN(2))
@@ -309,9 +304,6 @@ func TestSchedulesOfFiles(t *testing.T) {
 			s.finish()
 			acked, writes = acked+len(s.acked), writes+s.writes
 		})
-		if !ok {
-			break
-		}
 	}
-	t.Logf("%d schedules: %d writes, %d pushes that succeeded", count, writes, acked)
+	t.Logf("%d writes, %d pushes that succeeded", writes, acked)
 }

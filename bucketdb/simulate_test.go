@@ -1,11 +1,11 @@
 package bucketdb
 
 import (
+	"iter"
 	"maps"
 	"os"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"testing"
 	"testing/synctest"
 
@@ -13,10 +13,16 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
+// variant says what the members of a simulation do besides pushing and pulling.
+type variant struct {
+	live  bool // they open their replicas through the bucket
+	trims bool // their GCs delete tombstones
+}
+
 // simulate runs the schedule of a seed.
-func simulate(t *testing.T, seed int, compressor *bucketformat.Compressor, live, keep bool) (w *world) {
+func simulate(t *testing.T, seed int, compressor *bucketformat.Compressor, v variant, keep bool) (w *world) {
 	synctest.Test(t, func(t *testing.T) {
-		w = newWorld(t, seed, compressor, live)
+		w = newWorld(t, seed, compressor, v)
 		t.Cleanup(w.killAll)
 		w.keep = keep
 		w.run()
@@ -24,43 +30,34 @@ func simulate(t *testing.T, seed int, compressor *bucketformat.Compressor, live,
 	return w
 }
 
-// schedules returns how many schedules to run, and the first.
-func schedules() (count, first int) {
-	count, first = 1000, 1
+// schedules returns how many schedules TestSimulation usually runs.
+func schedules() uint64 {
 	if testing.Short() {
-		count = 100
+		return 100
 	}
-	if n, err := strconv.Atoi(os.Getenv("STARDUST_SCHEDULES")); err == nil {
-		count = n
-	}
-	if n, err := strconv.Atoi(os.Getenv("STARDUST_SEED")); err == nil {
-		count, first = 1, n
-	}
-	return count, first
+	return 1000
 }
 
-// TestSimulation runs seeded schedules: 1,000 of them, 100 in short tests,
-// 10,000 with STARDUST_LONG=1, as many as STARDUST_SCHEDULES says,
-// or the one that STARDUST_SEED names, whose trace it prints when it fails.
+// TestSimulation runs seeded schedules. One that STARDUST_SEED selects prints its trace when it fails.
 func TestSimulation(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
-	count, first := schedules()
-	if os.Getenv("STARDUST_LONG") != "" {
-		count = 10000
-	}
-	simulateAll(t, first, count, false)
+	simulateAll(t, need.Seeds(t, schedules(), 10_000), variant{})
 }
 
 func TestRareSchedules(t *testing.T) {
 	need.SlowUnderWine(t)
-	t.Run("a live file closes after a commit that only the bucket took", func(t *testing.T) { simulateAll(t, 3372, 1, true) })
-	t.Run("a pull stops at a revision that was pushed before the file's content", func(t *testing.T) { simulateAll(t, 11190, 1, false) })
+	t.Run("a live file closes after a commit that only the bucket took", func(t *testing.T) {
+		simulateAll(t, slices.Values([]uint64{3372}), variant{live: true})
+	})
+	t.Run("a pull stops at a revision that was pushed before the file's content", func(t *testing.T) {
+		simulateAll(t, slices.Values([]uint64{11190}), variant{})
+	})
 }
 
 // simulateAll runs the schedules of some seeds, and logs what they have reached.
-func simulateAll(t *testing.T, first, count int, live bool) {
+func simulateAll(t *testing.T, seeds iter.Seq[uint64], v variant) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // or GC takes a third of the time
 	compressor, err := bucketformat.NewCompressor()
 	if err != nil {
@@ -68,8 +65,9 @@ func simulateAll(t *testing.T, first, count int, live bool) {
 	}
 	defer compressor.Close()
 	totals := make(map[string]int)
-	for seed := first; seed < first+count; seed++ {
-		w := simulate(t, seed, compressor, live, count == 1)
+	for seed := range seeds {
+		totals["schedules"]++
+		w := simulate(t, int(seed), compressor, v, os.Getenv(need.SeedVariable) != "")
 		if t.Failed() {
 			t.Fatalf("seed %d; STARDUST_SEED=%d prints what happened", seed, seed)
 		}
@@ -77,7 +75,6 @@ func simulateAll(t *testing.T, first, count int, live bool) {
 			totals[what] += n
 		}
 	}
-	t.Logf("%d schedules:", count)
 	for _, what := range slices.Sorted(maps.Keys(totals)) {
 		t.Logf("%d %s", totals[what], what)
 	}
@@ -94,8 +91,8 @@ func TestASeedRepeats(t *testing.T) {
 	}
 	defer compressor.Close()
 	for seed := 1; seed <= 60; seed++ {
-		one := simulate(t, seed, compressor, seed%2 == 0, true)
-		two := simulate(t, seed, compressor, seed%2 == 0, true)
+		one := simulate(t, seed, compressor, variant{live: seed%2 == 0}, true)
+		two := simulate(t, seed, compressor, variant{live: seed%2 == 0}, true)
 		if t.Failed() {
 			return
 		}

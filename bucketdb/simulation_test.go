@@ -80,12 +80,16 @@ func (l *late) id() int {
 	return l.p.id
 }
 
-func newWorld(t *testing.T, seed int, compressor *bucketformat.Compressor, live bool) *world {
+func newWorld(t *testing.T, seed int, compressor *bucketformat.Compressor, v variant) *world {
+	source := uint64(seed)
+	if v.trims {
+		source += trimmingOffset
+	}
 	var key [32]byte
-	key[0], key[1], key[2] = byte(seed), byte(seed>>8), byte(seed>>16)
+	key[0], key[1], key[2] = byte(source), byte(source>>8), byte(source>>16)
 	w := &world{
-		t: t, seed: seed, random: rand.New(rand.NewPCG(uint64(seed), 1)), names: rand.NewChaCha8(key),
-		now: time.Unix(1_700_000_000, 0), compressor: compressor, failed: make(map[*process]bool), totals: make(map[string]int), live: live,
+		t: t, seed: seed, random: rand.New(rand.NewPCG(source, 1)), names: rand.NewChaCha8(key),
+		now: time.Unix(1_700_000_000, 0), compressor: compressor, failed: make(map[*process]bool), totals: make(map[string]int), live: v.live,
 	}
 	_, _ = w.names.Read(w.identity[:]) // it never fails
 	if w.draw(5) == 0 {
@@ -95,7 +99,7 @@ func newWorld(t *testing.T, seed int, compressor *bucketformat.Compressor, live 
 	w.raw = memory.New(&memory.Options{Now: w.clock(0)})
 	w.inner, w.oracle = w.decrypted(w.raw), newOracle()
 	w.rate, w.forgets = w.random.Float64()*0.3, w.draw(8) > 0
-	w.trims = seed > trimmingSeeds
+	w.trims = v.trims
 	genesis := objectstore.Bytes(bucketformat.Genesis{Identity: w.identity}.Encode())
 	if _, err := w.inner.Put(context.Background(), bucket.GenesisPath, genesis, nil); err != nil {
 		w.fail("%v", err)

@@ -2,7 +2,6 @@ package bucketdb
 
 import (
 	"errors"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,24 +11,19 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-// In the schedules of seeds above trimmingSeeds, GCs delete tombstones.
-const trimmingSeeds = 1_000_000
+// trimmingOffset is added to the seed of a schedule that trims, so that it begins unlike the others.
+const trimmingOffset = 1_000_000
 
-// TestSimulationOfTrimming is TestSimulation and TestSimulationOfLiveDatabases for those seeds. Their schedules
+// TestSimulationOfTrimming is TestSimulation and TestSimulationOfLiveDatabases with GCs that delete tombstones. Its schedules
 // are long, so it runs a twentieth as many, or 400 with STARDUST_LONG=1.
 func TestSimulationOfTrimming(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
-	count, first := schedules()
-	if first < trimmingSeeds {
-		count, first = max(2, count/20), trimmingSeeds+1
-	}
-	if os.Getenv("STARDUST_LONG") != "" {
-		count = 400
-	}
-	t.Run("pushes", func(t *testing.T) { simulateAll(t, first, count, false) })
-	t.Run("live", func(t *testing.T) { simulateAll(t, first, count, true) })
+	t.Run("pushes", func(t *testing.T) { simulateAll(t, need.Seeds(t, schedules()/20, 400), variant{trims: true}) })
+	t.Run("live", func(t *testing.T) {
+		simulateAll(t, need.Seeds(t, schedules()/20, 400), variant{trims: true, live: true})
+	})
 }
 
 // mayTrim reports whether a GC that starts now deletes tombstones. With an even seed the log first gets a

@@ -7,7 +7,6 @@ import (
 	"hash/fnv"
 	"iter"
 	"math/rand/v2"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -40,19 +39,15 @@ func TestEverySSTReadIsServedLocallyAndTheDiskStaysBounded(t *testing.T) {
 	need.Long(t)
 	seeds := uint64(250)
 	switch {
-	case os.Getenv("STARDUST_LONG") != "":
-		seeds = 4000
 	case testing.Short():
 		seeds = 20
 	case raceDetector:
 		seeds = 60
 	}
-	for seed := range seeds {
-		if !t.Run(fmt.Sprint(seed), func(t *testing.T) {
+	for seed := range need.Seeds(t, seeds, 4000) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { newSimulation(t, seed).run() })
-		}) {
-			return
-		}
+		})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -423,18 +424,15 @@ func sample(scenes []*scene, seed uint64) sweepCase {
 	return c
 }
 
-// sampleAndSweep begins with the sample in a long run too, so that a violation shows early.
-func (s *sweep) sampleAndSweep(t *testing.T, scenes []*scene, samples uint64) {
-	for seed := range samples {
-		s.add(sample(scenes, seed), seed)
-	}
+// addFixedCases adds the cases that a sample seldom meets, and in a long run all others too.
+func (s *sweep) addFixedCases(t *testing.T, scenes []*scene) {
 	for _, in := range scenes {
-		// A sample seldom meets these: the log has ended, and the superblock is changing.
+		// The log has ended, and the superblock is changing.
 		const lastMoments = 8
 		for dies := in.moments - lastMoments; in.job.name == "a compaction" && in.company == nobody && dies <= in.moments; dies++ {
 			s.add(sweepCase{scene: in, firstDies: dies, successor: idle}, 0)
 		}
-		// Nor these: the log has ended, and is still there.
+		// The log has ended, and is still there.
 		for dies := 1; in.job.name == "a close" && in.company == lateReader && dies <= in.moments; dies++ {
 			s.add(sweepCase{scene: in, firstDies: dies, successor: commitOnly}, 0)
 		}
@@ -452,32 +450,24 @@ func (s *sweep) sampleAndSweep(t *testing.T, scenes []*scene, samples uint64) {
 func TestNoOrderOfKillsDamagesADatabase(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
-	if longTests() {
-		runSweep(t, 1500)
-	} else {
-		runSweep(t, 400)
-	}
+	runSweep(t, need.Seeds(t, 400, 4000))
 }
 
-func TestALargeSampleOfKillsDamagesNoDatabase(t *testing.T) {
-	need.BeforeRelease(t)
-	if longTests() {
-		t.Skip("the whole sweep runs")
-	}
-	runSweep(t, 4000)
-}
-
-func runSweep(t *testing.T, samples uint64) {
+func runSweep(t *testing.T, seeds iter.Seq[uint64]) {
 	need.NotOnWindows(t, "it needs guests")
 	s := &sweep{test: t, dir: need.FastDir(t)}
 	s.Group, s.ctx = errgroup.WithContext(t.Context())
 	s.SetLimit(3 * runtime.GOMAXPROCS(0)) // a compaction waits for a reader in a snapshot
 	scenes := s.scenes(t)
-	seed, err := strconv.ParseUint(os.Getenv("STARDUST_SEED"), 10, 64)
-	if err == nil {
+	// The sample comes first, so that a violation shows early.
+	for seed := range seeds {
+		if s.ctx.Err() != nil {
+			break
+		}
 		s.add(sample(scenes, seed), seed)
-	} else {
-		s.sampleAndSweep(t, scenes, samples)
+	}
+	if os.Getenv(need.SeedVariable) == "" {
+		s.addFixedCases(t, scenes)
 	}
 	if err := s.Wait(); err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/plant"
@@ -29,18 +30,11 @@ func TestActsBetweenTheStepsOfAForget(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
 	need.SlowUnderWine(t)
-	seeds := uint64(2 * len(acts))
-	if longTests() {
-		seeds = 300
-	}
-	for seed := range seeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
-			r := newStepsRun(t, seed)
-			defer r.close() // a Cleanup would keep each seed's databases in memory until the last seed has ended
-			r.play()
-		})
-	}
+	kit.EachSeed(t, need.Seeds(t, uint64(2*len(acts)), 300), func(t *testing.T, seed uint64) {
+		r := newStepsRun(t, seed)
+		defer r.close()
+		r.play()
+	})
 }
 
 func TestTheStepsCatchPlantedBugs(t *testing.T) {

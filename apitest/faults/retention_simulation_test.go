@@ -25,15 +25,12 @@ func TestSimulationOfRetention(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
 	need.SlowUnderWine(t)
-	first, end := uint64(7), uint64(9) // 8 fills the disk as the log is truncated
-	if longTests() {
-		first, end = 0, 300
-	}
-	for seed := first; seed < end; seed++ {
+	const offset = 7 // with it, seed 1 fills the disk as the log is truncated
+	for seed := range need.Seeds(t, 2, 300) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := &retentionRun{
 				T: t, session: newSession(filepath.Join(need.FastDir(t), "db")),
-				random: rand.New(rand.NewPCG(seed, 0)), files: map[string][]byte{},
+				random: rand.New(rand.NewPCG(seed+offset, 0)), files: map[string][]byte{},
 			}
 			r.disk.Store(&faultyDisk{})
 			access.SetHook(&r.options, func(op container.Op, do func() error) error { return r.disk.Load().hook(op, do) })

@@ -24,11 +24,7 @@ func TestSimulationOfSalvage(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
 	need.SlowUnderWine(t)
-	seeds := uint64(6)
-	if longTests() {
-		seeds = 300
-	}
-	for seed := range seeds {
+	for seed := range need.Seeds(t, 6, 300) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			u, random := newUser(t, nil), rand.New(rand.NewPCG(seed, 3))
 			forgets := seed%3 > 0

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
@@ -225,11 +224,7 @@ func grow(t *testing.T, r *rand.Rand, db *stardust.DB, now plain, commits int) (
 func TestBatchesAgreeWithAPlainTree(t *testing.T) {
 	need.Long(t)
 	need.NotOnWindows(t, need.NoGuests)
-	seeds := uint64(12)
-	if os.Getenv(need.LongVariable) != "" {
-		seeds = 400
-	}
-	for seed := range seeds {
+	for seed := range need.Seeds(t, 12, 400) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { compareWithPlain(t, seed) })
 	}
 }

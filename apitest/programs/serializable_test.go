@@ -217,7 +217,7 @@ func (h *recording) lifetime(t *testing.T, r *rand.Rand) error {
 func TestTransactionsOfKilledProcessesAreSerializable(t *testing.T) {
 	need.Long(t)
 	need.NotOnWindows(t, "it needs guests")
-	for _, seed := range need.Seeds(t, 4, 200) {
+	for seed := range need.Seeds(t, 4, 200) {
 		h := &recording{path: newPath(t)}
 		var workers sync.WaitGroup
 		failures := make([]error, 4)

@@ -3,9 +3,9 @@ package main
 import (
 	"fmt"
 	"math/rand/v2"
-	"sync/atomic"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/plant"
 )
@@ -23,21 +23,13 @@ func TestHistoryHoldsAcrossTheDoors(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
 	need.NotOnWindows(t, need.NoGuests)
-	var failed atomic.Bool
-	for _, seed := range need.Seeds(t, 12, 2000) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
-			if failed.Load() {
-				return // one failure is enough to read
-			}
-			defer func() { failed.CompareAndSwap(false, t.Failed()) }()
-			m := newModel(newWorld(t, fmt.Sprint("seed ", seed)), rand.New(rand.NewPCG(seed, 33)))
-			for range doorSteps {
-				m.step()
-			}
-			m.end()
-		})
-	}
+	kit.EachSeed(t, need.Seeds(t, 12, 2000), func(t *testing.T, seed uint64) {
+		m := newModel(newWorld(t, fmt.Sprint("seed ", seed)), rand.New(rand.NewPCG(seed, 33)))
+		for range doorSteps {
+			m.step()
+		}
+		m.end()
+	})
 }
 
 // Each bug breaks one of the rules of docs/retention.md.

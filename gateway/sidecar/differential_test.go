@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -282,12 +281,8 @@ func TestTheSameRequestsLeaveTheSameBucketThroughTheSidecar(t *testing.T) {
 	need.Long(t)
 	t.Setenv("AWS_CA_BUNDLE", "")
 	server := s3test.StartMinIO(t)
-	seeds := uint64(3)
-	if os.Getenv("STARDUST_LONG") != "" {
-		seeds = 40
-	}
 	met := map[string]int64{}
-	for seed := range seeds {
+	for seed := range need.Seeds(t, 3, 40) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			direct := &twin{other: serverParty(t, server, fmt.Sprint("direct-", seed), ""), random: rand.New(rand.NewPCG(seed, 0))}
 			direct.consistent = seed%3 > 0

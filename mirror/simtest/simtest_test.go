@@ -3,7 +3,6 @@ package simtest_test
 import (
 	"flag"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -13,15 +12,7 @@ import (
 	"github.com/stardustdb/stardust/mirror/simtest"
 )
 
-// The flags choose the seeds of TestEverySeedKeepsTheGuarantees, for runs of
-// hours: go test ./mirror/simtest -run EverySeed -timeout 0 -args -duration 8h
-var (
-	from     = flag.Uint64("from", 0, "the first seed")
-	seeds    = flag.Uint64("seeds", 0, "how many seeds; 0: some thousands, or without end when there is a duration")
-	duration = flag.Duration("duration", 0, "stop after this time")
-	failures = flag.Int("failures", 1, "stop after so many seeds that fail")
-	whole    = flag.Bool("trace", false, "print whole traces, of every seed")
-)
+var whole = flag.Bool("trace", false, "print whole traces, of every seed")
 
 // tail is how much of a trace is printed, in lines.
 const tail = 80
@@ -30,25 +21,14 @@ const tail = 80
 // the crashes.
 func TestEverySeedKeepsTheGuarantees(t *testing.T) {
 	need.Long(t)
-	count := *seeds
-	switch {
-	case count > 0:
-	case *duration > 0:
-		count = 1 << 62
-	case os.Getenv("STARDUST_LONG") != "":
-		count = 100_000
-	case raced || testing.Short():
+	count := uint64(3000)
+	if raced || testing.Short() {
 		count = 400
-	default:
-		count = 3000
 	}
 	start := time.Now()
 	var sum simtest.Result
-	ran, failed := 0, 0
-	for seed := *from; seed < *from+count && failed < *failures; seed++ {
-		if *duration > 0 && time.Since(start) > *duration {
-			break
-		}
+	ran := 0
+	for seed := range need.Seeds(t, count, 100_000) {
 		r := simtest.Run(t, simtest.Options{Seed: seed})
 		ran++
 		sum.Operations += r.Operations
@@ -60,12 +40,11 @@ func TestEverySeedKeepsTheGuarantees(t *testing.T) {
 			t.Logf("seed %d:\n%s", seed, strings.Join(r.Trace, "\n"))
 		}
 		if r.Failure != "" {
-			failed++
 			report(t, r)
 		}
 	}
-	t.Logf("%d seeds from %d in %v: %d operations, %d steps, %d faults, %d crashes, %d restarts",
-		ran, *from, time.Since(start).Round(time.Second), sum.Operations, sum.Steps, sum.Faults, sum.Crashes, sum.Restarts)
+	t.Logf("%d seeds in %v: %d operations, %d steps, %d faults, %d crashes, %d restarts",
+		ran, time.Since(start).Round(time.Second), sum.Operations, sum.Steps, sum.Faults, sum.Crashes, sum.Restarts)
 }
 
 // These schedules are too rare for the first few thousand seeds.
@@ -116,11 +95,8 @@ func TestASeedReproducesItsTrace(t *testing.T) {
 		t.Skip("the race detector orders goroutines at random")
 	}
 	count := uint64(300)
-	if *seeds > 0 {
-		count = *seeds
-	}
 	disturbed := uint64(0)
-	for seed := *from; seed < *from+count; seed++ {
+	for seed := range count {
 		first := simtest.Run(t, simtest.Options{Seed: seed})
 		second := simtest.Run(t, simtest.Options{Seed: seed})
 		if slices.Equal(first.Trace, second.Trace) {
