@@ -93,13 +93,8 @@ func (c *Catalog) Sound(ctx context.Context) error {
 }
 
 func (c *checker) run(ctx context.Context, steps ...func() error) error {
-	before := c.view.conn.sq.SetInterrupt(ctx) // a check of large tables is long
-	defer c.view.conn.sq.SetInterrupt(before)
 	for _, step := range steps {
-		err := step()
-		if err != nil && ctx.Err() != nil {
-			return ctx.Err()
-		}
+		err := c.view.conn.until(ctx, step) // a check of large tables is long
 		if errors.Is(err, ErrCorrupt) {
 			c.problem(err)
 			continue

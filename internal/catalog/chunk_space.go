@@ -27,13 +27,12 @@ func (v *View) HasMoreChunks(n int64) (more bool, err error) {
 // EveryChunk is [View.Chunks] for a caller that takes all other space for free: it begins with
 // [View.CheckNoChunkIsMissing]. It fails soon after ctx ends.
 func (v *View) EveryChunk(ctx context.Context, fn func(*Chunk) bool) error {
-	before := v.conn.sq.SetInterrupt(ctx)
-	defer v.conn.sq.SetInterrupt(before)
-	err := v.CheckNoChunkIsMissing()
-	if err != nil {
-		return err
-	}
-	return v.Chunks(0, fn)
+	return v.conn.until(ctx, func() error {
+		if err := v.CheckNoChunkIsMissing(); err != nil {
+			return err
+		}
+		return v.Chunks(0, fn)
+	})
 }
 
 // LastChunk returns the chunk whose record has the highest offset in the file. No index has the

@@ -18,14 +18,15 @@ const vacuumPart = 8
 // they are. Earlier software refuses the file from then on.
 func (c *Catalog) Shorten(ctx context.Context) error {
 	return c.Write(ctx, func(t *Tx) error {
-		defer t.conn.sq.SetInterrupt(t.conn.sq.SetInterrupt(ctx))
-		if err := t.shorten(); err != nil {
-			return err
-		}
-		if err := t.raise(denseVersion, schemaSince5+setDenseVersion); err != nil {
-			return err
-		}
-		return t.raise(ownerVersion, setOwnerVersion)
+		return t.conn.until(ctx, func() error {
+			if err := t.shorten(); err != nil {
+				return err
+			}
+			if err := t.raise(denseVersion, schemaSince5+setDenseVersion); err != nil {
+				return err
+			}
+			return t.raise(ownerVersion, setOwnerVersion)
+		})
 	})
 }
 
@@ -75,17 +76,14 @@ func (c *Catalog) vacuum(ctx context.Context, got *conn) (mark string, _ error) 
 	if err != nil {
 		return "", err
 	}
-	before := got.sq.SetInterrupt(ctx)
-	defer got.sq.SetInterrupt(before)
-	// Otherwise temporary tables are in memory.
-	err = errors.Join(got.exec(`PRAGMA temp_store = FILE`), got.translate(got.sq.Exec(`VACUUM`)))
+	if err := got.exec(`PRAGMA temp_store = FILE`); err != nil { // otherwise temporary tables are in memory
+		return "", err
+	}
+	err = got.until(ctx, func() error { return got.translate(got.sq.Exec(`VACUUM`)) })
 	if err != nil {
 		err = c.eraseFailed(got, err)
 	}
-	switch {
-	case ctx.Err() != nil:
-		err = ctx.Err()
-	case errors.Is(err, sqlite3.IOERR_GETTEMPPATH), errors.Is(err, sqlite3.IOERR_WRITE), errors.Is(err, ErrFull):
+	if errors.Is(err, sqlite3.IOERR_GETTEMPPATH) || errors.Is(err, sqlite3.IOERR_WRITE) || errors.Is(err, ErrFull) {
 		// SQLite does not say which of the two files it could not write.
 		err = fmt.Errorf("rewrite the tables, which needs room for a copy of them both beside the file and in %s (TMPDIR): %w",
 			cmp.Or(os.Getenv("SQLITE_TMPDIR"), os.TempDir()), err)
