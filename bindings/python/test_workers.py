@@ -48,7 +48,7 @@ try:
     for _, _, hear in guests[6:]:
         assert os.read(hear, 1) == b"w"
 finally:
-    for pid, _, _ in holder, *guests:
+    for pid, _, _ in (holder, *guests):
         os.kill(pid, signal.SIGKILL)
         os.waitpid(pid, 0)
 """
