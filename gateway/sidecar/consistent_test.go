@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -28,12 +29,10 @@ func (l *late) Get(ctx context.Context, path objectstore.Path, options *objectst
 		return result, err
 	}
 	l.heads.Add(1)
-	select {
-	case <-time.After(l.head):
-		return result, err
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if err := clock.Sleep(ctx, l.head); err != nil {
+		return nil, err
 	}
+	return result, err
 }
 
 // startConsistent starts a sidecar that has a copy of "k".

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -21,12 +22,10 @@ type slow struct {
 }
 
 func (s *slow) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	select {
-	case <-time.After(time.Duration(s.delay.Load())):
-		return s.Store.Get(ctx, path, options)
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if err := clock.Sleep(ctx, time.Duration(s.delay.Load())); err != nil {
+		return nil, err
 	}
+	return s.Store.Get(ctx, path, options)
 }
 
 // startWithStaleCopy starts a sidecar that has a copy of "gone", which the bucket no longer has.
