@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -28,6 +30,7 @@ func TestDamageOfAPageIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	whole, err := os.ReadFile(path)
+	path = filepath.Join(kit.PlainDir(t), "damaged")
 	if err != nil {
 		t.Fatal(err)
 	}

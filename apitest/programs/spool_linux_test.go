@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
@@ -26,7 +27,7 @@ func namelessBytes(t *testing.T, dir string) (sum int64) {
 }
 
 func TestAGuestsTemporaryFilesAreAboutAsLargeAsItsOpenDrafts(t *testing.T) {
-	path, content := newPath(t), noise.Bytes(1, 1<<20)
+	path, content := filepath.Join(kit.PlainDir(t), "db"), noise.Bytes(1, 1<<20)
 	openAt(t, path, &stardust.Options{Shared: true})
 	_, tree := openAt(t, path, &stardust.Options{Shared: true})
 	for range 3 {

@@ -24,7 +24,7 @@ import (
 func serveSocket(t *testing.T, args ...string) *http.Client {
 	t.Helper()
 	need.NotOnWindows(t, "serve refuses --socket there")
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := filepath.Join(kit.PlainDir(t), "s")
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, said := io.Pipe()
 	ended := make(chan int, 1)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 // A damaged file is refused by name, or at least lets nobody in without a secret.
@@ -14,7 +16,7 @@ func FuzzFile(f *testing.F) {
 	f.Add(`{"users": [{"password": "$argon2id$v=19$m=0,t=1,p=1$$"}, {"password": "$argon2id$v=19$m=8,t=0,p=256$$"}, null]}`)
 	f.Add(`{"tokens": [{"name": "ci", "sha256": "", "secret": "s", "root": "/a"}, {}]}`)
 	f.Add(`{"users": `)
-	path := filepath.Join(f.TempDir(), "accounts")
+	path := filepath.Join(kit.PlainDir(f), "accounts")
 	f.Fuzz(func(t *testing.T, text string) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -9,11 +9,12 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 // plantClaim makes a database with a claim, which counts on a local disk, too.
 func plantClaim(t *testing.T, change func(*claimant)) (path string) {
-	path = filepath.Join(t.TempDir(), "db")
+	path = filepath.Join(kit.PlainDir(t), "db")
 	table(t, path)
 	site, err := system.SiteOf(filepath.Dir(path))
 	other := claimant{Site: site, Holder: Holder{PID: 1, Host: "attic"}, Path: path}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -190,7 +191,7 @@ func TestPathsThatCannotBeOpened(t *testing.T) {
 
 func TestASymbolicLinkLeadsToTheFile(t *testing.T) {
 	need.Ask(t, need.Symlinks)
-	dir, links := t.TempDir(), t.TempDir()
+	dir, links := kit.PlainDir(t), t.TempDir()
 	link := filepath.Join(links, "link")
 	if err := os.Symlink(filepath.Join(dir, "db"), link); err != nil {
 		t.Fatal(err)

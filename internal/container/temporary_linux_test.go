@@ -6,15 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 // TestTemporaryFilesOfAnEncryptedFileCannotBeRead finds them among the process's
 // descriptors, since they have no names.
 func TestTemporaryFilesOfAnEncryptedFileCannotBeRead(t *testing.T) {
-	dir, err := filepath.EvalSymlinks(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := kit.PlainDir(t)
 	t.Setenv("SQLITE_TMPDIR", dir)
 	o := encrypted(t)
 	o.Create = true

@@ -12,18 +12,18 @@ import (
 // write or sync often and prove nothing about the disk.
 func FastDir(t testing.TB) string {
 	t.Helper()
-	if runtime.GOOS != "linux" {
-		return t.TempDir()
+	dir := ""
+	if runtime.GOOS == "linux" {
+		dir, _ = os.MkdirTemp("/dev/shm", "stardust-test-") //nolint:usetesting // it cannot choose the place
 	}
-	dir, err := os.MkdirTemp("/dev/shm", "stardust-test-") //nolint:usetesting // it cannot choose the place
-	if err != nil {
-		return t.TempDir()
+	if dir == "" {
+		dir = t.TempDir()
 	}
 	t.Cleanup(func() { removeAll(dir) })
 	return dir
 }
 
-// removeAll also removes read-only directories, whose files would otherwise stay in memory.
+// removeAll also removes read-only directories, on which t.TempDir fails.
 func removeAll(dir string) {
 	if os.RemoveAll(dir) == nil {
 		return

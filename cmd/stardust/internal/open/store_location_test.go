@@ -6,11 +6,11 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -19,10 +19,7 @@ import (
 
 func TestLocationsOfObjects(t *testing.T) {
 	need.NotOnWindows(t, "its paths have no drive; e2e/platforms has the URLs of Windows")
-	dir, err := filepath.EvalSymlinks(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := kit.PlainDir(t)
 	t.Chdir(dir)
 	if err := os.MkdirAll("store/"+file.Folder, 0o777); err != nil {
 		t.Fatal(err)
