@@ -1,11 +1,13 @@
 #!/bin/sh
 # Packs what is built already into the directory OUT, and writes nothing in the source tree.
 #
-#   package.sh system OUT PROGRAM EXTRAS ARCH   the .deb and the .rpm; EXTRAS has man/ and
-#                                               completions/, and NFPM names that program
-#   package.sh python OUT LIBRARY               the wheel
-#   package.sh node OUT LIBRARY                 the tarball of the Node binding
-#   package.sh client OUT                       the tarball of the TypeScript client
+#   package.sh system OUT PROGRAM EXTRAS ARCH      the .deb and the .rpm; EXTRAS has man/ and completions/
+#   package.sh python OUT LIBRARY [TAG]            the wheel, for this machine or for a tag such as win_amd64
+#   package.sh python OUT                          Python's source package
+#   package.sh node OUT LIBRARY                    the Node binding, with this machine's library in it
+#   package.sh node OUT                            the Node binding, which depends on the libraries' packages in OUT
+#   package.sh node-library OUT LIBRARY PLATFORM   npm's package of a library, for a platform such as linux-x64
+#   package.sh client OUT                          the TypeScript client
 set -eu
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
 absolute() { echo "$(CDPATH='' cd -- "$(dirname -- "$1")" && pwd)/$(basename -- "$1")"; }
@@ -14,12 +16,20 @@ umask 022
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 
-pack() { # folder of a package.json, what is in it
+copy() { # folder of a package.json, what is in it
 	folder=$root/$1
 	shift
-	(cd "$folder" && cp -R package.json "$@" "$root/LICENSE" "$stage/")
+	(cd "$folder" && cp -R package.json "$@" "$stage/")
 	[ ! -d "$folder/node_modules" ] || ln -s "$folder/node_modules" "$stage/"
+}
+
+pack() {
+	cp "$root/LICENSE" "$stage/"
 	(cd "$stage" && npm pack --loglevel=error --pack-destination "$out")
+}
+
+backend() { # its function, a platform's tag
+	PYTHONPATH=$root/bindings/python python3 -B -c "import sys, backend; print(backend.$1(sys.argv[1], {'platform': sys.argv[2]}))" "$out" "${2:-}"
 }
 
 case $kind in
@@ -29,24 +39,39 @@ system)
 	gzip -9n "$stage"/man/*.1
 	sed 's|/usr/local/bin/|/usr/bin/|' "$root/deploy/stardust.service" >"$stage/stardust.service"
 	chmod -R a+rX "$stage"
-	nfpm=$(absolute "${NFPM:-$root/bin/nfpm}")
 	for format in deb rpm; do
-		(cd "$stage" && VERSION=$("$root/tools/version.sh") ARCH=$5 "$nfpm" package --config "$root/deploy/nfpm.yaml" --packager $format --target "$out")
+		(cd "$stage" && VERSION=$("$root/tools/version.sh") ARCH=$5 "$root/bin/nfpm" package --config "$root/deploy/nfpm.yaml" --packager $format --target "$out")
 	done
 	;;
 python)
-	STARDUST_LIBRARY=$3 PYTHONPATH=$root/bindings/python python3 -B -c 'import sys, backend; print(backend.build_wheel(sys.argv[1]))' "$out"
+	if [ $# -gt 2 ]; then
+		export STARDUST_LIBRARY="$3"
+		backend build_wheel "${4:-}"
+	else
+		backend build_sdist
+	fi
 	;;
 node)
-	STARDUST_LIBRARY=$(absolute "$3")
-	export STARDUST_LIBRARY
-	pack bindings/node bundle.js stardust.js stardust.d.ts lib
+	copy bindings/node bundle.js stardust.js stardust.d.ts lib
+	if [ $# -gt 2 ]; then
+		STARDUST_LIBRARY=$(absolute "$3")
+		export STARDUST_LIBRARY
+	else
+		node "$root/bindings/node/manifest.js" binding "$out" >"$stage/package.json"
+	fi
+	pack
+	;;
+node-library)
+	cp "$3" "$stage/"
+	node "$root/bindings/node/manifest.js" library "${4:?a platform}" >"$stage/package.json"
+	pack
 	;;
 client)
-	pack client/typescript package-lock.json README.md tsconfig.json src
+	copy client/typescript package-lock.json README.md tsconfig.json src
+	pack
 	;;
 *)
-	echo "package.sh: $kind is none of system, python, node and client" >&2
+	echo "package.sh: $kind is none of system, python, node, node-library and client" >&2
 	exit 2
 	;;
 esac

@@ -1,77 +1,151 @@
 #!/bin/sh
-# Builds what a release consists of, into dist/:
+# Builds a release into an emptied dist/, or adds it to the directory DIST. Arguments select some of its parts:
 #
-#   stardust_VERSION_OS_ARCH.tar.gz   the program, static, with its licence,
-#                                     man pages and completions (.zip for Windows)
-#   stardust_VERSION_OS_ARCH.cdx.json its bill of materials
-#   stardust*.deb, stardust*.rpm      the same for Linux, with the systemd unit
-#   stardustdb-*.whl, stardustdb-*.tgz   Python's and Node's packages, for this machine alone
-#   stardust-client-*.tgz             the TypeScript client
-#   SHA256SUMS
+#   programs    for each platform: an archive of the static program with man pages and completions, and
+#               its bill of materials; for Linux also a .deb, an .rpm and an OCI image
+#   libraries   for each platform that has the C library: a wheel, and npm's package of the library
+#   portable    Node's package, which names the libraries built so far; the TypeScript client; Python's source
+#   size        only checks the size of the program for linux/amd64, and leaves no file
 #
-# The same commit gives the same bytes. TARGETS names other platforms than all.
+# TARGETS selects some platforms, such as linux/amd64. Linux builds everything except macOS's
+# libraries, which need Apple's SDK. The same commit and tools give the same bytes.
 set -eu
-cd "$(dirname -- "$0")/.."
-root=$PWD
-targets=${TARGETS:-"linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64"}
-largest=40000000 # bytes of a program
-SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
-export SOURCE_DATE_EPOCH CGO_ENABLED=0
-unset GOOS GOARCH
-export GOFLAGS=-gcflags=all=-dwarf=false # the linker would drop it
-for need in git tar gzip sha256sum; do
-	command -v "$need" >/dev/null || { echo "release: $need is missing" >&2; exit 1; }
-done
+cd -- "$(dirname -- "$0")/.."
+go=${GO:-go}
+targets=${TARGETS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64}
+largest=46000000 # bytes of a program; docs/design/decisions/0040-the-size-of-the-program.md has the reason
+version=$(tools/version.sh)
+host=$("$go" env GOHOSTOS)
+toolchain=$PWD/bin/_release
 
-rm -rf dist
-mkdir -p dist/stage/extra
-build() { # GOOS GOARCH output
-	GOOS=$1 GOARCH=$2 ${GO:-go} build -trimpath -buildvcs=true -ldflags='-s -w' -o "$3" ./cmd/stardust
+# Nothing of the caller's may change what is built, or the processors that it runs on.
+unset GOOS GOARCH MAKEFLAGS CGO_CFLAGS CGO_LDFLAGS
+export CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0 GOGC=400 GOMEMLIMIT=3GiB
+export GOFLAGS='-trimpath -buildvcs=false -gcflags=all=-dwarf=false' # the linker would drop DWARF
+
+umask 022
+stage=$(mktemp -d)
+trap 'rm -rf "$stage"' EXIT
+trap 'exit 130' INT TERM
+
+fail() {
+	echo "release: $*" >&2
+	exit 1
 }
-${GO:-go} build -C tools/sbom -trimpath -buildvcs=false -o "$root/dist/stage/sbom" .
-${GO:-go} build -C tools/nfpm -trimpath -buildvcs=false -o "$root/dist/stage/nfpm" github.com/goreleaser/nfpm/v2/cmd/nfpm
-build "$(${GO:-go} env GOHOSTOS)" "$(${GO:-go} env GOHOSTARCH)" dist/stage/host
-version=v$(tools/version.sh)
 
-${GO:-go} build -tags man -trimpath -buildvcs=false -o dist/stage/man ./cmd/stardust
-dist/stage/man man dist/stage/extra/man
-mkdir dist/stage/extra/completions
-for shell in bash zsh fish powershell; do
-	dist/stage/host completion "$shell" >"dist/stage/extra/completions/stardust.$shell"
-done
+build_program() { # target, output, flags
+	GOOS=${1%/*} GOARCH=${1#*/} "$go" build "$3" -ldflags='-s -w' -o "$2" ./cmd/stardust
+	bytes=$(wc -c <"$2")
+	echo "the program for $1 has $bytes bytes"
+	[ "$bytes" -le $largest ] || fail "that is more than $largest: see decision 0040"
+}
 
-for target in $targets; do
-	os=${target%/*} arch=${target#*/}
-	name=stardust_${version}_${os}_${arch}
-	program=stardust
-	[ "$os" != windows ] || program=stardust.exe
-	folder=dist/stage/$name
-	mkdir "$folder"
-	build "$os" "$arch" "$folder/$program"
-	dist/stage/sbom "$folder/$program" >"dist/$name.cdx.json"
-	cp LICENSE README.md CHANGELOG.md "$folder/"
-	cp -r dist/stage/extra/. "$folder/"
-	find "$folder" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
-	if [ "$os" = windows ] && command -v zip >/dev/null; then
-		(cd dist/stage && find "$name" | LC_ALL=C sort | TZ=UTC zip -qX -@ "../$name.zip")
+programs() {
+	"$go" build -C tools/sbom -o "$stage/sbom" .
+	"$go" build -tags man -ldflags='-s -w' -o "$stage/stardust" ./cmd/stardust
+	mkdir -p "$stage/extra/completions"
+	"$stage/stardust" man "$stage/extra/man"
+	for shell in bash zsh fish powershell; do
+		"$stage/stardust" completion $shell >"$stage/extra/completions/stardust.$shell"
+	done
+	for target in $targets; do
+		program "${target%/*}" "${target#*/}"
+	done
+}
+
+program() { # system, architecture
+	name=stardust_v${version}_$1_$2
+	binary=$stage/$name/stardust
+	[ "$1" != windows ] || binary=$binary.exe
+	build_program "$1/$2" "$binary" -buildvcs=true
+	"$stage/sbom" "$binary" >"$dist/$name.cdx.json"
+	cp -R LICENSE README.md CHANGELOG.md "$stage/extra/." "$stage/$name/"
+	chmod -R u+w,go=rX "$stage/$name"
+	find "$stage/$name" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
+	if [ "$1" = windows ]; then
+		(cd "$stage" && TZ=UTC python3 -m zipfile --create "$dist/$name.zip" "$name")
 	else
-		tar -C dist/stage --sort=name --owner=0 --group=0 --numeric-owner --mode=go=rX,u+rw -cf - "$name" | gzip -9n >"dist/$name.tar.gz"
+		tar -C "$stage" --sort=name --owner=0 --group=0 --numeric-owner -I 'gzip -n' -cf "$dist/$name.tar.gz" "$name"
 	fi
-	size=$(wc -c <"$folder/$program")
-	echo "$name: $size bytes"
-	[ "$size" -le "$largest" ] || { echo "release: that is more than $largest: see decision 0040" >&2; exit 1; }
-	[ "$os" != linux ] || NFPM=dist/stage/nfpm tools/package.sh system dist "$folder/$program" dist/stage/extra "$arch"
-done
-
-has() { # program, what is left out without it
-	command -v "$1" >/dev/null || { echo "release: left out for want of $1: $2" >&2; return 1; }
+	if [ "$1" = linux ]; then
+		tools/package.sh system "$dist" "$binary" "$stage/extra" "$2"
+		tools/image.sh "$dist/$name.oci.tar" "$binary" "$2" "$toolchain/ssl/cacert.pem"
+	fi
 }
-if has cc "the packages with the C library"; then
-	CGO_ENABLED=1 GOFLAGS="$GOFLAGS -trimpath" make shared BUILD=dist/stage/library
-	library=$(echo dist/stage/library/*)
-	if has python3 "the wheel"; then tools/package.sh python dist "$library"; fi
-	if has npm "the package for Node"; then tools/package.sh node dist "$library"; fi
+
+libraries() {
+	export MACOSX_DEPLOYMENT_TARGET=12.0 # the oldest that Go supports
+	for target in $targets; do
+		case $host:$target in
+		linux:linux/amd64) library x86_64-conda-linux-gnu-gcc manylinux_2_28_x86_64 linux-x64 ;;
+		linux:linux/arm64) library aarch64-conda-linux-gnu-gcc manylinux_2_28_aarch64 linux-arm64 ;;
+		linux:windows/amd64) library x86_64-w64-mingw32-gcc win_amd64 win32-x64 ;;
+		darwin:darwin/amd64) library clang macosx_12_0_x86_64 darwin-x64 ;;
+		darwin:darwin/arm64) library clang macosx_12_0_arm64 darwin-arm64 ;;
+		*) echo "no library for $target is built on $host" ;;
+		esac
+	done
+}
+
+library() { # C compiler, the target as Python names it, and as Node does
+	GOOS=${target%/*} GOARCH=${target#*/} CGO_ENABLED=1 CC=$1 make --silent shared BUILD="$stage/$3"
+	tools/package.sh python "$dist" "$stage/$3"/* "$2"
+	tools/package.sh node-library "$dist" "$stage/$3"/* "$3"
+}
+
+portable() {
+	tools/package.sh python "$dist"
+	tools/package.sh node "$dist"
+	tools/package.sh client "$dist"
+}
+
+# auditwheel names the oldest glibc whose symbols and libraries suffice for a wheel.
+check_python() {
+	for package in "$dist"/stardustdb-*.whl "$dist"/stardustdb-*.tar.gz; do
+		[ -e "$package" ] || continue
+		python3 -m twine --no-color check --strict "$package"
+		case $package in *-manylinux_*)
+			report=$(python3 -m auditwheel show "$package" | tr '\n' ' ')
+			minor=$(echo "$report" | sed -n 's/.*following platform tag: "manylinux_2_\([0-9]*\)_.*/\1/p')
+			[ "${minor:-99}" -le 28 ] || fail "auditwheel refuses a wheel for glibc 2.28: $report"
+			;;
+		esac
+	done
+}
+
+if [ "$*" = size ]; then
+	build_program linux/amd64 "$stage/stardust" -buildvcs=false
+	exit
 fi
-if has npm "the TypeScript client"; then tools/package.sh client dist; fi
-rm -rf dist/stage
-(cd dist && sha256sum -- * >SHA256SUMS)
+
+[ $# -gt 0 ] || set -- programs libraries portable
+for part; do
+	case $host:$part in
+	linux:programs | *:libraries | *:portable) ;;
+	*) fail "$host builds no part \"$part\": the top of $0 lists the parts" ;;
+	esac
+done
+for target in $targets; do
+	echo "$target" | grep -qxE '(linux|darwin|windows)/(amd64|arm64)' || fail "$target is no platform such as linux/amd64"
+done
+for needed in git npm; do
+	command -v $needed >/dev/null || fail "$needed is not installed"
+done
+if [ "$host" = linux ]; then
+	tools/install-test-deps.sh release
+	PATH=$toolchain/bin:$PATH
+fi
+SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
+export SOURCE_DATE_EPOCH
+
+[ -n "${DIST:-}" ] || rm -rf dist
+mkdir -p "${DIST:=dist}"
+dist=$(cd -- "$DIST" && pwd)
+for part; do
+	"$part"
+done
+if [ "$host" = linux ]; then
+	check_python
+	(cd "$dist" && sha256sum stardust* >SHA256SUMS)
+fi
+echo "the release is in $dist"

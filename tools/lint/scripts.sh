@@ -1,5 +1,5 @@
 #!/bin/sh
-# Lints Python, JavaScript, TypeScript and shell scripts, and checks the types of Python and
+# Lints Python, JavaScript, TypeScript, shell scripts and workflows, and checks the types of Python and
 # JavaScript but for tests. The files in unchecked.txt are exempt. A tool that is absent is left
 # out: "make ci" has asked tools/needs for it before.
 set -eu
@@ -30,4 +30,5 @@ check mypy "$(sources "$python")" mypy --strict --follow-imports=silent --cache-
 check eslint "$(files '\.[cm]?[jt]s$')" $tools/node_modules/.bin/eslint --config $tools/eslint.config.js
 check tsc "$(sources "$javascript")" $tools/types.sh
 check shellcheck "$(echo .ci/run && files '\.sh$')" shellcheck
+check actionlint "$(ls .github/workflows/*.yml)" bin/actionlint
 exit $failed

@@ -1,25 +1,10 @@
 // The functions and structures of stardust.h, by koffi.
 "use strict";
 
-const { existsSync } = require("node:fs");
-const { join } = require("node:path");
 const koffi = require("koffi");
-const { NAME } = require("./name.js");
+const { load } = require("./load.js");
 
-const bundled = join(__dirname, "..", "native", `${process.platform}-${process.arch}`, NAME);
-const library = load(process.env.STARDUST_LIBRARY || (existsSync(bundled) ? bundled : NAME));
-
-/** @param {string} path */
-function load(path) {
-  try {
-    return koffi.load(path);
-  } catch (cause) {
-    if (["x86_64", "aarch64"].some((arch) => existsSync(`/lib/ld-musl-${arch}.so.1`))) {
-      throw new Error(`${cause}; musl, as on Alpine, cannot load a library written in Go: use an image with glibc`, { cause });
-    }
-    throw cause;
-  }
-}
+const library = load();
 
 /**
  * Returns a named type, which it defines once. koffi keeps names when this module is loaded again, as by Jest.

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import ctypes
-import glob
 import os
+import platform
 import shutil
 import sys
 import threading
@@ -157,7 +157,7 @@ def _open_library() -> ctypes.CDLL:
     try:
         return ctypes.CDLL(os.environ.get("STARDUST_LIBRARY") or (bundled if os.path.exists(bundled) else _NAME))
     except OSError as error:
-        if glob.glob("/lib/ld-musl-*"):
+        if sys.platform == "linux" and platform.libc_ver()[0] != "glibc":
             raise OSError(f"{error}; musl, as on Alpine, cannot load a library written in Go: use an image with glibc") from error
         raise
 

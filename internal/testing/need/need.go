@@ -58,6 +58,10 @@ const (
 	Tables          Thing = "tables"             // Polars and deltalake for that Python, by pip, in bin/
 	Npm             Thing = "npm"                // packs and installs tarballs
 	Nfpm            Thing = "nfpm"               // makes the .deb and the .rpm, built into bin/
+	Umoci           Thing = "umoci"              // unpacks the OCI image
+	OldestPython    Thing = "oldest-python"      // the oldest Python that the wheel claims, from conda-forge, in bin/
+	NewestPython    Thing = "newest-python"      // the newest, likewise
+	Actionlint      Thing = "actionlint"         // conda-forge's linter of GitHub's workflows, in bin/
 	Dpkg            Thing = "dpkg-deb"           // unpacks the .deb
 	GCCSanitizers   Thing = "gcc's sanitizers"   // find faults of memory
 	ClangSanitizers Thing = "clang's sanitizers" // the same with clang
@@ -152,6 +156,10 @@ func entries() []entry {
 		{Tables, "Polars and delta-rs behind two sidecars", deps + ", with micromamba", built("_tables")},
 		{Npm, "the tarballs for Node.js", "install Node.js with npm", program("npm")},
 		{Nfpm, "the .deb and the .rpm", deps, built("nfpm")},
+		{Umoci, "the image of a release", "apt-get install umoci", program("umoci")},
+		{OldestPython, "a release's wheel on the oldest Python", "make pythons, with micromamba", built("_python-oldest/bin/python")},
+		{NewestPython, "a release's wheel on the newest Python", "make pythons, with micromamba", built("_python-newest/bin/python")},
+		{Actionlint, "the lint of the workflows", deps + ", with micromamba", built("actionlint")},
 		{Dpkg, "the files of the .deb", "apt-get install dpkg", program("dpkg-deb")},
 		{GCCSanitizers, "faults of memory in the C library", "apt-get install gcc", sanitizers("gcc")},
 		{ClangSanitizers, "the same with clang", "apt-get install clang libclang-rt-dev", sanitizers("clang")},
