@@ -4,7 +4,7 @@ GO       ?= go
 # Programs that tests and lint need, built once from pinned modules.
 BIN      := $(CURDIR)/bin
 
-.PHONY: test test-platforms platform-deps ci release-check slow long race-all planted lint fmt generate build unit race serial encrypted roles seeds small fuzz bench bench-backup bench-embedded bench-deps deps clean demo release vulnerabilities
+.PHONY: test test-platforms platform-deps pythons ci release-check slow long race-all planted lint fmt generate build unit race serial encrypted roles explore packages size small fuzz bench bench-backup bench-embedded bench-deps deps clean demo release vulnerabilities
 
 # Go obeys only the last -tags, so ours repeat those in the user's GOFLAGS.
 USER_FLAGS := $(shell $(GO) env GOFLAGS)
@@ -16,7 +16,7 @@ USER_TAGS  := $(patsubst -tags=%,%,$(lastword $(filter -tags=%,$(USER_FLAGS:--%=
 INLINED := std github.com/stardustdb/stardust/... github.com/ncruces/... github.com/klauspost/... golang.org/x/crypto/...
 QUICK   := -tags=invariants$(USER_TAGS:%=,%) '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
            $(INLINED:%=-gcflags=%=-dwarf=false) $(if $(filter linux/amd64 linux/arm64,$(lastword $(shell $(GO) version))),-buildmode=pie)
-CHECKS  := demo test test-platforms ci release-check slow long race-all planted deps lint unit race serial encrypted roles small
+CHECKS  := demo test test-platforms ci release-check slow long race-all planted deps lint unit race serial encrypted roles small explore packages
 $(CHECKS): export GOFLAGS := $(USER_FLAGS) $(QUICK)
 $(CHECKS): export GORACE := atexit_sleep_ms=0
 
@@ -24,10 +24,10 @@ $(CHECKS): export GORACE := atexit_sleep_ms=0
 test: unit
 	@echo; echo "the short tests passed; make ci adds what was left out:"
 	@echo "  - tests with other programs: servers, clients, a browser, the mount, C, Python, Node and Rust"
-	@echo "  - the packages $(PROGRAM_PACKAGES)"
+	@echo "  - the other packages; PACKAGES=./... has the short tests of most"
 	@echo "  - longer tests, more seeds, and the race detector"
 	@echo "  - linters"
-	@echo "make release-check adds other platforms, 32 bits, planted bugs, old builds and the long runs"
+	@echo "make release-check adds the built packages, other platforms, planted bugs, old builds and new seeds"
 
 # With the flags of the tests, so that "make test" finds all packages compiled.
 demo:
@@ -35,22 +35,28 @@ demo:
 
 # What must hold before a change lands, and before a release. PARTS selects some parts, such as
 # "make release-check PARTS=slow". Each part is a target too.
-ci: PARTS := serial lint race roles
-ci: JOBS := 2
-ci: export STARDUST_WITHOUT := wine,qemu,mingw,sshfs,ceph,$(STARDUST_WITHOUT)
-release-check: PARTS := test-platforms small encrypted planted slow race-all long
-release-check: JOBS := 1
-release-check: platform-deps
+ci: PARTS := serial race lint size
+ci: export STARDUST_WITHOUT := wine,qemu,mingw,sshfs,ceph,oldest-python,newest-python,$(STARDUST_WITHOUT)
+release-check: PARTS := race-all test-platforms explore packages planted small encrypted roles slow
+release-check: platform-deps pythons
 
 # A missing program stops them, unless STARDUST_WITHOUT names it. What went untested is named
 # again at the end, after the packages whose tests took longest.
+# Two parts run at a time. Then "slow" has the machine to itself, since it compares rates.
 ci release-check: deps
 	@$(GO) run ./tools/needs >$(BIN)/needs.txt; status=$$?; cat $(BIN)/needs.txt; exit $$status
-	@{ $(MAKE) --no-print-directory -k -j$(JOBS) $(PARTS); echo $$? >$(BIN)/status; } 2>&1 | tee $(BIN)/test.log
+	@echo 0 >$(BIN)/status; for parts in "$(filter-out slow,$(PARTS))" "$(filter slow,$(PARTS))"; do \
+	    [ -z "$$parts" ] || $(MAKE) --no-print-directory -k -j2 $$(printf 'timed-%s ' $$parts) || echo 1 >$(BIN)/status; \
+	  done 2>&1 | tee $(BIN)/test.log
+	@echo; grep -aE '^the part .* took|ran [0-9]+ new seeds' $(BIN)/test.log
 	@echo; echo "slowest packages, in seconds:"; \
 	  awk '$$1 == "ok" && $$3 ~ /s$$/ { printf "%7.1f  %s\n", $$3, $$2 }' $(BIN)/test.log | sort -rn | head -15
 	@echo; cat $(BIN)/needs.txt; \
 	  if [ "$$(cat $(BIN)/status)" = 0 ]; then echo "all tests passed"; else grep -aE '^(--- FAIL|FAIL|make.*Error)' $(BIN)/test.log; exit 1; fi
+
+timed-%:
+	@began=$$(date +%s); $(MAKE) --no-print-directory $*; status=$$?; \
+	  echo "the part $* took $$(($$(date +%s) - began)) seconds"; exit $$status
 
 # Debian packages, npm modules and servers that tests run as real processes.
 deps:
@@ -87,7 +93,7 @@ $(BIN)/golangci-lint: tools.mod tools.sum
 # Root runs the tests as an ordinary user, and then those that need root.
 ASUSER := $(BIN)/asuser$(shell $(GO) env GOEXE)
 TEST   := $(GO) test -vet=off -timeout 30m -count=1 -exec $(ASUSER)
-unit race race-all serial encrypted roles slow long: $(ASUSER)
+unit race race-all serial encrypted roles slow long explore packages ci release-check: $(ASUSER)
 
 $(ASUSER): $(wildcard tools/asuser/*.go internal/testing/need/*.go)
 	$(GO) build -o $@ ./tools/asuser
@@ -97,11 +103,14 @@ $(ASUSER): $(wildcard tools/asuser/*.go internal/testing/need/*.go)
 MARKED       := $(GO) run ./tools/marked
 SKIP_NO_RACE := -skip "$$($(MARKED) NoRace | head -1)"
 
+# The main packages reach the others through the public interfaces, and each package more costs a link.
 # What takes long or runs other programs is left out, as are the packages that build programs.
 # More packages run at a time than there are cores, so that one computes while another waits.
 AT_A_TIME        := $$(($$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2) + 2))
 PACKAGES         := ./...
 PROGRAM_PACKAGES := ./bench/... ./cmd/libstardust ./e2e/... ./internal/testing/compat
+MAIN_PACKAGES    := . ./apitest ./apitest/faults ./bucketdb ./cmd/stardust ./gateway/sidecar ./mirror ./mirror/simtest ./slatedb
+unit: PACKAGES := $(MAIN_PACKAGES)
 unit:
 	STARDUST_WITHOUT=programs GOGC=400 $(TEST) -p $(AT_A_TIME) -short $(SKIP_NO_RACE) $$($(GO) list -e $(PACKAGES) | grep -vxF "$$($(GO) list -e $(PROGRAM_PACKAGES))")
 
@@ -113,8 +122,8 @@ serial:
 slow:
 	tests=$$($(MARKED) BeforeRelease) && STARDUST_RELEASE=1 $(TEST) -p 1 -timeout 1h -run $$tests
 
-# The race detector leaves out the tests that say so, and these packages: one goroutine's arithmetic,
-# programs in other languages, and simulations.
+# The race detector watches the packages that tools/concurrent.sh finds. It leaves out the tests that say so,
+# and these packages: one goroutine's arithmetic, programs in other languages, and simulations.
 SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/chunk ./internal/testing/... ./internal/dust ./mirror/simtest ./tools/...
 
 # The race detector leaves SQLite, zstd, Argon2 and the search for cut points alone: they
@@ -124,12 +133,12 @@ UNWATCHED := $(COMPUTING:%='-gcflags=%/...=-dwarf=false -race=false')
 
 # Without a C compiler, which the race detector builds with, the tests run all the same.
 # "make ci" allows that only with STARDUST_WITHOUT=race.
-# "race" has the tests of "make test", and "race-all" the longer ones and those with programs too.
+# "race" has the short tests, and "race-all" the longer ones and those with programs too.
 race: export STARDUST_WITHOUT := programs,$(STARDUST_WITHOUT)
 race: LENGTH := -short
 race race-all:
 	@if $(GO) run ./tools/needs race; then set -- -race -buildmode=default $(UNWATCHED); fi; \
-	  $(TEST) "$$@" $(LENGTH) $(SKIP_NO_RACE) $$($(GO) list -e $(PACKAGES) | grep -vxF "$$($(GO) list -e $(SERIAL_PACKAGES) $(if $(LENGTH),$(PROGRAM_PACKAGES)))")
+	  $(TEST) "$$@" $(LENGTH) $(SKIP_NO_RACE) $$(GO=$(GO) tools/concurrent.sh $(PACKAGES) | grep -vxF "$$($(GO) list -e $(SERIAL_PACKAGES) $(if $(LENGTH),$(PROGRAM_PACKAGES)))")
 
 # The hardest tests once more, with encrypted files and buckets.
 encrypted:
@@ -139,14 +148,26 @@ encrypted:
 roles:
 	for role in guest successor; do STARDUST_ROLE=$$role GOGC=400 $(TEST) -short $(SKIP_NO_RACE) ./apitest || exit; done
 
-# The model's and the simulations' many seeds, ten minutes of kills, and a second S3 server.
-# Of the crash sweep and the planted bugs, "slow" and "planted" run a sample.
-long:
-	tests=$$($(MARKED) Long) && STARDUST_LONG=1 GOGC=400 $(TEST) -timeout 2h -skip 'Planted|IsCaught|NoOrderOfKills' -run $$tests
+# New seeds of each simulation, for this time. The limit on a package's time only ends a hang.
+EXPLORE := 2m
+explore:
+	GO=$(GO) GOGC=400 tools/explore.sh $(EXPLORE) $(TEST) -timeout $(if $(filter file,$(origin EXPLORE)),40m,0)
 
-# The same with the whole sweep and every planted bug, which takes hours.
-seeds:
-	tests=$$($(MARKED) Long) && STARDUST_LONG=1 $(GO) test -timeout 3h -v -run $$tests
+# Hours of fixed seeds and of kills, the whole crash sweep, and every planted bug.
+long:
+	tests=$$($(MARKED) Long) && STARDUST_LONG=1 GOGC=400 $(TEST) -timeout 5h -run $$tests
+
+# That the program of a release stays within its limit.
+size:
+	GO=$(GO) tools/release.sh size
+
+# Builds a release for this platform, unless DIST names one, and installs it as a user does.
+packages: pythons
+ifndef DIST
+	rm -rf $(BUILD)/dist
+	GO=$(GO) DIST=$(BUILD)/dist TARGETS=$(SYSTEM)/$$($(GO) env GOARCH) tools/release.sh
+endif
+	STARDUST_DIST="$(abspath $(or $(DIST),$(BUILD)/dist))" $(TEST) ./e2e/packages
 
 # That the seeded tests can fail.
 planted:
@@ -163,6 +184,9 @@ test-platforms: platform-deps
 # Known vulnerabilities in what the code calls. It asks Go's database of them, so it needs the internet.
 vulnerabilities:
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ./...
+
+pythons:
+	tools/install-test-deps.sh pythons
 
 platform-deps:
 	tools/install-platform-deps.sh
@@ -194,9 +218,9 @@ bench-embedded: shared
 
 include tools/install.mk
 
-# Archives for every platform, packages, checksums and bills of materials, into dist/.
+# All that a user installs, into dist/. TARGETS=linux/amd64 builds one platform.
 release:
-	tools/release.sh
+	GO=$(GO) tools/release.sh
 
 clean:
 	rm -rf $(BIN) build dist .lint-cache

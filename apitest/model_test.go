@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"flag"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -42,20 +44,16 @@ type model struct {
 func TestDatabaseAgreesWithTheModel(t *testing.T) {
 	need.Long(t)
 	need.AlsoEncrypted(t)
+	for seed := range need.Seeds(t, 1, 10) {
+		// rapid counts up from its own seed for each check, and takes 0 for "random".
+		kit.Must(t, flag.Set("rapid.checks", "20"), flag.Set("rapid.steps", "25"), flag.Set("rapid.seed", fmt.Sprint(1+1000*seed)))
+		t.Run(fmt.Sprint(seed), compareWithModel)
+	}
+}
+
+func compareWithModel(t *testing.T) {
 	dir := need.FastDir(t)
 	runs := 0
-	if !longTests() {
-		// Default to a few short, deterministic runs, so that only a code change causes
-		// a failure. STARDUST_LONG=1 uses rapid's default number of long runs,
-		// different each time.
-		for name, value := range map[string]string{"rapid.checks": "20", "rapid.steps": "25", "rapid.seed": "1"} {
-			if flag.Lookup(name).Value.String() == flag.Lookup(name).DefValue {
-				if err := flag.Set(name, value); err != nil {
-					t.Fatal(err)
-				}
-			}
-		}
-	}
 	rapid.Check(t, func(r *rapid.T) {
 		runs++
 		m := &model{

@@ -3,7 +3,6 @@ package bucketdb
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"testing"
 
@@ -25,7 +24,6 @@ import (
 // including real servers, and clones the result. It then repeats this with an encrypted
 // database in a second location.
 func TestEveryStoreHoldsADatabase(t *testing.T) {
-	need.Long(t)
 	for name, open := range map[string]func(t *testing.T) (objectstore.Store, error){
 		"file": func(t *testing.T) (objectstore.Store, error) {
 			store, err := file.Open(need.FastDir(t), nil)
@@ -49,9 +47,7 @@ func TestEveryStoreHoldsADatabase(t *testing.T) {
 			})
 		},
 		"seaweedfs": func(t *testing.T) (objectstore.Store, error) {
-			if os.Getenv("STARDUST_LONG") == "" {
-				t.Skip("set STARDUST_LONG=1: who loses a race there waits for up to half a minute")
-			}
+			need.BeforeRelease(t) // who loses a race there waits for up to half a minute
 			server := s3test.StartSeaweedFS(t)
 			return s3.New(t.Context(), s3.Options{
 				Bucket: server.Bucket(t, "bucket"), Endpoint: server.Endpoint,

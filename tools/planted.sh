@@ -1,6 +1,6 @@
 #!/bin/sh
 # Plants a few bugs, one at a time, and fails unless a seeded test catches each.
-# "make seeds" plants all of them.
+# "make long" plants all of them.
 set -eu
 cd -- "$(dirname -- "$0")/.."
 

@@ -25,41 +25,34 @@ jobs:
     steps:
       - run: git config --global core.autocrlf false # tests compare files byte by byte
       - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
-        with:
-          go-version: stable
-      - if: runner.os == 'Windows'
-        run: choco install make
-      - run: make test
+      - uses: ./.github/actions/go
+      - if: runner.os == 'Linux'
+        run: make test
+      - if: runner.os == 'macOS'
+        run: make test PACKAGES=./...
+      - if: runner.os == 'Windows' # as under Wine
+        run: STARDUST_WITHOUT=programs go test -short -timeout 40m ./...
 
   ci:
+    strategy:
+      fail-fast: false
+      matrix:
+        parts: [serial, race, lint size]
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: golang:1.26-bookworm # make deps installs Debian 12's packages, as root
+      image: buildpack-deps:bookworm # make deps installs Debian 12's packages, as root
       options: --privileged # for FUSE, mounts and user namespaces
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # earlier releases are tested from the history
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-      - run: |
-          git config --global safe.directory "$PWD"
-          apt-get update
-          apt-get install -y bzip2
-      - uses: mamba-org/setup-micromamba@v2
-      - uses: dtolnay/rust-toolchain@stable
-        with:
-          components: clippy, rustfmt
-      - run: make ci
+      - uses: ./.github/actions/toolchains
+      - run: make ci PARTS='${{ matrix.parts }}'
 
   vulnerabilities:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
-        with:
-          go-version: stable
+      - uses: ./.github/actions/go
       - run: make vulnerabilities

@@ -31,10 +31,30 @@ func TestMain(m *testing.M) {
 // The scripts specify the command line's behavior; each file covers one topic.
 func TestScripts(t *testing.T) {
 	need.NoRace(t)
+	runScripts(t, "*")
+}
+
+func TestASampleOfTheScripts(t *testing.T) {
+	if !testing.Short() {
+		t.Skip("TestScripts runs them all")
+	}
+	runScripts(t, "bucket", "change", "past", "put")
+}
+
+// runScripts runs the scripts whose names match one of the patterns.
+func runScripts(t *testing.T, patterns ...string) {
 	need.NotOnWindows(t, "the scripts run sh, and expect the paths and errors of Unix; e2e/platforms runs the commands")
+	var files []string
+	for _, pattern := range patterns {
+		found, err := filepath.Glob("testdata/script/" + pattern + ".txtar")
+		if len(found) == 0 {
+			t.Fatalf("no script is named %s: %v", pattern, err)
+		}
+		files = append(files, found...)
+	}
 	caches := t.TempDir()
 	testscript.Run(t, testscript.Params{
-		Dir: "testdata/script",
+		Files: files,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"damage": damage,
 			"status": status,

@@ -2,7 +2,6 @@ package s3_test
 
 import (
 	"fmt"
-	"os"
 	"sync/atomic"
 	"testing"
 
@@ -14,13 +13,9 @@ import (
 )
 
 // TestStoreConformsOnASecondServer runs the suite on a server that shares no code with the
-// first, except where it deviates from S3. It takes a minute or two, mostly waiting, so it
-// needs STARDUST_LONG=1.
+// first, except where it deviates from S3. It takes a minute or two, mostly waiting.
 func TestStoreConformsOnASecondServer(t *testing.T) {
-	need.Long(t)
-	if os.Getenv("STARDUST_LONG") == "" {
-		t.Skip("set STARDUST_LONG=1")
-	}
+	need.BeforeRelease(t)
 	bucket := open(t, s3test.StartSeaweedFS(t), "bucket")
 	const order = "it lists a directory's objects where the directory is, not in the order of their bytes"
 	var tests atomic.Int64

@@ -22,19 +22,20 @@ const firstWithBindings = "39de5140"
 // kills is the one file of tests that takes as long as all others together.
 const kills = "test_gunicorn.py"
 
-func TestTheBindingsPassTheTestsOfEveryRelease(t *testing.T) {
+// A release has most tests of the one before, so the last stands for all until the next is made.
+func TestTheBindingsPassTheTestsOfTheLastRelease(t *testing.T) {
 	t.Parallel()
-	testBindings(t, func(file string) bool { return file != kills })
+	testBindings(t, func(last bool, file string) bool { return last && file != kills })
 }
 
-func TestTheBindingsPassTheKillsOfEveryRelease(t *testing.T) {
+func TestTheBindingsPassTheOtherTestsOfEveryRelease(t *testing.T) {
 	need.BeforeRelease(t)
 	t.Parallel()
-	testBindings(t, func(file string) bool { return file == kills })
+	testBindings(t, func(last bool, file string) bool { return !last || file == kills })
 }
 
 // testBindings runs some of the releases' files of tests, unchanged, on the bindings of this source.
-func testBindings(t *testing.T, chosen func(file string) bool) {
+func testBindings(t *testing.T, chosen func(last bool, file string) bool) {
 	need.Ask(t, need.History, need.CC, need.Make, need.PythonData, need.Django, need.Node, need.Koffi)
 	today, all := buildBindings(t), releases(t)
 	for _, release := range all[slices.Index(all, firstWithBindings):] {
@@ -43,7 +44,7 @@ func testBindings(t *testing.T, chosen func(file string) bool) {
 			dir := today.besideTestsOf(t, release)
 			excepted := exceptionsOf(t, release, dir)
 			for _, file := range append(namesIn(t, dir, "test_*.py"), namesIn(t, dir, "*.test.js")...) {
-				if chosen(file) {
+				if chosen(release == all[len(all)-1], file) {
 					t.Run(file, func(t *testing.T) { excepted[file].judge(t, today.run(t, dir, file, excepted[file].leftOut)) })
 				}
 			}

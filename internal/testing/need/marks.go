@@ -38,7 +38,7 @@ func BeforeRelease(t testing.TB) {
 	}
 }
 
-// Long marks a test that does much more under [LongVariable]. "make release-check" and "make seeds" run it so.
+// Long marks a test that does much more under [LongVariable]. "make long" runs it so.
 func Long(testing.TB) {}
 
 // Identity is the age identity that opens the files of tests under [EncryptedVariable].

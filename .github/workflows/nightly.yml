@@ -1,0 +1,31 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 1 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  long:
+    strategy:
+      fail-fast: false
+      matrix:
+        arguments:
+          - release-check
+          - release-check PARTS=explore EXPLORE=20m
+          - release-check PARTS=long
+          - fuzz
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    container:
+      image: buildpack-deps:bookworm
+      options: --privileged
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: ./.github/actions/toolchains
+      - run: make ${{ matrix.arguments }}
