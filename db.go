@@ -272,7 +272,7 @@ func (db *DB) Replica() *replica.DB {
 	e := db.engine()
 	return replica.New(replica.Parts{
 		Catalog: e.Catalog, Heap: e.Heap, Payloads: e.Payloads, Queue: e.Queue,
-		Depart: e.DepartForOthers, PinAll: e.PinAll, Path: e.Container.Path(),
+		Depart: e.DepartForOthers, Purge: e.Purge, PinAll: e.PinAll, Path: e.Container.Path(),
 		Placed: e.Container.Placed, Pushes: e.Container,
 		Listen: func() (func(context.Context), error) { return db.listen(container.RankAny) },
 		Begin: func(ctx context.Context) (context.Context, func(error) error, error) {

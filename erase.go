@@ -20,7 +20,8 @@ const (
 // EraseOptions are the options of [DB.Erase]. A nil pointer means the zero value.
 type EraseOptions struct {
 	// IfExists accepts a path that no revision has, and still erases the bytes of all that was forgotten.
-	// Set it to repeat an erase, and for a file that may have expired.
+	// Set it to repeat an erase, and for a file that may have expired. For such a file it makes a revision,
+	// which has replicas and the next due GC of a bucket erase those bytes too.
 	IfExists bool
 	// DryRun only reports. It works on a read-only database too, and never reports [StayInUse].
 	DryRun bool
@@ -47,7 +48,8 @@ type EraseReport struct {
 type StayReason string
 
 const (
-	// StayShared means that another file has the same content, or a part of it.
+	// StayShared means that another file has the same content, or a part of it. Or an import took that file
+	// for one in the erased directory, moved.
 	StayShared StayReason = "shared"
 	// StayUnnamed means that a payload without a name has it. [ForgetOptions.Unnamed] frees that.
 	StayUnnamed StayReason = "unnamed"
@@ -76,7 +78,7 @@ type Stay struct {
 
 // Erase removes the file or directory at a path from every revision, and its bytes from the database's
 // file and log. It is [DB.Purge] of one literal path, followed by [DB.Compact]: no character is
-// a wildcard. All versions go, also those under other names. Check [EraseReport.Stays] for what is left.
+// a wildcard. All versions go, also those under other names, as far as Purge follows them. Check [EraseReport.Stays] for what is left.
 //
 // The purge costs the history of what it takes. The compaction rewrites the tables while other writes wait.
 // Erases that run at the same time share one rewrite; see also [EraseOptions.NoCompact]. It waits about three
@@ -84,7 +86,7 @@ type Stay struct {
 //
 // It changes nothing, and returns StatusNotFound, if no revision has the path; and StatusInvalidArgument
 // for the root, or if a file that had the path is still there under another. After any other error of
-// Purge or Compact the bytes may still be there: call it again with IfExists.
+// Purge or Compact the bytes may still be there: call it again with IfExists. [DB.Maintain] also finishes it.
 func (db *DB) Erase(ctx context.Context, path string, options *EraseOptions) (*EraseReport, error) {
 	const op = "erase"
 	o := orZero(options)
@@ -138,7 +140,7 @@ func (db *DB) purgePath(ctx context.Context, path string, o EraseOptions) (erase
 			err = db.writable()
 		}
 		if err == nil {
-			erased, err = db.engine().Erase(ctx, path, o.DryRun)
+			erased, err = db.engine().Erase(ctx, engine.Erasure{Path: path, Expired: o.IfExists}, o.DryRun)
 		}
 		return err
 	})
@@ -148,7 +150,7 @@ func (db *DB) purgePath(ctx context.Context, path string, o EraseOptions) (erase
 	case o.IfExists:
 		return engine.Erased{}, nil
 	}
-	return erased, withOp(op, notFound("no revision has the path %s; if it has expired, or an erase was cut short, compact erases its bytes", tree.Quote(path)))
+	return erased, withOp(op, notFound("no revision has the path %s; if it has expired, or an erase was cut short, repeat this erase with the option that accepts a missing path", tree.Quote(path)))
 }
 
 // eraseForgotten compacts, and reports whether a reader has kept forgotten bytes in the file.
@@ -188,6 +190,8 @@ func stayOf(r engine.Remnant) Stay {
 	case r.Path == "":
 		stay.Reason = StayUnnamed
 		stay.Message = fmt.Sprintf("the payload %s, which no file names, has %d of the bytes too; a forget with the option unnamed frees it", r.Digest, r.Bytes)
+	case r.Bytes == 0:
+		stay.Message = fmt.Sprintf("an import took an erased file for %s, moved; if that is right, erase this path as well", tree.Quote(r.Path))
 	case r.Revision != 0:
 		stay.Message = fmt.Sprintf("%s has %d of the bytes too, at revision %d", tree.Quote(r.Path), r.Bytes, r.Revision)
 	default:

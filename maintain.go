@@ -32,7 +32,8 @@ const (
 type MaintainOptions struct {
 	// Zone says when a day begins; nil means UTC.
 	Zone *time.Location
-	// Logger is told what is forgotten, and of Maintain's failures; nil means the database's.
+	// Logger is told what is forgotten, of series that keep deleted files, of deleted files that no series
+	// has kept, and of Maintain's failures. Nil means the database's.
 	Logger *slog.Logger
 }
 
@@ -52,6 +53,9 @@ func (db *DB) Expire(ctx context.Context, options *MaintainOptions) error {
 // every ten minutes, and sooner while the file grows quickly. Calls under way are not disturbed: a
 // revision stays for a second after the next one, and an upload has half an hour to get its name.
 // Failures are logged, at most every ten minutes, and tried again.
+//
+// It also finishes a [DB.Erase] that was cut short, or whose bytes a reader has kept. At its start it
+// erases the bytes of any purge that was not followed by [DB.Compact].
 //
 // Meanwhile it keeps 4 MiB of the volume in reserve, so that removing, forgetting and compacting
 // work when the volume is full.
@@ -105,6 +109,9 @@ type maintenance struct {
 	repeats int // counts the passes in a row that are to be repeated
 	blocked int // counts the passes in a row that a reader kept from reusing space
 	warned  time.Time
+
+	wipe   wiping
+	series seriesWarning
 }
 
 func (db *DB) newMaintenance(options *MaintainOptions) *maintenance {
@@ -117,6 +124,7 @@ func (m *maintenance) run(ctx context.Context) {
 	defer func() { m.db.engine().Container.DropReserve() }()
 	for rest := time.Duration(0); clock.Sleep(ctx, rest) == nil && !m.db.engine().Orphaned(); {
 		m.db.engine().KeepReserve()
+		m.finishWipe(ctx)
 		took := m.step(ctx) // which includes its waits for pushes
 		rest = max(maintainPoll, min(maintainShortRest*took, maintainShortCap))
 	}
@@ -194,9 +202,13 @@ func (m *maintenance) expire(ctx context.Context, o engine.ForgetOptions) (x eng
 		m.announce(rules)
 		o.Zone, o.Unnamed = m.zone, rules.Unnamed
 		x, err = m.db.engine().Expire(ctx, o)
+		if err == nil {
+			m.warnOfSeries(ctx, x.Choice)
+		}
 		return err
 	})
 	m.report(&x)
+	m.warnOfLostPuts(x.LostPuts)
 	return x, err
 }
 
@@ -223,8 +235,9 @@ func (m *maintenance) report(x *engine.Expiry) {
 }
 
 func (m *maintenance) warn(message string, args ...any) {
-	if m.warned.IsZero() || m.ended.Sub(m.warned).Abs() >= maintainWarning {
+	now := m.db.options.Now()
+	if m.warned.IsZero() || now.Sub(m.warned).Abs() >= maintainWarning {
 		m.log.Warn(message, args...)
-		m.warned = m.ended
+		m.warned = now
 	}
 }

@@ -21,10 +21,13 @@ type PurgeReport struct {
 	Namesakes []string
 	// Shared counts their payloads that stay, because other files have the same content.
 	Shared int64
-	// Remnants lists every payload that stays and has chunks of the purged files.
+	// Remnants lists every payload that stays and has chunks of the purged files, and every path at which
+	// versions of those files stay.
 	Remnants []Remnant
 	// Policies are the paths whose stored policies go with them.
 	Policies []string
+	// BarsOldReleases says that releases up to 0.7 can no longer forget in this database; see [DB.Purge].
+	BarsOldReleases bool
 }
 
 // Remnant is content of purged files that stays, because another payload has it too.
@@ -39,6 +42,8 @@ type Remnant struct {
 	// Chunks and Bytes count what the payload has of the purged content.
 	Chunks int64 `json:"chunks"`
 	Bytes  int64 `json:"bytes"`
+	// Moved says that an import took a purged file for this one, moved. It is listed even if they share no content.
+	Moved bool `json:"moved,omitempty"`
 }
 
 // Purge is [DB.Forget] that also removes files and directories from every revision, the
@@ -47,7 +52,11 @@ type Remnant struct {
 // it was uploaded in. Such paths also leave the marks of runs and the stored policies, except for a
 // former path that a node which stays has had too. Without a
 // Keep option every revision stays. [DB.Compact] then erases the bytes. It makes one revision, and takes
-// a few hundred bytes of memory for each file that the history has.
+// a few hundred bytes of memory for each version that the history has.
+//
+// An import takes equal content at another path for a move. The purge of a directory, or of DIR/*, follows no
+// such move into or out of it. The versions outside stay, and are among the Remnants. If a file moved in and out
+// again, releases up to 0.7 refuse to forget, purge or store a policy afterwards, since they would damage its history.
 //
 // It changes nothing, and returns StatusNotFound, when nothing matches; and StatusInvalidArgument
 // for a malformed pattern, when everything matches, or when a file that would go is still
@@ -75,7 +84,7 @@ func (db *DB) PurgeExcept(ctx context.Context, patterns []string, spared []int64
 	}
 	purged := &PurgeReport{
 		ForgetReport: *newForgetReport(report), Paths: report.Purge.Paths, OtherPaths: report.Purge.Others,
-		Namesakes: report.Purge.Namesakes, Shared: report.Shared, Policies: report.Purge.Policies,
+		Namesakes: report.Purge.Namesakes, Shared: report.Shared, Policies: report.Purge.Policies, BarsOldReleases: report.Purge.Rules != nil,
 	}
 	for _, r := range report.Remnants {
 		purged.Remnants = append(purged.Remnants, Remnant(r))

@@ -106,7 +106,10 @@ func (db *DB) storeRules(ctx context.Context, change func(*catalog.View) (retain
 // changedRules returns the rules that a function makes of a state, as they are stored, and whether the state has others.
 func changedRules(v *catalog.View, change func(*catalog.View) (retain.Rules, error)) (value []byte, differs bool, err error) {
 	rules, err := change(v)
-	if err == nil && !rules.Empty() {
+	stored, _ := tree.StoredRules(v) // rules that cannot be read may be removed
+	rules.Interrupted = stored.Interrupted
+	needed := !rules.Empty() || rules.Interrupted
+	if err == nil && needed {
 		value, err = json.Marshal(rules)
 	}
 	if err != nil {

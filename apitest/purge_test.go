@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -159,5 +160,23 @@ func TestAVersionWhosePathDifferedCannotBeForgottenAlone(t *testing.T) {
 	}
 	if _, err := x.db.ForgetVersions(t.Context(), []stardust.Record{never}); err != nil || x.has([]byte("only ever in private")) {
 		t.Errorf("a version that had one path: %v", err)
+	}
+}
+
+// Releases up to 0.7 refuse a policy with a member that they do not know.
+func TestAnInterruptedHistoryKeepsEarlierReleasesFromForgetting(t *testing.T) {
+	x := newExpiring(t, stardust.ForgetOptions{KeepLast: 9})
+	for _, name := range []string{"a/f", "b/f", "c/f", "d/f"} {
+		_, err := x.db.Tree().Import(t.Context(), fstest.MapFS{name: {Data: []byte("same")}}, 0, &stardust.ImportOptions{Delete: true})
+		x.must(err)
+	}
+	for _, directory := range []string{"/a", "/c"} {
+		report, err := x.db.Purge(t.Context(), []string{directory}, nil)
+		x.must(errors.Join(err, x.db.SetRetention(t.Context(), nil)))
+		note, err := x.db.Replica().Note(t.Context(), "stardust/retention", latest(t, x.db))
+		want := directory == "/c"
+		if err != nil || report.BarsOldReleases != want || bytes.Contains(note.Value, []byte("needsRelease0.8")) != want {
+			t.Errorf("%s: %+v, policy %s, %v", directory, report, note.Value, err)
+		}
 	}
 }

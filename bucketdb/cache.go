@@ -198,14 +198,12 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 	}
 }
 
-// erasePurges returns a function that compacts the replica if something was purged since this call.
+// erasePurges returns a function that compacts the replica if it may have bytes of what was purged.
 // Other free space is simply used again.
 func erasePurges(ctx context.Context, db *stardust.DB) (erase func()) {
-	before, _ := db.LastPurge() // a failure shows in the command
 	return func() {
-		now, err := db.LastPurge()
-		if err == nil && now != before {
-			_, _ = db.Compact(ctx, nil) // the purge itself has succeeded
+		if mustWipe(ctx, db) {
+			_, _ = db.Compact(ctx, nil) // or else the next process does it
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
+	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -74,12 +75,17 @@ type standing struct {
 	ahead, forgot bool
 	// inexact and mayBeBehind are those of a [DivergedError].
 	inexact, mayBeBehind bool
+	// own has the payloads that only the replica has.
+	own []stardust.Digest
 }
 
-// lost reports whether the replica has commits that the bucket lacks.
-func (s standing) lost() bool { return s.common < s.last }
+// lost reports whether the replica has commits or payloads that the bucket lacks.
+func (s standing) lost() bool { return s.common < s.last || len(s.own) > 0 }
 
 func (s standing) lostError() error {
+	if s.common == s.last {
+		return fmt.Errorf("%w: the cache has the payload %v, which has no name", ErrLostCommits, s.own[0])
+	}
 	return fmt.Errorf("%w: the cache has those after revision %d, up to %d", ErrLostCommits, s.common, s.last)
 }
 
@@ -129,6 +135,7 @@ func compareLive(ctx context.Context, store objectstore.Store, file database) (s
 	if isDiverged {
 		s.common = diverged.Revision // or else they differ only in content without a name
 		s.inexact, s.mayBeBehind = diverged.inexact, diverged.mayBeBehind
+		s.own = diverged.payloads()
 		return s, nil
 	}
 	if err != nil {
@@ -137,7 +144,13 @@ func compareLive(ctx context.Context, store objectstore.Store, file database) (s
 	s.common = min(r.End.Transaction, had.Transaction)
 	s.ahead = r.Order == lineage.Ahead
 	s.forgot = s.ahead && had.Forgets > r.End.Forgets
-	return s, nil
+	if s.ahead {
+		err = replica.PayloadsOf(ctx, file, r.End.Payload, had.Payload).Each(func(p *replica.Payload) error {
+			s.own = append(s.own, p.Digest)
+			return nil
+		})
+	}
+	return s, err
 }
 
 // provesNothing reports whether an error of standingOf says that the two cannot be compared.

@@ -23,13 +23,13 @@ type ResendReport struct {
 	// Replayed says that they got new revisions, since the bucket has newer commits or something was left out.
 	Replayed bool
 	// Conflicts are the lost changes that the latest revision does not have, since the bucket has a newer one there.
-	// The revisions that came back have them, unless the reason is [replay.ReasonPurged].
+	// The revisions of lost backups have them, unless the reason is [replay.ReasonPurged]. Other content is at KeptAs.
 	Conflicts []replay.Conflict
-	// Unsure are the destinations of imports in which a later import from further up left something unchanged. The
-	// history does not tell whether it excluded that. The latest revision assumes so, but loses no file for it.
+	// Unsure are the destinations of imports in which a later import from further up changed nothing. The
+	// history does not tell whether it excluded that. The latest revision assumes so.
 	Unsure []string
 	// UnlistedPurge says that a purged file may have come back, if only the lost commits had it. The bucket then has a
-	// purge that did not record its paths: one of release 0.5 or earlier, or one among more than 1,024 paths.
+	// purge that did not record its paths: one of release 0.5 or earlier, one of more than 1,024 paths, or one whose record was forgotten.
 	UnlistedPurge bool
 
 	// The rest was not repeated. Forgotten has the bucket's revisions that the lost commits had
@@ -44,9 +44,12 @@ type ResendReport struct {
 // cache, or from packs that outlasted their batches. A log that is damaged needs a [Repair] first.
 //
 // It only adds. It repeats no forget or purge, and brings back nothing that the bucket has purged since.
-// Each lost run comes back with the files and the time that it had, and once, however many machines call this.
-// Where the bucket has newer changes, its latest revision keeps them. A node is touched only if a lost commit
-// changed its path, or a lost run has it in a destination. Elsewhere the revisions that come back show newer files.
+// Each lost run comes back with its time, and once, however many machines call this. So do payloads without a name.
+//
+// An import, or a run of the command put, comes back with the files that it left in its destinations. Elsewhere its
+// revision shows newer files. In the latest revision each destination has its newest whole import, and what other
+// commits have changed there. Those other commits are repeated as by [replay.Commits].
+//
 // A run that the bucket has forgotten may return, if a lost repair had brought it back, or both sides have
 // forgotten their last common revision.
 // An import that found nothing to change has left no trace, so a lost one may become the latest: import again afterwards.
@@ -56,11 +59,11 @@ type ResendReport struct {
 // report is never nil.
 func (c *Cache) Resend(ctx context.Context, store objectstore.Store) (*ResendReport, error) {
 	r := &resender{cache: c, store: store, report: new(ResendReport)}
-	err := c.eachReplica(ctx, func(dir string) error { return r.settle(ctx, dir) })
+	err := c.eachReplica(ctx, func(dir string) error { return r.resend(ctx, dir) })
 	if err == nil && r.incomplete > 0 {
 		err = &stardust.Error{
 			Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "resend",
-			Message: fmt.Sprintf("%d lost revisions have content that is neither in the cache nor in the bucket", r.incomplete),
+			Message: fmt.Sprintf("%d lost revisions or payloads have content that is neither in the cache nor in the bucket", r.incomplete),
 		}
 	}
 	return r.report, err
@@ -74,8 +77,8 @@ type resender struct {
 	incomplete int64
 }
 
-// settle sends what the replica in a directory has, and then removes it unless it is still of use.
-func (r *resender) settle(ctx context.Context, dir string) error {
+// resend sends what the replica in a directory has, and then removes it unless it is still of use.
+func (r *resender) resend(ctx context.Context, dir string) error {
 	for attempt := 1; ; attempt++ {
 		s, err := standingOf(ctx, r.store, dir)
 		if provesNothing(err) {
@@ -144,6 +147,14 @@ func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s standing) (i
 	if err != nil {
 		return 0, err
 	}
+	unnamed, _, err := splitOwn(ctx, lost, s.own)
+	if err != nil {
+		return 0, err
+	}
+	missing, err := replay.Payloads(ctx, lost, db, unnamed)
+	if err != nil {
+		return 0, err
+	}
 	_, err = Push(ctx, db, r.store, &PushOptions{unaudited: true, together: true})
 	if err != nil {
 		return 0, err
@@ -157,7 +168,7 @@ func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s standing) (i
 	all.Forgotten = append(all.Forgotten, done.Forgotten...)
 	all.Purged = append(all.Purged, done.Purged...)
 	all.Policies = append(all.Policies, done.Policies...)
-	return done.Incomplete, nil
+	return done.Incomplete + int64(len(missing)), nil
 }
 
 // withContent calls fn with a partial file that has a bucket's keys, and reads what it lacks from there.

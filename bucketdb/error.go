@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
@@ -55,6 +56,15 @@ type DivergedError struct {
 	inexact bool
 	// mayBeBehind says that the file's last revision may be that one.
 	mayBeBehind bool
+	// own has the payloads that only the file has. It is a pointer, so that programs can compare errors.
+	own *[]stardust.Digest
+}
+
+func (d *DivergedError) payloads() []stardust.Digest {
+	if d.own == nil {
+		return nil
+	}
+	return *d.own
 }
 
 // withoutReplay is the advice for a file whose own changes cannot be told from older ones.

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -209,28 +208,11 @@ func (w *world) proofIsGone(db *memoryTables, bookmarks []replica.Bookmark, n in
 	}
 	// It takes the file's last transaction, and its payloads without a name.
 	first := slices.IndexFunc(o.states, func(s *memoryTables) bool { return s.commit.follows(db.commit) })
-	isLast := func(r replica.Record) bool { return r.ID == db.at.Transaction && !db.keepsOtherFactsOf(r) }
+	isLast := func(r replica.Record) bool { return r.ID == db.at.Transaction }
 	shown := db.commit == nil || marked.commit == db.commit || slices.ContainsFunc(s.records, isLast) ||
 		o.states[first].commit == db.commit && db.hadLastOf(o.states[first]) ||
 		o.holds(o.batches[first-1].path) && slices.ContainsFunc(o.batches[first-1].Rows.Records, isLast)
 	return !shown || db.endsWithPayloadNotIn(s) && !slices.ContainsFunc(o.states[:n], db.equal)
-}
-
-// keepsOtherFactsOf reports whether forgets have left the tables and a record some facts of its
-// transaction each, but none about the same entity.
-func (t *memoryTables) keepsOtherFactsOf(r replica.Record) bool {
-	at := slices.IndexFunc(t.records, func(own replica.Record) bool { return own.ID == r.ID })
-	if at < 0 {
-		return false
-	}
-	own, errOwn := catalog.DecodeRecord(t.records[at].Bytes)
-	other, errOther := catalog.DecodeRecord(r.Bytes)
-	if errOwn != nil || errOther != nil || len(own.Facts) == 0 || len(other.Facts) == 0 {
-		return false
-	}
-	return !slices.ContainsFunc(own.Facts, func(a catalog.Fact) bool {
-		return slices.ContainsFunc(other.Facts, func(b catalog.Fact) bool { return a.Entity == b.Entity })
-	})
 }
 
 // hadLastOf reports whether the tables have or remember the last record of others.

@@ -102,9 +102,9 @@ func bugsOfRescue() []bug {
 	const ofRepairs, ofRollbacks, in = "TestARepairOnlyAdds", "TestSimulationOfARollback", "internal/rescue/"
 	return []bug{
 		{"a repair repeats a forget", ofRepairs, "cache_resend.go", "s.ahead && !s.forgot && onlyAdds", "s.ahead && (onlyAdds || true)"},
-		{"a repair brings a run back twice", ofRepairs, in + "rescue.go", "if s.present {", "if false {"},
-		{"a repair brings back what was purged", ofRepairs, in + "purges.go", "p.keys[key] = true", "_ = key"},
-		{"a lost import replaces a newer one", ofRepairs, in + "latest.go", "if ourImport.time.After(theirImport.time) {", "if true {"},
+		{"a repair brings a run back twice", ofRepairs, in + "rescue.go", "!s.minor && !s.had", "!s.minor"},
+		{"a repair brings back what was purged", ofRepairs, in + "purges.go", "err != nil || !p.Any", "true"},
+		{"a lost import replaces a newer one", ofRepairs, in + "backup.go", "if !b.isNewer(other, b.s) {", "if true {"},
 		{"no file keeps a doubtful batch", ofRollbacks, "upstream.go", "err = f.applyOne(ctx, doubt.batch)", "_ = f"},
 		{"a repair swallows another writer's batches", ofRollbacks, "repair_log.go", "if !had {", "if !had && false {"},
 		{"a write checks only the batch before it", ofRollbacks, "witness.go", "if last.Number > max(1, w.gapless.Load()) {", "if false {"},

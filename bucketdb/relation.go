@@ -47,7 +47,7 @@ func divergence(r *lineage.Relation) error {
 	if r.Order != lineage.Diverged {
 		return nil
 	}
-	return &DivergedError{Revision: r.Common, What: r.What, inexact: !r.Exact, mayBeBehind: r.MayBeBehind}
+	return &DivergedError{Revision: r.Common, What: r.What, inexact: !r.Exact, mayBeBehind: r.MayBeBehind, own: &r.Own}
 }
 
 func placeOf(b *bucket.Bucket) uint64 { return replica.PlaceOf(b.Identity[:]) }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
@@ -34,6 +35,9 @@ type ReplayReport struct {
 	Replayed *replay.Report
 	// Original is the path at which the file is kept as it was, or empty.
 	Original string
+	// Superseded reports that the new file was found to have all of the original that nobody has forgotten.
+	// Only then may that be deleted.
+	Superseded bool
 	// StillRead reports that read-only handles, of any process, have the original open. They see no
 	// later commit until they are opened again.
 	StillRead bool
@@ -41,8 +45,8 @@ type ReplayReport struct {
 
 // Replay is [Pull] for the file at a path, which nobody may be writing. If it has diverged from
 // the database in the store, it is replaced by a new replica that has the file's own commits
-// after the store's, as [replay.Commits] makes them; a [Push] then sends those. The new file has
-// the same keys, owner and settings. The old one stays, with ".diverged" added to its name.
+// after the store's, as [replay.Commits] makes them; a [Push] then sends those. The new file has the same
+// keys, owner, settings and payloads without a name. The old one stays, with ".diverged" added to its name.
 //
 // The last revision that both had is the base, which a file's forgets keep. If it is lost all the
 // same, Replay changes nothing, and returns StatusNotFound with [stardust.CodeForgotten].
@@ -142,11 +146,12 @@ func (r *replaying) run(ctx context.Context) error {
 	keys := old.Sealing()
 	at, err := old.Replica().Position(ctx)
 	if err == nil {
-		err = r.build(ctx, old, diverged.Revision)
+		err = r.build(ctx, old, diverged.Revision, diverged.payloads())
 	}
 	if err = errors.Join(err, old.Close()); err == nil {
 		err = r.replace(ctx, keys, at)
 	}
+	r.report.Superseded = r.report.Superseded && err == nil
 	return errors.Join(err, r.clear())
 }
 
@@ -175,7 +180,7 @@ func (r *replaying) clear() error {
 }
 
 // build makes the new file.
-func (r *replaying) build(ctx context.Context, old *stardust.DB, common int64) (err error) {
+func (r *replaying) build(ctx context.Context, old *stardust.DB, common int64, own []stardust.Digest) (err error) {
 	if r.pull.Keep == 0 {
 		if r.pull.Keep, err = Kept(ctx, old); err != nil {
 			return err
@@ -201,7 +206,7 @@ func (r *replaying) build(ctx context.Context, old *stardust.DB, common int64) (
 	if err != nil {
 		return err
 	}
-	r.report.Replayed, err = replay.Commits(ctx, old, db, common)
+	err = r.carry(ctx, old, db, common, own)
 	if refusal, ok := errors.AsType[*stardust.Error](err); ok && refusal.Op == "replay" {
 		err = noBase(refusal.Message)
 	}
@@ -210,8 +215,22 @@ func (r *replaying) build(ctx context.Context, old *stardust.DB, common int64) (
 	}
 	if err == nil {
 		err = inheritBookmarks(old.Replica(), db.Replica(), common)
+		erasePurges(ctx, db)() // it was made from both sides, so it has the bytes that either has purged
 	}
 	return errors.Join(err, db.Close())
+}
+
+// carry gives the new file the old one's own commits and payloads, and compares the two.
+func (r *replaying) carry(ctx context.Context, old, db *stardust.DB, common int64, own []stardust.Digest) error {
+	unnamed, needed, err := splitOwn(ctx, old, own)
+	if err != nil {
+		return err
+	}
+	r.report.Replayed, err = replay.CommitsWith(ctx, old, db, common, unnamed)
+	if err == nil && !slices.ContainsFunc(r.report.Replayed.Conflicts, replay.Conflict.LeftOut) {
+		r.report.Superseded, err = hasPayloads(ctx, old, db, needed)
+	}
+	return err
 }
 
 // replicate returns a new replica of the source. What both have is copied from the old file if

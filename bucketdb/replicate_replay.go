@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
-	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
@@ -72,7 +70,7 @@ func (r *replication) rescue(ctx context.Context, ended error) error {
 func afterRescue(ended error, replays []*ReplayReport) error {
 	var originals []string
 	for _, report := range replays {
-		if report.leftOut() {
+		if report.Original != "" && !report.Superseded {
 			originals = append(originals, report.Original)
 		}
 	}
@@ -85,11 +83,6 @@ func afterRescue(ended error, replays []*ReplayReport) error {
 		ended = ErrDiverged // the service has committed while it shut down
 	}
 	return &overtakenError{ended}
-}
-
-// leftOut reports whether the original alone has something.
-func (r *ReplayReport) leftOut() bool {
-	return r.Replayed != nil && slices.ContainsFunc(r.Replayed.Conflicts, replay.Conflict.LeftOut)
 }
 
 // pushOrReplay pushes the file. If that has diverged, it replays, and returns the report of that.
@@ -151,7 +144,7 @@ func (r *replication) afterReplays(ctx context.Context, replays []*ReplayReport)
 	}
 	err = r.fill(ctx, replays[0].Original)
 	for _, report := range replays {
-		if report.Replayed != nil && !report.leftOut() {
+		if report.Superseded {
 			err = errors.Join(err, system.Remove(report.Original))
 		}
 	}

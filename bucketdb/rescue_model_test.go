@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
+	"github.com/stardustdb/stardust/internal/tree"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -73,18 +74,15 @@ type bucketCopy struct {
 // rescueWorld is a bucket that two hosts back up to. The n-th job runs n minutes after rescueEpoch.
 type rescueWorld struct {
 	*testing.T
-	random    *rand.Rand
-	store     objectstore.Store
-	caches    [2]*Cache
-	job       int64
-	imports   map[int64]string  // the destination of each job that is an import
-	left      map[int64]picture // the tree after each of those
-	named     []string          // the paths that a repair has reported as conflicts
-	secrets   []string          // the paths that were purged at any time
-	rescued   map[int64]bool    // the jobs that came back at any time
-	forgotten []int64           // the jobs that were forgotten at any time
-	forgets   int
-	copies    []bucketCopy
+	random  *rand.Rand
+	store   objectstore.Store
+	caches  [2]*Cache
+	job     int64
+	imports map[int64]string  // the destination of each job that is an import
+	left    map[int64]picture // the tree after each of those
+	secrets []string          // the paths that were purged at any time
+	rescued map[int64]bool    // the jobs that came back at any time
+	copies  []bucketCopy
 	timeline
 }
 
@@ -182,13 +180,6 @@ func (w *rescueWorld) step() {
 	case n < 11:
 		w.as(host, func(db *stardust.DB) {
 			must(w, errOf(db.Forget(ctx, &stardust.ForgetOptions{KeepLast: 1})))
-			w.forgets++
-			kept := w.pastOf(db).jobs
-			for job := range w.had {
-				if kept[job] == nil {
-					w.forgotten = append(w.forgotten, job)
-				}
-			}
 		})
 		w.Logf("%d: host %d forgets", w.job, host)
 	case n < 13:
@@ -241,16 +232,38 @@ func (w *rescueWorld) inCache(host int) (all map[int64][]picture, revisions []pi
 	return all, revisions
 }
 
+// untraceable returns the jobs in a host's cache of which a bucket that has forgotten them cannot tell that it had them.
+// Such a job is the copy in a lost repair. Or its revision is forgotten in the bucket, and so is the proof of where the two parted.
+func (w *rescueWorld) untraceable(host int) map[int64]bool {
+	jobs := make(map[int64]bool)
+	clone := mustClone(w.T, w.store)
+	defer clone.Close()
+	gaps, err := clone.Replica().Gaps(w.Context())
+	must(w, err)
+	for _, dir := range w.caches[host].replicas() {
+		s, err := standingOf(w.Context(), w.store, dir)
+		must(w, err, withContent(w.Context(), w.store, replicaIn(dir), func(db *stardust.DB) error {
+			for t, err := range db.Transactions(s.common + 1) {
+				note, errNote := db.Replica().Note(w.Context(), tree.AttributeRescuing, t.ID)
+				must(w, err, errNote)
+				if note.Revision == t.ID || s.inexact && gaps.Has(t.ID) {
+					jobs[int64(t.Time.Sub(rescueEpoch)/time.Minute)] = true
+				}
+			}
+			return nil
+		}))
+	}
+	return jobs
+}
+
 func (w *rescueWorld) repair(host int) {
 	before := w.pastOfBucket()
 	cached, inCache := w.inCache(host)
+	untraceable := w.untraceable(host)
 	report, err := w.caches[host].Resend(w.Context(), w.store)
 	w.Logf("host %d repairs: %+v, %v", host, report, err)
 	if !isCode(err, stardust.CodeForgotten) {
 		must(w, err)
-	}
-	for _, conflict := range report.Conflicts {
-		w.named = append(w.named, conflict.Name)
 	}
 	after := w.pastOfBucket()
 	for revision, want := range before.revisions {
@@ -277,6 +290,9 @@ func (w *rescueWorld) repair(host int) {
 	// What lacks content stays in the cache, for a later repair.
 	waiting := err != nil || len(w.caches[host].setAside(copyPrefix)) > 0
 	for job, pictures := range cached {
+		if untraceable[job] && !w.got[job] && before.jobs[job] == nil && after.jobs[job] != nil {
+			delete(w.had, job)
+		}
 		w.mustBeBack(job, pictures, before, after, waiting)
 	}
 	w.mustEndWithTheNewest(after)
@@ -284,11 +300,6 @@ func (w *rescueWorld) repair(host int) {
 
 func (w *rescueWorld) mustBeBack(job int64, pictures []picture, before, after past, waiting bool) {
 	got := after.jobs[job]
-	// A bucket has no trace of a forgotten run that it never lost, so it cannot know the copy in a lost repair.
-	// Nor can it tell that it had the run, if both sides have forgotten their last common revision.
-	if (w.rescued[job] || w.forgets > 1) && !w.got[job] && before.jobs[job] == nil && got != nil {
-		delete(w.had, job)
-	}
 	switch {
 	case w.had[job] && !slices.Equal(got, before.jobs[job]):
 		w.Fatalf("job %d has come back again: revisions %v", job, got)
@@ -358,23 +369,11 @@ func (w *rescueWorld) mustEndWithTheNewest(after past) {
 		if len(after.jobs[job]) != 1 {
 			w.Fatalf("job %d, the newest of its series, has the revisions %v", job, after.jobs[job])
 		}
-		want, got := after.revisions[after.jobs[job][0]].only(within), after.latest.only(within)
-		if !maps.Equal(got, want) && !w.lostToAForgottenImport(got, want, within) {
+		want, got := w.left[job].only(within), after.latest.only(within)
+		if !maps.Equal(got, want) {
 			w.Fatalf("job %d left\n%v, and the latest revision has\n%v", job, want, got)
 		}
 	}
-}
-
-// lostToAForgottenImport reports whether a destination differs from its newest import only by the paths of one that was
-// forgotten, and a repair has named a conflict there. Such files came with a later state, and nothing tells their time.
-func (w *rescueWorld) lostToAForgottenImport(got, want picture, within func(path string) bool) bool {
-	for _, job := range w.forgotten {
-		unexplained := got.only(func(path string) bool { return got[path] != want[path] && got[path] != w.left[job][path] })
-		if within(w.imports[job]) && len(unexplained) == 0 {
-			return slices.ContainsFunc(w.named, within)
-		}
-	}
-	return false
 }
 
 // TestARepairOnlyAdds lets two hosts back up, forget and purge, while their bucket goes back to any earlier state.
@@ -415,7 +414,7 @@ func simulateRescues(t *testing.T, seed uint64) {
 func TestTheNewestImportWinsAfterARepairInPieces(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
-	for _, seed := range []uint64{82, 154, 194, 219, 261, 325} {
+	for _, seed := range []uint64{82, 154, 194, 219, 234, 261, 325} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulateRescues(t, seed) })
 	}
 }

@@ -113,12 +113,14 @@ func TestALostStateTooLargeForOneCommitComesBackAsOneRun(t *testing.T) {
 	need.NoRace(t)
 	const directories = 17_000
 	b := lostAndNewer(t, func(db *stardust.DB) {
-		must(t, errOf(db.Tree().Transact(func(b *stardust.Batch) error {
-			for i := range directories {
-				_ = b.Mkdir(fmt.Sprint("many/", i), &stardust.MkdirOptions{Parents: true}) // the commit fails too
-			}
-			return nil
-		})))
+		must(t, db.Run(t.Context(), &stardust.RunOptions{Destinations: []string{"/many"}}, func(ctx context.Context) error {
+			return errOf(db.Tree().WithContext(ctx).Transact(func(b *stardust.Batch) error {
+				for i := range directories {
+					_ = b.Mkdir(fmt.Sprint("many/", i), &stardust.MkdirOptions{Parents: true}) // the commit fails too
+				}
+				return nil
+			}))
+		}))
 	})
 	must(t, errOf(b.cache.Resend(t.Context(), b.store)))
 	db := mustClone(t, b.store)
@@ -153,5 +155,51 @@ func TestALostImportThatWasCutShortStaysUnfinishedUnlessANewerOneFollowed(t *tes
 		if err != nil || (len(runs) == 0) != followed || (errOf(db.Tree().Resolve("d/half")) != nil) != followed {
 			t.Errorf("followed %v: %+v, %v", followed, runs, err)
 		}
+	}
+}
+
+func TestARepairReplaysWhatIsNoBackup(t *testing.T) {
+	b := newCachedBucket(t, "alice", "bob", "draft")
+	restore := backUp(t, b.store)
+	r := b.open(false)
+	transfer := r.Tree().NewBatch(nil)
+	must(t, transfer.Put("alice", strings.NewReader("less"), nil), transfer.Put("bob", strings.NewReader("more"), nil), errOf(transfer.Commit()))
+	must(t, errOf(r.Tree().Rename("draft", "final", nil)), r.Close())
+	restore()
+	r = b.open(false)
+	put(t, r.DB, "alice", []byte("newer"))
+	put(t, r.DB, "draft", []byte("edited"))
+	must(t, r.Close())
+	report, err := b.cache.Resend(t.Context(), b.store)
+	if err != nil || len(report.Conflicts) != 2 {
+		t.Fatalf("%+v, %v", report, err)
+	}
+	db := mustClone(t, b.store)
+	b.mustHave(db, "bob")
+	for name, want := range map[string]string{"alice": "newer", "final": "edited", report.Conflicts[0].KeptAs[1:]: "less"} {
+		if got := string(content(t, db, name)); got != want {
+			t.Errorf("%s has %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestARepairKnowsPurgesWhoseRevisionsAreForgotten(t *testing.T) {
+	names := []string{"one", "two", "three"}
+	b := lostAndNewer(t, func(db *stardust.DB) {
+		for _, name := range append(names, "lost") {
+			put(t, db, name, contentFor(name))
+		}
+	})
+	r := b.open(false)
+	for _, name := range names {
+		put(t, r.DB, name, nil)
+		must(t, errOf(r.Erase(t.Context(), name, nil)))
+		forget(t, r.DB, 1)
+	}
+	must(t, r.Close())
+	report, err := b.cache.Resend(t.Context(), b.store)
+	got := latestOf(t, mustClone(t, b.store))
+	if err != nil || report.UnlistedPurge || len(got) != 3 || got["/lost"] == "" {
+		t.Errorf("%v: %+v, %v", got, report, err)
 	}
 }

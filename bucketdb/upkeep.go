@@ -28,15 +28,17 @@ const mostIdleLooks = 64
 // reclaimer gives back the space of what others have forgotten, in a file that stays open. After a purge it
 // leaves no byte of that. Only one goroutine may call afterLook.
 type reclaimer struct {
-	db     *stardust.DB
-	erased int64 // the last purge of which no byte is left
+	db *stardust.DB
 	// pause is how many looks lie between two tries, or zero if nothing is left to do. looks counts them.
 	pause, looks int
 }
 
 func newReclaimer(db *stardust.DB) *reclaimer {
-	erased, _ := db.LastPurge() // without it, the first compaction is a full one
-	return &reclaimer{db: db, erased: erased}
+	r := &reclaimer{db: db}
+	if mustWipe(context.Background(), db) { // an earlier process has left that
+		r.pause = 1
+	}
+	return r
 }
 
 // afterLook compacts if a forget has come. If that fails, or a reader keeps purged bytes, later calls try again.
@@ -47,18 +49,21 @@ func (r *reclaimer) afterLook(ctx context.Context, forgot bool) error {
 	}
 	r.looks = 0
 	r.pause = min(max(2*r.pause, 1), mostIdleLooks)
-	purged, err := r.db.LastPurge()
-	var report *stardust.CompactReport
-	if err == nil {
-		report, err = r.db.Compact(ctx, &stardust.CompactOptions{Quick: purged == r.erased})
-	}
+	wipes := mustWipe(ctx, r.db)
+	report, err := r.db.Compact(ctx, &stardust.CompactOptions{Quick: !wipes})
 	if err != nil {
 		return fmt.Errorf("give back the space of what was forgotten: %w", err)
 	}
-	if purged == r.erased || !report.Unerased {
-		r.erased, r.pause = purged, 0
+	if !wipes || !report.Unerased {
+		r.pause = 0
 	}
 	return nil
+}
+
+// mustWipe reports whether a file may still have bytes of what was purged.
+func mustWipe(ctx context.Context, db *stardust.DB) bool {
+	pending, err := db.Replica().PendingWipe(ctx)
+	return err != nil || pending.Revision != 0
 }
 
 // bundles writes the missing bundles when the log has passed a multiple of their size.

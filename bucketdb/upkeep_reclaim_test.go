@@ -12,6 +12,11 @@ import (
 )
 
 func TestPurgedBytesGoOnceTheirReaderHasEnded(t *testing.T) {
+	t.Run("in one process", func(t *testing.T) { purgeBesideAReader(t, false) })
+	t.Run("after a restart", func(t *testing.T) { purgeBesideAReader(t, true) })
+}
+
+func purgeBesideAReader(t *testing.T, restarts bool) {
 	path, secret := filepath.Join(t.TempDir(), "db"), noise.Bytes(1, 200<<10)
 	db, files, err := stardust.OpenTree(path, nil)
 	kit.Must(t, err)
@@ -28,8 +33,11 @@ func TestPurgedBytesGoOnceTheirReaderHasEnded(t *testing.T) {
 	if !isStored() {
 		t.Fatal("the reader has lost its content")
 	}
+	if restarts {
+		r = newReclaimer(db)
+	}
 	kit.Must(t, reader.Close(), r.afterLook(t.Context(), false))
-	if isStored() {
+	if isStored() || mustWipe(t.Context(), db) {
 		t.Error("the purged bytes stay")
 	}
 }
@@ -43,9 +51,9 @@ func TestContentThatWasJustFetchedGoesWithItsPurge(t *testing.T) {
 	reader := m.worker()
 	content(t, reader, "secret")
 	put(t, reader, "later", noise.Bytes(2, 10<<10)) // so that cutting the file's end does not remove it
-	kit.Must(t, errOf(reader.Erase(t.Context(), "secret", nil)), reader.Close(), m.end())
+	kit.Must(t, errOf(reader.Erase(t.Context(), "secret", nil)))
 	file, err := os.ReadFile(m.path)
-	kit.Must(t, err)
+	kit.Must(t, err, reader.Close(), m.end())
 	if bytes.Contains(file, secret[:64]) {
 		t.Error("the erased bytes stay")
 	}

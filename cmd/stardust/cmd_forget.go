@@ -74,6 +74,10 @@ rules become the policy of PATH, which replaces the general one for those runs.
 If a file's name looks like a pattern that matches other files too, nothing is erased,
 and the error says what to type. --pattern always takes a pattern.
 
+A file is erased under all names that it has had. But an import only infers moves, from
+equal content. The purge of a directory, or of DIR/*, follows no such move into or out of
+it. The command names the versions outside, which stay.
+
 --revision drops one revision, with the rest of its run. Without rules, --path,
 --revision and --end-series drop no other revision.
 

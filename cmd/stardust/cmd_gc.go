@@ -94,9 +94,9 @@ func newGCCommand(e *env) *cobra.Command {
 After a forget, or with --merge, it also rewrites the packs that have much forgotten
 content, merges tiny ones, and replaces the old part of the log with a snapshot.
 
-It first prints the forgets that can no longer be undone afterwards, and what it will
-free. It is safe to interrupt gc, and to run it on any machine alongside pushes, pulls
-and other gc runs.
+It first prints the forgets that can no longer be undone afterwards, what it will free,
+and how much it will rewrite. It is safe to interrupt gc, and to run it on any machine
+alongside pushes, pulls and other gc runs.
 
 What was forgotten less than --keep ago stays, and clone --at can still get it. If a
 push takes longer than --keep, gc may delete what it has sent so far. That data must
@@ -140,7 +140,7 @@ the bucket has locked against deletion stay until a later gc.`,
 	}
 	g.addFlags(cmd, "")
 	cmd.Flags().BoolVar(&g.merge, "merge", false, "merge tiny packs and shorten the log also if nothing was forgotten; releases up to 0.2 cannot read the bucket then")
-	cmd.Flags().DurationVar(&g.tombstones, "keep-tombstones", 0, "delete the tombstones of batches after this long; unsafe if release 0.5 or earlier uses the bucket (default: never)")
+	cmd.Flags().DurationVar(&g.tombstones, "keep-tombstones", 0, "delete the tombstones of batches after this long; unsafe if release 0.5 or earlier uses the bucket; without it they stay")
 	return cmd
 }
 
@@ -161,8 +161,12 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb
 		}
 	}
 	options.Planned = func(plan bucketdb.GCReport) {
-		if b.SetTotal(plan.Written); !dryRun && !asJSON && frees(&plan) {
+		b.SetTotal(plan.Written)
+		if !dryRun && !asJSON && frees(&plan) {
 			e.Println("Will free " + ui.Size(freed(&plan)) + ".")
+			if plan.Repacked > 0 {
+				e.Println("Will " + rewriteText(&plan) + ".")
+			}
 			_ = e.Out.Flush() // a broken pipe also fails the next write
 		}
 	}
@@ -191,6 +195,11 @@ func frees(r *bucketdb.GCReport) bool {
 
 // freed returns by how many bytes a gc shrinks the bucket.
 func freed(r *bucketdb.GCReport) int64 { return max(0, r.Bytes+r.LogBytes-r.Written) }
+
+// rewriteText says what a plan will cost in traffic.
+func rewriteText(plan *bucketdb.GCReport) string {
+	return "rewrite " + ui.Plural(plan.Repacked, "pack", "packs") + ", and upload " + ui.Size(plan.Written)
+}
 
 // gcText says what a gc did, or would do.
 func gcText(r *bucketdb.GCReport, dryRun bool) string {

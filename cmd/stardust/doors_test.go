@@ -82,7 +82,7 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "internal/engine/forget.go", Right: "			rows = append(rows, p.ID)\n", Wrong: "			_ = p\n",
 		},
 		"a purge leaves names in runs": {
-			File: root + "internal/engine/forget.go", Right: "r.Purge.Entities, r.Purge.Notes", Wrong: "r.Purge.Entities, f.also.Notes",
+			File: root + "internal/engine/forget.go", Right: "f.also = r.Purge.Also()", Wrong: "f.also = r.Purge.Also(); clear(f.also.Notes)",
 		},
 		"expiry is silent": {
 			File: root + "maintain.go", Right: "	m.report(&x)\n", Wrong: "",

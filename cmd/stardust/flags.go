@@ -20,6 +20,9 @@ func useReaders(cmd *cobra.Command) {
 		case "duration":
 			usual, _ := time.ParseDuration(f.DefValue) // pflag wrote it
 			f.Value = &durationFlag{Value: f.Value, long: usual >= 24*time.Hour}
+			if usual == 0 {
+				f.DefValue = "0" // which the help leaves out: a typed zero may mean something else than no flag
+			}
 		case "int", "int64":
 			f.Value = integerFlag{f.Value}
 		}

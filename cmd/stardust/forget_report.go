@@ -28,6 +28,9 @@ func (f *forget) notice(e *env, report *stardust.PurgeReport) {
 	for _, path := range report.Policies {
 		e.Warn("warning: the policy of %s %s with its path; forget --in PATH --save stores one again", ui.Quote(path), f.tense("went", "would go"))
 	}
+	if report.BarsOldReleases {
+		e.Warn("warning: a file had moved into the purged directory and out again, so forgets, purges and policies %s release 0.8 or later", f.tense("now need", "would need"))
+	}
 	for _, path := range report.Namesakes {
 		e.Warn("warning: another file had the name %s too, and stays; if that is an earlier version, purge this path as well", ui.Quote(path))
 	}
@@ -36,7 +39,12 @@ func (f *forget) notice(e *env, report *stardust.PurgeReport) {
 			e.Notice("and more in %s; --json lists all", ui.Plural(int64(len(report.Remnants)-i), "other payload", "other payloads"))
 			break
 		}
-		e.Notice("purged content stays, %s in %s: %s", f.phrase(r.Bytes), ui.Plural(r.Chunks, "chunk", "chunks"), describeKeeper(r))
+		if r.Chunks > 0 {
+			e.Notice("purged content stays, %s in %s: %s", f.phrase(r.Bytes), ui.Plural(r.Chunks, "chunk", "chunks"), describeKeeper(r))
+		}
+		if r.Moved {
+			e.Notice("%s keeps its versions, since only an import took it for a purged file that moved; purge this path too if it must go", ui.Quote(r.Path))
+		}
 	}
 }
 

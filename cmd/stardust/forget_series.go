@@ -84,10 +84,7 @@ func describeSeries(e *env, s *stardust.Series) string {
 		rule, s.Kept, ui.Plural(int64(s.Runs), "run", "runs"), s.NewestTime.Local().Format(time.DateTime))
 }
 
-const (
-	idlePile          = 5 // idle series pile up once they keep this many revisions
-	maxDeletedNotices = 3
-)
+const maxDeletedNotices = 3
 
 // noticeSeries tells of the series that keep what their owner may believe to be gone.
 func (f *forget) noticeSeries(e *env, all []stardust.Series) {
@@ -115,7 +112,7 @@ func (f *forget) noticeSeries(e *env, all []stardust.Series) {
 		e.Notice("%s deleted files; if a job has stopped for good, end its series and forget again: %s",
 			ui.Plural(int64(len(keepers)), "series keeps", "series keep"), f.command("--end-series", keepers...))
 	}
-	if len(idleRevisions) < idlePile {
+	if len(idleRevisions) < retain.IdlePile {
 		return
 	}
 	if !slices.Equal(idle, keepers) {

@@ -121,7 +121,9 @@ func printRescueConflict(e *env, c replay.Conflict) {
 		e.Printf("conflict: the bucket has another tag %s, so the lost one is now %s\n", name, e.Name(c.KeptAs))
 	case c.Tag:
 		e.Printf("left out: the tag %s, whose revision is gone\n", name)
+	case c.KeptAs != "":
+		e.Printf("conflict: %s keeps its newer state; the lost one is %s\n", name, e.Name(c.KeptAs))
 	default:
-		e.Printf("conflict: %s keeps its newer state; the lost one is in its history\n", name)
+		e.Printf("conflict: %s keeps its newer state; any lost content is in its history\n", name)
 	}
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
@@ -29,7 +28,7 @@ func divergedByRuns(db *stardust.DB, err error) bool {
 	return ok && replay.OnlyRuns(db, diverged.Revision)
 }
 
-// runReplay is pull --replay. Without keepOld, the file as it was is removed.
+// runReplay is pull --replay. Without keepOld, the file as it was is removed, if the new one has all of it.
 func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOptions, asJSON, keepOld bool) error {
 	file := args[0]
 	var from open.Place
@@ -70,7 +69,7 @@ func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOpt
 	if report.StillRead {
 		warnStillRead(e, file)
 	}
-	if !keepOld && report.Original != "" && system.Remove(report.Original) == nil {
+	if !keepOld && report.Superseded && system.Remove(report.Original) == nil {
 		report.Original, report.Replayed = "", nil
 	}
 	return printReplayed(e, from, report, asJSON)
@@ -94,7 +93,7 @@ func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON boo
 		return nil
 	}
 	advice := "which you may delete"
-	if slices.ContainsFunc(out.Conflicts, replay.Conflict.LeftOut) {
+	if !r.Superseded {
 		advice = "which alone has what was left out"
 	}
 	e.Printf("Replayed %s after those; stardust push sends them. The file as it was is %s, %s.\n",

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os/exec"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/child"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -99,6 +97,11 @@ func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions
 	options.Follow = follow
 	options.Follow.Place = place
 	options.GC = &bucketdb.GCOptions{Grace: graceOf(r.gcKeep), KeepTombstones: r.gcTombstones, Problem: e.Problem, Now: e.Now}
+	options.GC.Planned = func(plan bucketdb.GCReport) {
+		if plan.Repacked > 0 {
+			e.Notice("gc will %s", rewriteText(&plan))
+		}
+	}
 
 	var endProgress func()
 	options.Progress, endProgress = r.showRestore(ctx)
@@ -226,7 +229,7 @@ func (r *replicating) replayed(report *bucketdb.ReplayReport) {
 		warnStillRead(r.env, r.file)
 	}
 	tellConflicts(r.env, r.env.Warn, report.Replayed.Conflicts)
-	if slices.ContainsFunc(report.Replayed.Conflicts, replay.Conflict.LeftOut) {
+	if !report.Superseded {
 		r.env.Warn("only %s has what was left out", ui.Quote(report.Original))
 	}
 }

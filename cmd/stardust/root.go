@@ -74,7 +74,8 @@ Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 	flags.DurationVar(&e.LockTimeout, "lock-timeout", defaultLockTimeout, "wait this long for another process that is writing to the database")
 	flags.BoolVar(&e.AcceptMissingLog, "accept-missing-log", false, "open a database whose log is missing, losing the latest commits")
 	flags.StringVar(&e.Upstream, "upstream", "", "use FILE as a replica of the database at this bucket URL; writes reach the bucket before the command exits")
-	flags.DurationVar(&e.outageTimeout, outageFlag, open.DefaultOutageTimeout, "let a job, such as import, export or push, wait this long for a bucket that does not answer")
+	flags.DurationVar(&e.outageTimeout, outageFlag, open.DefaultOutageTimeout, "wait this long for a bucket that does not answer; without it only jobs wait, such as import, export or push, for 10m")
+	flags.Lookup(outageFlag).DefValue = "0" // which the help leaves out
 	e.Keys.AddFlags(flags)
 	addBandwidthFlags(e, flags)
 	flags.BoolVarP(&e.Quiet, "quiet", "q", false, "hide the progress bar and notices")

@@ -62,6 +62,9 @@ type theirChange struct {
 // A step cannot tell this from its own three states: if both sides made the same change, the target's
 // node equals the source's, and the source's next change would undo the target's.
 func (r *replayer) targetChange(entity int64) (c theirChange, err error) {
+	if r.agreed[entity] {
+		return c, nil
+	}
 	if c.now, err = orNil(r.theirs.Get(entity)); c.now == nil {
 		return c, err
 	}

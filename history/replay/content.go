@@ -2,6 +2,7 @@ package replay
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,55 +10,27 @@ import (
 	"maps"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/stardustdb/stardust"
 )
 
 // upload publishes the content that the target lacks.
 func (s *step) upload(ctx context.Context) error {
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(parallelUploads)
-	needing := make(map[stardust.Digest][]*change)
+	var needing []*change
+	var digests []stardust.Digest
 	for _, c := range s.changes {
-		needed := c.rewritten() || c.after != nil && c.after.Kind == stardust.KindFile && c.now == nil
+		isNew := c.after != nil && c.after.Kind == stardust.KindFile && c.now == nil
+		needed := isNew || c.rewritten()
 		if needed && c.leftOut == "" {
-			needing[c.after.Digest] = append(needing[c.after.Digest], c)
+			needing, digests = append(needing, c), append(digests, c.after.Digest)
 		}
 	}
-	for _, c := range s.changes {
-		if c.after == nil || ctx.Err() != nil {
-			continue
+	expired, err := Payloads(ctx, s.from, s.to, digests)
+	for _, c := range needing {
+		if expired[c.after.Digest] {
+			c.leftOut = ReasonExpired
 		}
-		changes := needing[c.after.Digest]
-		if len(changes) == 0 || changes[0] != c {
-			continue
-		}
-		group.Go(func() error {
-			err := s.copyPayload(c.after.Digest)
-			if !isForgotten(err) {
-				return err
-			}
-			for _, c := range changes {
-				c.leftOut = ReasonExpired
-			}
-			return nil
-		})
 	}
-	return group.Wait()
-}
-
-func (s *step) copyPayload(digest stardust.Digest) error {
-	if _, err := s.target.Manifest(digest); !errors.Is(err, stardust.StatusNotFound) {
-		return err
-	}
-	reader, err := s.after.Open(digest)
-	if err != nil {
-		return err
-	}
-	defer reader.Close()
-	_, err = s.target.Publish(reader)
-	return err
+	return cmp.Or(err, s.requireContent())
 }
 
 // update gives the nodes that the target had their new content and attributes.

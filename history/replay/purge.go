@@ -3,14 +3,13 @@ package replay
 import (
 	"cmp"
 	"context"
-	"errors"
 	"path"
 	"slices"
 
 	"github.com/stardustdb/stardust"
 )
 
-// A purge leaves no trace of what it took, only a note that there was one. So a node counts as purged
+// A purge leaves no trace of its nodes, and may not have recorded its paths. So a node counts as purged
 // if one side has purged since the base, and knows nothing of a node that the other side has had.
 
 // attributePurge is the root's attribute that the commit of a purge writes. No forget takes the last.
@@ -29,13 +28,35 @@ func hasNoted(db *stardust.DB, since int64, attribute string) (bool, error) {
 	return false, nil
 }
 
-// isUnknown reports whether a database has no version of a node.
-func isUnknown(db *stardust.DB, entity int64) (bool, error) {
-	_, err := db.Tree().History(entity)
-	if errors.Is(err, stardust.StatusNotFound) {
-		return true, nil
+// findCuts finds the files of which the target's purges take only some versions.
+func (r *replayer) findCuts(ctx context.Context) error {
+	paths, err := r.to.Replica().PurgedSince(ctx, r.common)
+	if err != nil || !paths.Any {
+		return err
 	}
-	return false, err
+	r.theirPurge, err = r.from.Replica().FindPurge(ctx, paths.Selection())
+	if err != nil {
+		return err
+	}
+	for id := range r.theirPurge.Cut {
+		r.cut[id.Entity] = true
+	}
+	return nil
+}
+
+// skipCut is skipPurged for such a file. It is removed where it moves into a purged directory, and made where it leaves that.
+func (s *step) skipCut(c *change) {
+	isPurged := func(r *stardust.Record) bool { return r != nil && s.theirPurge.Takes(r.Entity, r.Revision) }
+	switch {
+	case !isPurged(c.after):
+		if c.now == nil && isPurged(c.before) {
+			c.before = nil
+		}
+	case c.now != nil && !c.rewritten():
+		c.after = nil
+	default:
+		c.leftOut = ReasonPurged
+	}
 }
 
 // purgedInTarget reports whether the target has purged a node of the source. One that it has removed
@@ -44,7 +65,8 @@ func (r *replayer) purgedInTarget(entity int64) (bool, error) {
 	if !r.targetPurged || entity == 0 || entity > r.common {
 		return false, nil
 	}
-	return isUnknown(r.to, entity)
+	versions, err := historyOf(r.to, entity)
+	return err == nil && len(versions) == 0, err
 }
 
 // isPurged reports whether a node in a tree of the source would bring back what the target has purged:
@@ -127,8 +149,8 @@ func (r *replayer) findPurgedVersions(ctx context.Context) error {
 		if !purged {
 			continue
 		}
-		versions, err := r.from.Tree().History(entity)
-		if err != nil && !errors.Is(err, stardust.StatusNotFound) {
+		versions, err := historyOf(r.from, entity)
+		if err != nil {
 			return err
 		}
 		for _, v := range versions {

@@ -8,6 +8,7 @@ import (
 	"embed"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/stardustdb/stardust"
@@ -65,6 +66,7 @@ const (
 // Commits repeats in to what from has committed after the last revision that both have, with
 // messages, runs, tags and the retention policy. A run keeps its time; other commits get the present
 // one. Forgetting is not repeated, but a purge is, and nothing that to has purged comes back.
+// The payloads without a name that from has published since are carried over too.
 //
 // Only a purge undoes what the target has changed. Nodes are followed through moves on either side. A
 // file whose content the target has changed too, or a node whose name is taken, is kept beside it as
@@ -81,18 +83,33 @@ const (
 // Nothing else may write to either database. It returns the errors of reads and commits; to then
 // has a part of the commits, and cannot be used for another attempt. The report is never nil.
 func Commits(ctx context.Context, from, to *stardust.DB, common int64) (*Report, error) {
-	r := &replayer{
-		from: from, to: to, common: common, applied: common, report: new(Report),
-		nodes: make(map[int64]int64), revisions: make(map[int64]int64),
-		told: make(map[Conflict]bool), restored: make(map[int64]bool),
-		differs: make(map[int64]bool), copies: make(map[int64]bool), names: make(map[int64]map[readset.Name]string), origins: make(map[int64]int64),
+	unnamed, err := from.Replica().Unnamed(ctx, common)
+	if err != nil {
+		return new(Report), err
 	}
-	for _, step := range []func(context.Context) error{r.findBase, r.findTheirTags, r.repeatPurges, r.findTheirSwaps, r.policy, r.all} {
+	maps.DeleteFunc(unnamed, func(_ stardust.Digest, forGood bool) bool { return !forGood })
+	return CommitsWith(ctx, from, to, common, slices.Collect(maps.Keys(unnamed)))
+}
+
+// CommitsWith is [Commits] for a caller that knows which payloads without a name the target has never had.
+func CommitsWith(ctx context.Context, from, to *stardust.DB, common int64, unnamed []stardust.Digest) (*Report, error) {
+	r := newReplayer(from, to, common)
+	for _, step := range []func(context.Context) error{r.findBase, r.findTheirTags, r.findCuts, r.repeatPurges, r.findTheirSwaps, r.policy, r.all} {
 		if err := step(ctx); err != nil {
 			return r.report, err
 		}
 	}
-	return r.report, nil
+	_, err := Payloads(ctx, from, to, unnamed)
+	return r.report, err
+}
+
+func newReplayer(from, to *stardust.DB, common int64) *replayer {
+	return &replayer{
+		from: from, to: to, common: common, applied: common, report: new(Report),
+		nodes: make(map[int64]int64), revisions: make(map[int64]int64),
+		told: make(map[Conflict]bool), restored: make(map[int64]bool), cut: make(map[int64]bool), agreed: make(map[int64]bool),
+		differs: make(map[int64]bool), copies: make(map[int64]bool), names: make(map[int64]map[readset.Name]string), origins: make(map[int64]int64),
+	}
 }
 
 // OnlyRuns reports whether a database has commits after a revision, and all are known to do nothing but
@@ -146,6 +163,13 @@ type replayer struct {
 	purgedVersions map[version][]int64
 	// restored has the source's files that were made from those.
 	restored map[int64]bool
+	// theirPurge is what the target's purges would take of the source, and cut has the files of which it leaves a part.
+	theirPurge *tree.Purge
+	cut        map[int64]bool
+
+	// adjust is nil unless a Stepper is at work. agreed then has the target's nodes whose changes were the source's own.
+	adjust func(*Change) error
+	agreed map[int64]bool
 }
 
 // addConflict reports a conflict once, however many commits meet it.

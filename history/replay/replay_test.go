@@ -406,3 +406,14 @@ func TestTransfersAndSwapsOnBothSidesKeepTheirSum(t *testing.T) {
 		}
 	}
 }
+
+func TestPayloadsWithoutANameAreCarriedOver(t *testing.T) {
+	ours, theirs, common := diverged(t, "put f 0")
+	published := must(ours.Tree().Publish(strings.NewReader("by its digest")))
+	play(t, ours, "put n 1")
+	play(t, theirs, "put m 2")
+	must(replay.Commits(t.Context(), ours, theirs, common))
+	if _, err := theirs.Tree().Manifest(published.Digest); err != nil {
+		t.Error(err)
+	}
+}

@@ -9,41 +9,37 @@ import (
 	"math"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// repurge repeats in the target what the source has purged since the base. It takes the nodes that the
+// repurge repeats in the target what the source has purged since the base. It takes the versions that the
 // source took, and the target's copies of them at those paths. What else the target has put there stays.
 type repurge struct {
 	*replayer
-	paths    map[string]bool          // that the purged nodes have had in the target
-	contents map[stardust.Digest]bool // that they had up to the base
-	spared   map[int64]bool
+	matching  *tree.PurgedPaths
+	selection *tree.Selection
+	plan      *tree.Purge
+	paths     map[string]bool          // that the purged nodes have had in the target
+	contents  map[stardust.Digest]bool // that they had up to the base
+	files     [][]string               // the paths of each purged file that the source's record may lack
 }
 
 func (r *replayer) repeatPurges(ctx context.Context) error {
 	if !r.sourcePurged {
 		return nil
 	}
-	entities, err := entitiesOf(ctx, r.to, math.MaxInt64)
-	if err != nil {
+	p := &repurge{replayer: r, paths: make(map[string]bool), contents: make(map[stardust.Digest]bool)}
+	if err := p.makePlan(ctx); err != nil {
 		return err
 	}
-	p := &repurge{r, make(map[string]bool), make(map[stardust.Digest]bool), make(map[int64]bool)}
-	for _, entity := range slices.Sorted(maps.Keys(entities)) { // the common ones first
-		if err := cmp.Or(ctx.Err(), p.judge(entity)); err != nil {
-			return err
-		}
-	}
-	var patterns []string
 	for _, name := range slices.Sorted(maps.Keys(p.paths)) {
 		if p.paths[path.Dir(name)] {
-			continue // the pattern of its directory matches it
+			continue // its directory stands for it
 		}
 		r.report.Purged = append(r.report.Purged, name)
-		patterns = append(patterns, literal(name))
 		node, err := r.theirs.Resolve(name)
 		if err != nil {
 			continue // the target has nothing there now
@@ -52,36 +48,82 @@ func (r *replayer) repeatPurges(ctx context.Context) error {
 			return err
 		}
 	}
-	if len(patterns) == 0 {
-		return nil
-	}
-	_, err = r.to.PurgeExcept(ctx, patterns, slices.Collect(maps.Keys(p.spared)), nil)
-	if err != nil && !errors.Is(err, stardust.StatusNotFound) { // all may be spared
+	if err := r.to.Replica().Purge(ctx, p.selection); err != nil {
 		return fmt.Errorf("repeat the purge of %q: %w", r.report.Purged, err)
 	}
 	return nil
 }
 
+func (p *repurge) makePlan(ctx context.Context) error {
+	entities, err := entitiesOf(ctx, p.to, math.MaxInt64)
+	if err == nil {
+		p.matching, err = p.from.Replica().PurgedSince(ctx, p.common)
+	}
+	if err != nil {
+		return err
+	}
+	p.selection = p.matching.Selection()
+	p.selection.Unspared, p.selection.Expired = make(map[catalog.VersionID]bool), true
+	for _, entity := range slices.Sorted(maps.Keys(entities)) { // the common ones first
+		if err := cmp.Or(ctx.Err(), p.judge(entity)); err != nil {
+			return err
+		}
+	}
+	// A file that went with its directory must not match by its name, or the purge would follow all of its moves.
+	isFound := func(paths []string) bool { return slices.ContainsFunc(paths, p.matching.Covers) }
+	p.matching.Add(slices.Concat(slices.DeleteFunc(p.files, isFound)...)...)
+	p.plan, err = p.to.Replica().FindPurge(ctx, p.selection)
+	if err != nil {
+		return err
+	}
+	for _, name := range p.plan.Paths {
+		p.paths[name] = true
+	}
+	return nil
+}
+
+// historyOf returns the versions of a node, or none.
+func historyOf(db *stardust.DB, entity int64) ([]stardust.Version, error) {
+	versions, err := db.Tree().History(entity)
+	if errors.Is(err, stardust.StatusNotFound) {
+		return nil, nil
+	}
+	return versions, err
+}
+
 // judge finds out whether a node of the target is spared.
 func (p *repurge) judge(entity int64) error {
-	if entity <= p.common {
-		unknown, err := isUnknown(p.from, entity)
-		if unknown {
-			return p.addPurged(entity)
-		}
-		p.spared[entity] = true
+	theirs, err := historyOf(p.to, entity)
+	if len(theirs) == 0 {
 		return err
 	}
-	versions, err := p.to.Tree().History(entity)
-	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
+	if entity > p.common {
+		if !slices.ContainsFunc(theirs, func(v stardust.Version) bool { return v.Size > 0 && p.contents[v.Digest] }) {
+			p.selection.Spared = append(p.selection.Spared, entity)
+		}
+		return nil
+	}
+	ours, err := historyOf(p.from, entity)
+	if err != nil {
 		return err
 	}
-	for _, v := range versions {
-		if v.Size > 0 && p.contents[v.Digest] {
-			return nil
+	if len(ours) == 0 {
+		return p.addPurged(theirs)
+	}
+	p.selection.Spared = append(p.selection.Spared, entity)
+	// The source may have purged some versions of a file. The target's later ones share the fate of that in the base.
+	kept, inBase := make(map[int64]bool), false
+	for _, v := range ours {
+		if v.Revision <= p.common {
+			kept[v.Revision], inBase = true, v.Until == 0 || v.Until > p.common
 		}
 	}
-	p.spared[entity] = true
+	for _, v := range theirs {
+		followsBase := inBase && v.Revision > p.common
+		if v.Kind == stardust.KindFile && !kept[v.Revision] && !followsBase {
+			p.selection.Unspared[catalog.VersionID{Entity: entity, Revision: v.Revision}] = true
+		}
+	}
 	return nil
 }
 
@@ -89,7 +131,7 @@ func (p *repurge) judge(entity int64) error {
 func (p *repurge) tell(name string, node *stardust.Record) error {
 	if node.Kind == stardust.KindFile {
 		switch {
-		case p.spared[node.Entity]:
+		case !p.plan.Takes(node.Entity, node.Revision):
 			p.addConflict(Conflict{Name: name, Reason: ReasonSpared})
 		case node.Revision > p.common && !p.contents[node.Digest]:
 			p.addConflict(Conflict{Name: name, Reason: ReasonErased})
@@ -108,18 +150,14 @@ func (p *repurge) tell(name string, node *stardust.Record) error {
 }
 
 // addPurged notes the paths and contents of a node that the source does not know, if it has purged that.
-func (p *repurge) addPurged(entity int64) error {
-	versions, err := p.to.Tree().History(entity)
-	if err != nil {
-		return err
-	}
+func (p *repurge) addPurged(versions []stardust.Version) error {
 	// It has only expired in the source unless a revision that the source can read should show it.
-	first := versions[0].Revision
-	kept, err := p.from.KeptFrom(min(first, p.common))
-	end := versions[len(versions)-1].Until
-	if err != nil || end != 0 && kept.Revision() >= end {
+	kept, err := p.from.KeptFrom(min(versions[0].Revision, p.common))
+	end := cmp.Or(versions[len(versions)-1].Until, math.MaxInt64)
+	if err != nil || kept.Revision() >= end {
 		return err
 	}
+	var paths []string
 	for _, v := range versions {
 		then, err := p.to.KeptFrom(v.Revision)
 		if v.Until == 0 {
@@ -128,19 +166,23 @@ func (p *repurge) addPurged(entity int64) error {
 		if err != nil {
 			return err
 		}
-		name, err := pathOf(then.Tree(), entity)
+		name, err := pathOf(then.Tree(), v.Entity)
 		if err != nil {
 			return err
 		}
-		p.paths[name] = true
+		paths = append(paths, name)
 		if v.Revision <= p.common {
 			p.contents[v.Digest] = true
 		}
 	}
+	switch {
+	case versions[0].Kind == stardust.KindDirectory:
+		p.matching.Add(paths...)
+		for _, name := range paths {
+			p.paths[name] = true
+		}
+	case p.matching.Unlisted, end > p.common:
+		p.files = append(p.files, paths)
+	}
 	return nil
-}
-
-// literal returns the pattern that matches just one path.
-func literal(name string) string {
-	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, ` `, `\ `).Replace(name)
 }

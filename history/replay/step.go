@@ -10,9 +10,6 @@ import (
 	"github.com/stardustdb/stardust/internal/readset"
 )
 
-// parallelUploads is how many uploads run at a time; their commits share the wait for the disk.
-const parallelUploads = 4
-
 // change is what a commit of the source did to one node. Nil records stand for absence.
 type change struct {
 	entity        int64
@@ -46,6 +43,8 @@ type step struct {
 	changes  []*change
 	bySource map[int64]*change
 	byTarget map[int64]*change
+	// skipped has the nodes whose changes the caller of a Stepper has left out.
+	skipped map[int64]bool
 }
 
 // phase is one part of a step.
@@ -71,7 +70,7 @@ func (r *replayer) tree(ctx context.Context, t *stardust.Transaction) error {
 
 // newStep returns the step of a commit, with its changes.
 func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*step, error) {
-	before, err := r.from.KeptBefore(t.ID)
+	before, err := r.from.KeptBefore(r.applied + 1)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +82,7 @@ func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*step,
 	s := &step{
 		carried:  carried,
 		replayer: r, before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), target: newStaged(r.to.Tree().WithContext(readset.Carry(ctx, carried))),
-		bySource: make(map[int64]*change), byTarget: make(map[int64]*change),
+		bySource: make(map[int64]*change), byTarget: make(map[int64]*change), skipped: make(map[int64]bool),
 	}
 	since := before.Revision()
 	if since <= r.common {
@@ -148,7 +147,7 @@ func (s *step) gatherAll() error {
 }
 
 func (s *step) add(entity int64) (err error) {
-	if entity == 0 || s.bySource[entity] != nil {
+	if entity == 0 || s.bySource[entity] != nil || s.skipped[entity] {
 		return nil
 	}
 	c := &change{entity: entity}
@@ -161,6 +160,14 @@ func (s *step) add(entity int64) (err error) {
 	if c.before != nil && c.after != nil && *c.before == *c.after {
 		return nil
 	}
+	contested := false
+	if s.adjust != nil {
+		contested, err = s.adjusted(c)
+	}
+	if err != nil || c.before == c.after {
+		s.skipped[entity] = true
+		return err
+	}
 	c.now, err = s.counterpart(entity)
 	if c.now != nil && s.byTarget[c.now.Entity] != nil {
 		c.now = nil // it stands for two equal nodes of the source, and can follow only the first
@@ -168,6 +175,9 @@ func (s *step) add(entity int64) (err error) {
 	if c.now != nil {
 		s.byTarget[c.now.Entity] = c
 		c.theirs, err = s.targetChange(c.now.Entity)
+		if contested && !s.copies[entity] {
+			c.theirs.made = true
+		}
 	}
 	s.changes, s.bySource[entity] = append(s.changes, c), c
 	return err
@@ -177,6 +187,10 @@ func (s *step) add(entity int64) (err error) {
 func (s *step) skipPurged(ctx context.Context) error {
 	for _, c := range s.changes {
 		if c.after == nil || c.now != nil && !c.moved() {
+			continue
+		}
+		if s.cut[c.entity] {
+			s.skipCut(c)
 			continue
 		}
 		purged, err := s.isPurged(s.after, c.after)
@@ -194,13 +208,15 @@ func (s *step) skipPurged(ctx context.Context) error {
 }
 
 // counterpart returns the target's node for one of the source, or nil.
-func (s *step) counterpart(entity int64) (*stardust.Record, error) {
-	if other, ok := s.nodes[entity]; ok {
-		entity = other
-	} else if entity > s.common {
-		return nil, nil
+func (s *step) counterpart(entity int64) (now *stardust.Record, err error) {
+	other, known := s.nodes[entity]
+	if known || entity <= s.common {
+		now, err = s.target.node(cmp.Or(other, entity))
 	}
-	return s.target.node(entity)
+	if err != nil || s.adjust == nil {
+		return now, err
+	}
+	return s.stepCounterpart(entity, now)
 }
 
 // orNil turns the absence of a node into a nil record.
@@ -250,7 +266,7 @@ func (s *step) goes(c *change, known map[int64]bool) (goes bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	goes = !touched && c.now.Digest == c.before.Digest && !s.isInMovedDirectory(c)
+	goes = !touched && !c.theirs.made && c.now.Digest == c.before.Digest && !s.isInMovedDirectory(c)
 	if goes && c.now.Kind != stardust.KindFile {
 		for child, err := range s.target.Children(c.now.Entity) {
 			if err == nil && !s.target.hasLeft(child.Entity) {

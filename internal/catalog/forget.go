@@ -73,10 +73,20 @@ type Exceptions struct {
 // tree without a fact about it.
 const AttributePurge = "stardust/purge"
 
+// AttributePurged is the note in which each purge records its paths. A forget keeps its last
+// keptPurges values, although no kept revision may show them.
+const (
+	AttributePurged = "stardust/purged"
+	keptPurges      = 1024
+)
+
 // Also is what goes although kept revisions show it.
 type Also struct {
-	// Entities go from all revisions, the latest included. No other node may ever have been in one.
+	// Entities go from all revisions, the latest included. No version that stays may lie in one.
+	// They make the forget a purge, even if no node has them.
 	Entities map[int64]bool
+	// Cut are versions of files that a purge takes besides. Their revisions then lack those files.
+	Cut map[VersionID]bool
 	// Versions are earlier ones of files. The version before each, if any, has the same place.
 	Versions map[VersionID]bool
 	// Notes get other values.
@@ -89,9 +99,13 @@ type VersionID struct{ Entity, Revision int64 }
 // rewrites reports whether kept revisions change.
 func (a *Also) rewrites() bool { return len(a.Entities)+len(a.Versions)+len(a.Notes) > 0 }
 
+// Purges reports whether a purge takes a version.
+func (a *Also) Purges(id VersionID) bool { return a.Entities[id.Entity] || a.Cut[id] }
+
 // stays reports whether an entity's version for the range [from, until) is kept.
 func (f *Forgetting) stays(entity, from, until int64) bool {
-	return !f.also.Entities[entity] && !f.also.Versions[VersionID{entity, from}] && f.keeps(from, until)
+	id := VersionID{entity, from}
+	return !f.also.Purges(id) && !f.also.Versions[id] && f.keeps(from, until)
 }
 
 // removes reports whether a version is among those that go.
@@ -129,6 +143,29 @@ func (v *View) Forgetting(keep []int64, except Exceptions, also Also) (*Forgetti
 		return nil, err
 	}
 	return f, v.findNotes(f)
+}
+
+// ExpiringFiles calls fn with the last version of each removed file, if that goes when only some revisions are kept.
+// They are as for [View.Forgetting], and it too costs only what goes.
+func (v *View) ExpiringFiles(keep []int64, fn func(*Version) error) error {
+	f := &Forgetting{keep: keep, noted: make(map[string]span)}
+	if err := v.findGaps(f); err != nil {
+		return err
+	}
+	entities, err := v.changedAfterDropped(f)
+	if err != nil {
+		return err
+	}
+	for entity := range entities {
+		last, err := v.versionBefore(entity, Live)
+		if err == nil && last.File && last.Removed && !f.keeps(last.Revision, last.Until) {
+			err = fn(&last)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // findGaps joins the existing gaps with the transactions that are not kept.
@@ -176,6 +213,9 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 	for id := range f.also.Versions {
 		entities[id.Entity] = true
 	}
+	for id := range f.also.Cut {
+		entities[id.Entity] = true
+	}
 	through := Live // all later versions stay
 	if len(f.keep) > 0 && len(f.also.Entities)+len(f.also.Versions) == 0 {
 		through = f.keep[len(f.keep)-1]
@@ -193,7 +233,7 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 			if one.File {
 				payloads[one.Payload] = true
 			}
-			if one.File && f.also.Entities[entity] {
+			if one.File && f.also.Purges(VersionID{entity, one.Revision}) {
 				f.ofPurged[one.Payload] = true
 			}
 		}

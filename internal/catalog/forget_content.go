@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/digest"
 )
 
 // findContent lists those of some payloads that nothing references any more, and those of their
@@ -54,10 +56,32 @@ func (v *View) findUnnamed(payloads map[int64]bool) error {
 		})
 }
 
+// Unnamed returns the payloads that nothing references, after all that a file got up to a revision. Each is
+// true unless it is temporary.
+func (v *View) Unnamed(revision int64) (map[digest.Digest]bool, error) {
+	rows := make(map[int64]bool)
+	last, err := v.conn.number(`SELECT max(payload) FROM
+		(SELECT payload, revision FROM node UNION ALL SELECT payload, revision FROM version) WHERE revision <= ?`, revision)
+	if err := cmp.Or(err, v.findUnnamed(rows)); err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(rows, func(row int64, _ bool) bool { return row <= last })
+	unnamed := make(map[digest.Digest]bool)
+	for row := range rows {
+		p, _, errFind := v.FindPayload(row)
+		temporary, err := v.IsTemporary(p.Digest)
+		if err := cmp.Or(errFind, err); err != nil {
+			return nil, err
+		}
+		unnamed[p.Digest] = !temporary
+	}
+	return unnamed, nil
+}
+
 // namedStill reports whether a node or a kept version references a payload.
 func (v *View) namedStill(f *Forgetting, payload int64) (named bool, err error) {
-	err = v.conn.query(`SELECT entity FROM node WHERE payload = ?`, func(s *sqlite3.Stmt) (bool, error) {
-		named = !f.also.Entities[s.ColumnInt64(0)]
+	err = v.conn.query(`SELECT entity, revision FROM node WHERE payload = ?`, func(s *sqlite3.Stmt) (bool, error) {
+		named = !f.also.Purges(VersionID{s.ColumnInt64(0), s.ColumnInt64(1)})
 		return !named, nil
 	}, payload)
 	if err != nil || named {

@@ -4,8 +4,6 @@ import (
 	"crypto/sha256"
 	"maps"
 	"slices"
-
-	"github.com/ncruces/go-sqlite3"
 )
 
 // edit notes that what some transactions say about an entity may change.
@@ -161,17 +159,14 @@ func (r *rewriting) attributeFacts(entity int64) (map[int64][]Fact, error) {
 // ended then.
 func (t *Tx) nodeFacts(entity, transaction int64) (facts []Fact, name string, err error) {
 	var before, now Version // the last one that began earlier, and the one that begins
-	err = t.conn.query(`SELECT `+versionColumns+versionJoin+`WHERE n.entity = ? AND n.revision <= ? ORDER BY n.revision DESC LIMIT 2`,
-		func(s *sqlite3.Stmt) (bool, error) {
-			var v Version
-			err := scanVersion(s, &v)
-			if v.Revision == transaction {
-				now = v
-				return true, err
-			}
-			before = v
-			return false, err
-		}, entity, transaction)
+	err = t.versionsBefore(entity, transaction+1, func(v *Version) bool {
+		if v.Revision == transaction {
+			now = *v
+			return true
+		}
+		before = *v
+		return false
+	})
 	if err != nil {
 		return nil, "", err
 	}
@@ -185,6 +180,8 @@ func (t *Tx) nodeFacts(entity, transaction int64) (facts []Fact, name string, er
 		}
 	}
 	switch {
+	case now.Entity != 0 && before.Removed:
+		return AppendNodeChange(nil, new(Node), &now.Node), now.Name, nil
 	case now.Entity != 0:
 		return AppendNodeChange(nil, &before.Node, &now.Node), now.Name, nil
 	case before.Entity != 0 && before.Removed && before.Until == transaction:

@@ -38,12 +38,18 @@ func (v *View) findEndsOfNote(f *Forgetting, name string, within span) error {
 		return err
 	}
 	next := int64(0) // the revision of the next kept value
+	purges := 0
 	return v.conn.query(attributesOfEntity+`AND name = ? AND revision <= ? ORDER BY revision DESC`, func(s *sqlite3.Stmt) (bool, error) {
 		a, err := scanAttribute(s, Root)
 		if err != nil {
 			return false, err
 		}
 		id := NoteID{a.Name, a.Revision}
+		if name == AttributePurged && purges < keptPurges {
+			purges++
+			next = a.Revision
+			return true, nil
+		}
 		if !f.keeps(a.Revision, a.Until) {
 			f.notes = append(f.notes, noteEnd{id, a.Until, true})
 			return true, nil

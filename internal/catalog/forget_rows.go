@@ -88,7 +88,7 @@ type span struct{ from, until int64 }
 func newRewriting(t *Tx, f *Forgetting) *rewriting {
 	r := &rewriting{Tx: t, f: f, spans: make(map[int64]span), edited: make(map[int64]map[int64]bool), facts: make(map[int64]map[int64][]Fact)}
 	for _, v := range f.versions {
-		r.spans[v.Entity] = span{cmp.Or(r.spans[v.Entity].from, v.Revision), v.until}
+		r.spans[v.Entity] = span{cmp.Or(r.spans[v.Entity].from, v.Revision), cmp.Or(v.until, forever)}
 		r.edit(v.Entity, v.Revision, v.until)
 	}
 	return r
@@ -96,11 +96,19 @@ func newRewriting(t *Tx, f *Forgetting) *rewriting {
 
 // forgetNodes removes the versions that go, with their attributes.
 func (r *rewriting) forgetNodes() (err error) {
-	for _, entity := range slices.Sorted(maps.Keys(r.spans)) {
+	uncut := make(map[int64]span)
+	for _, v := range r.f.versions {
+		if !r.f.also.Cut[v.VersionID] {
+			uncut[v.Entity] = span{cmp.Or(uncut[v.Entity].from, v.Revision), v.until}
+		} else if err := r.cutVersion(v); err != nil {
+			return err
+		}
+	}
+	for _, entity := range slices.Sorted(maps.Keys(uncut)) {
 		if r.f.also.Entities[entity] {
 			err = r.purge(entity)
 		} else {
-			err = r.forgetVersions(entity)
+			err = r.forgetVersions(entity, uncut[entity])
 		}
 		if err != nil {
 			return err
@@ -179,31 +187,52 @@ func (t *Tx) dropRows(f *Forgetting) error {
 	return nil
 }
 
-// forgetVersions removes a node's forgotten versions and extends each kept version to
-// the next. It reads the versions of the node's span, and the one before them.
-func (r *rewriting) forgetVersions(entity int64) error {
-	within := r.spans[entity]
-	var all []Version // the last one first
-	err := r.conn.query(`SELECT `+versionColumns+versionJoin+`WHERE n.entity = ? AND n.revision < ? ORDER BY n.revision DESC`,
+// versionsBefore calls fn with a node's past versions that began before a revision, the last one first, until fn returns false.
+func (v *View) versionsBefore(entity, revision int64, fn func(*Version) bool) error {
+	return v.conn.query(`SELECT `+versionColumns+versionJoin+`WHERE n.entity = ? AND n.revision < ? ORDER BY n.revision DESC`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			var old Version
 			err := scanVersion(s, &old)
-			all = append(all, old)
-			return old.Revision >= within.from, err
-		}, entity, within.until)
+			return err == nil && fn(&old), err
+		}, entity, revision)
+}
+
+// versionBefore returns the first of those, or the zero value.
+func (v *View) versionBefore(entity, revision int64) (last Version, err error) {
+	err = v.versionsBefore(entity, revision, func(one *Version) bool {
+		last = *one
+		return false
+	})
+	return last, err
+}
+
+// forgetVersions removes a node's forgotten versions and extends each kept version to
+// the next, or to the node's removal. It reads the versions of a span, and the one before them.
+func (r *rewriting) forgetVersions(entity int64, within span) error {
+	var all []Version // the last one first
+	err := r.versionsBefore(entity, within.until, func(old *Version) bool {
+		all = append(all, *old)
+		return old.Revision >= within.from
+	})
 	if err != nil {
 		return err
 	}
 	if len(all) == 0 || all[0].Until != within.until {
 		return corrupt("node %d lacks the version that ends at %d", entity, within.until)
 	}
-	end, removed := within.until, all[0].Removed // where the next kept version begins
-	starts := []int64{end}                       // of the kept versions, descending
+	end := within.until    // where the next kept version begins, or the node is removed
+	starts := []int64{end} // all of those, descending
+	removals := make(map[int64]bool)
 	for _, old := range all {
+		if old.Removed {
+			end = old.Until
+			starts = append(starts, end)
+			removals[end] = true
+		}
 		switch {
 		case !r.f.removes(VersionID{entity, old.Revision}):
-			err = r.moveEnd(&old, end, removed)
-			end, removed = old.Revision, false
+			err = r.moveEnd(&old, end, removals[end])
+			end = old.Revision
 			starts = append(starts, end)
 		case r.f.stays(entity, old.Revision, old.Until):
 			err = corrupt("version %d of node %d has changed since the forget was planned", old.Revision, entity)
@@ -215,7 +244,7 @@ func (r *rewriting) forgetVersions(entity int64) error {
 		}
 	}
 	slices.Reverse(starts)
-	return r.forgetAttributes(entity, starts, all[0].Removed)
+	return r.forgetAttributes(entity, within, starts, removals)
 }
 
 // moveEnd changes the revision at which a version ends.
@@ -260,10 +289,9 @@ func (v *View) attributesIn(entity int64, within span) (all []AttributeRow, _ er
 }
 
 // forgetAttributes does to a node's attributes what was done to its versions: they
-// begin and end with a kept version. Starts are where these begin. The last of them is
-// the end of the span, where the node may have been removed instead.
-func (r *rewriting) forgetAttributes(entity int64, starts []int64, removed bool) error {
-	within := r.spans[entity]
+// begin and end with a kept version. Starts are where these begin, or where the node is removed.
+// The last of them is the end of the span.
+func (r *rewriting) forgetAttributes(entity int64, within span, starts []int64, removals map[int64]bool) error {
 	all, err := r.attributesIn(entity, within)
 	if err != nil {
 		return err
@@ -278,7 +306,7 @@ func (r *rewriting) forgetAttributes(entity int64, starts []int64, removed bool)
 	for _, a := range slices.Backward(all) { // the last first, so that no two have one revision
 		moved := a
 		moved.Revision, moved.Until = stays(a.Revision), stays(a.Until)
-		if removed && moved.Revision == within.until || moved.Revision >= a.Until { // no kept version has it
+		if removals[moved.Revision] || moved.Revision >= a.Until { // no kept version has it
 			err = r.dropAttribute(entity, &a)
 		} else {
 			err = r.moveAttribute(entity, &a, &moved)

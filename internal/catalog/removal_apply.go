@@ -61,6 +61,14 @@ func (t *Tx) Remove(ctx context.Context, r *Removal, to Position, add func() err
 			return err
 		}
 	}
+	pending, err := t.PendingWipe()
+	isNew := from.Transaction == 0 && len(chunks) == 0 // so it has never had what was purged
+	if err == nil && isNew && pending.Revision != 0 {
+		err = t.EndWipe(pending)
+	}
+	if err != nil {
+		return err
+	}
 	return t.checkReferences(ctx, len(chunks) > 0)
 }
 

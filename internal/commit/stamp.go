@@ -17,15 +17,15 @@ type Stamp struct {
 
 type stampKey struct{}
 
-// WithStamp returns a context whose writes get a stamp. Each of them then makes a revision.
+// WithStamp returns a context whose writes get a stamp, unless that is nil. Each of them then makes a revision.
 func WithStamp(ctx context.Context, s *Stamp) context.Context {
 	return context.WithValue(ctx, stampKey{}, s)
 }
 
 // stamp adds the stamp of a context, if it has one.
 func (p *Plan) stamp(ctx context.Context) {
-	s, ok := ctx.Value(stampKey{}).(*Stamp)
-	if !ok {
+	s, _ := ctx.Value(stampKey{}).(*Stamp)
+	if s == nil {
 		return
 	}
 	p.time = s.Time

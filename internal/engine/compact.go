@@ -58,7 +58,11 @@ func (e *Engine) compact(ctx context.Context, o compactOptions, progress func(Co
 	}
 	defer release()
 	c := compaction{engine: e, erase: !o.quick, unattended: o.unattended, progress: progress, punched: make(map[container.Extent]bool)}
-	err = e.withRoom(func() error { return c.run(ctx) })
+	run := c.run
+	if c.erase {
+		run = c.wipe
+	}
+	err = e.withRoom(func() error { return run(ctx) })
 	return c.report, err
 }
 
@@ -252,7 +256,11 @@ func (c *compaction) giveBack(ctx context.Context) error {
 	if err := c.step(ctx, c.engine.Heap.CutEnd); err != nil {
 		return err
 	}
-	holes := slices.DeleteFunc(c.engine.Heap.Holes(), func(h container.Extent) bool { return c.punched[h] })
+	list := c.engine.Heap.NewHoles
+	if c.erase { // the edges of a hole may still have bytes
+		list = c.engine.Heap.Holes
+	}
+	holes := slices.DeleteFunc(list(), func(h container.Extent) bool { return c.punched[h] })
 	all := c.examined + total(holes)
 	for len(holes) > 0 && (c.report.Holes || c.erase) {
 		n := min(compactStep, len(holes))

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -10,7 +11,7 @@ import (
 
 // findDeleted returns, for each series that alone keeps its newest run, the path of a file of that run
 // which was deleted since. Other series get an empty one. It only informs the owner, and decides nothing.
-func (c *Choice) findDeleted(v *catalog.View, purged map[int64]bool) ([]string, error) {
+func (c *Choice) findDeleted(v *catalog.View, also *catalog.Also) ([]string, error) {
 	series := c.Series
 	deleted := make([]string, len(series))
 	var waiting []int
@@ -26,7 +27,7 @@ func (c *Choice) findDeleted(v *catalog.View, purged map[int64]bool) ([]string, 
 	}
 	paths, others := tree.NewPastPaths(v), c.keptForOthers()
 	err := v.RemovedFiles(oldest, func(file *catalog.Version) (more bool, err error) {
-		if purged[file.Entity] {
+		if also.Purges(catalog.VersionID{Entity: file.Entity, Revision: file.Revision}) {
 			return true, nil
 		}
 		next, _ := slices.BinarySearch(others, file.Revision)
@@ -45,25 +46,24 @@ func (c *Choice) findDeleted(v *catalog.View, purged map[int64]bool) ([]string, 
 
 // findLostPuts returns the sorted paths of the files that were put only once, and of which the last version goes
 // because they were deleted. It only informs the owner.
-func (c *Choice) findLostPuts(v *catalog.View, purged map[int64]bool) (lost []string, _ error) {
+func (c *Choice) findLostPuts(v *catalog.View, also *catalog.Also) (lost []string, _ error) {
 	if len(c.LonePuts) == 0 || c.keepsAll() {
 		return nil, nil
 	}
-	paths, kept := tree.NewPastPaths(v), c.kept()
-	err := v.RemovedFiles(0, func(file *catalog.Version) (bool, error) {
-		next, _ := slices.BinarySearch(kept, file.Revision)
-		if !file.Removed || purged[file.Entity] || next == len(kept) || kept[next] < file.Until {
-			return true, nil
+	paths := tree.NewPastPaths(v)
+	err := v.ExpiringFiles(c.kept(), func(file *catalog.Version) error {
+		if also.Purges(catalog.VersionID{Entity: file.Entity, Revision: file.Revision}) {
+			return nil
 		}
 		last, err := v.KeptBefore(file.Until)
 		if err != nil {
-			return false, err
+			return err
 		}
 		path, err := paths.Join(file.Parent, file.Name, last)
 		if err == nil && c.LonePuts.Has(path) {
 			lost = append(lost, path)
 		}
-		return true, err
+		return err
 	})
 	slices.Sort(lost)
 	return slices.Compact(lost), err
@@ -100,4 +100,13 @@ func deletedPath(v *catalog.View, paths *tree.PastPaths, file *catalog.Version, 
 		return "", nil
 	}
 	return path, err
+}
+
+// FindDeleted returns the Deleted of a [ForgetReport] for a choice that was carried out. It may read all past versions.
+func (e *Engine) FindDeleted(ctx context.Context, c *Choice) (deleted []string, err error) {
+	err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+		deleted, err = c.findDeleted(v, new(catalog.Also))
+		return err
+	})
+	return deleted, err
 }

@@ -70,11 +70,11 @@ func TestAGuestErasesThroughAnyHolder(t *testing.T) {
 			}))
 			defer guest.guest.link.close()
 
-			erased, err := guest.Erase(commit.WithAuthor(t.Context(), "ada"), "/secret", false)
+			erased, err := guest.Erase(commit.WithAuthor(t.Context(), "ada"), Erasure{Path: "/secret"}, false)
 			if err != nil || !slices.Equal(erased.Paths, []string{"/secret"}) {
 				t.Errorf("the erase: %+v, %v", erased, err)
 			}
-			_, err = guest.Erase(t.Context(), "/secret", false)
+			_, err = guest.Erase(t.Context(), Erasure{Path: "/secret"}, false)
 			if tree.ReasonOf(err) != tree.Missing {
 				t.Errorf("the second erase: %v", err)
 			}
@@ -85,6 +85,16 @@ func TestAGuestErasesThroughAnyHolder(t *testing.T) {
 				}
 				return err
 			}))
+
+			_, err = host.Queue.Commit(t.Context(), commit.Write{Plan: func(p *commit.Plan) error {
+				p.Note(tree.AttributePolicy, []byte(`{"last":1,"needsRelease0.8":true}`))
+				return nil
+			}})
+			kit.Must(t, err)
+			_, err = guest.Forget(t.Context(), ForgetOptions{Stored: true})
+			if (err != nil) != (kind == "one that knows no erase") {
+				t.Errorf("a forget in an interrupted history: %v", err)
+			}
 		})
 	}
 }

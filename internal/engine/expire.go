@@ -32,6 +32,8 @@ type Expiry struct {
 	// Forgotten has the revisions that went, and Freed what went with them.
 	Forgotten []retain.Commit
 	Freed     Freed
+	// LostPuts is that of a [ForgetReport].
+	LostPuts []string
 	// InUse says that something stays only while it is in use.
 	InUse bool
 	// Blocked says that a reader in another process keeps forgotten content from being reused.
@@ -81,7 +83,7 @@ func (x *Expiry) forget(ctx context.Context, e *Engine, o ForgetOptions) error {
 	if report.Choice == nil {
 		return err
 	}
-	x.Choice, x.Freed = report.Choice, report.Freed
+	x.Choice, x.Freed, x.LostPuts = report.Choice, report.Freed, report.LostPuts
 	x.InUse = x.Held > 0 || x.Freed.Spared > 0
 	if errors.Is(err, catalog.ErrOutdated) { // the next pass goes on
 		x.InUse, err = true, nil

@@ -58,7 +58,7 @@ type ForgetReport struct {
 	// Purge is nil unless paths were purged. Remnants is what then stays of their content.
 	Purge    *tree.Purge
 	Remnants []Remnant
-	// Deleted has what findDeleted returns for the Series, and LostPuts what findLostPuts does. Expire leaves them nil.
+	// Deleted has what findDeleted returns for the Series, and LostPuts what findLostPuts does. Expire leaves Deleted nil.
 	Deleted, LostPuts []string
 	// LeftChunks and LeftBytes count the chunks still stored. Expire leaves them zero.
 	LeftChunks, LeftBytes int64
@@ -121,6 +121,7 @@ type forgetting struct {
 	also    catalog.Also
 	unnamed bool
 	origin  bool // the file forgets its origin
+	cuts    bool // it cuts versions out of a history, or may meet one with an interruption
 	// spared has the rows of payloads that the clients of a guest's holder need.
 	spared map[int64]digest.Digest
 	// temporary has the payloads whose mark changes.
@@ -149,7 +150,11 @@ func (f *forgetting) run(ctx context.Context) error {
 	if f.options.mayTakeSteps() {
 		return f.runInSteps(ctx)
 	}
-	return f.runAtOnce(ctx)
+	err := f.runAtOnce(ctx)
+	if err == nil && f.report.Purge != nil && f.report.Purge.Rules != nil {
+		e.options.Logger.Warn("a file had moved into the purged directory and out again; from now on, forgets, purges and policies of this database need release 0.8 or later")
+	}
+	return err
 }
 
 // runAtOnce plans within the one commit, while all other writes wait. A purge has a plan by then, from which it
@@ -202,11 +207,16 @@ func (f *forgetting) planPurge(ctx context.Context) error {
 // plan determines what to remove, and plans the revision of a purge.
 func (f *forgetting) plan(p *commit.Plan) error {
 	err := f.look(&p.Tx().View)
-	if purge := f.report.Purge; err == nil && purge != nil {
-		p.Note(catalog.AttributePurge, strconv.AppendInt(nil, int64(len(purge.Entities)), 10))
-		p.Note(tree.AttributePurged, purge.Record)
+	purge := f.report.Purge
+	if err != nil || purge == nil {
+		return err
 	}
-	return err
+	p.Note(catalog.AttributePurge, strconv.AppendInt(nil, purge.Nodes, 10))
+	p.Note(catalog.AttributePurged, purge.Record)
+	if purge.Rules != nil {
+		p.Note(tree.AttributePolicy, purge.Rules)
+	}
+	return nil
 }
 
 // remove removes the rows of what is gone.
@@ -253,7 +263,7 @@ func (f *forgetting) look(v *catalog.View) error {
 	if f.options.unattended {
 		return nil
 	}
-	r.Remnants, err = findRemnants(v, f.gone)
+	r.Remnants, err = findRemnants(v, f.gone, r.Purge)
 	if err != nil {
 		return err
 	}
@@ -279,8 +289,10 @@ func (f *forgetting) decide(v *catalog.View) (err error) {
 		if err != nil {
 			return err
 		}
-		f.also.Entities, f.also.Notes = r.Purge.Entities, r.Purge.Notes
+		f.also = r.Purge.Also()
 	}
+	stored, _ := tree.StoredRules(v) // a forget without rules does not need them
+	f.cuts = stored.Interrupted || len(f.also.Cut) > 0
 	if err := r.remark(v, f.also.Notes); err != nil {
 		return err
 	}
@@ -289,12 +301,9 @@ func (f *forgetting) decide(v *catalog.View) (err error) {
 			return err
 		}
 	}
-	if f.options.unattended {
-		return nil
-	}
-	r.Deleted, err = r.findDeleted(v, f.also.Entities)
-	if err == nil {
-		r.LostPuts, err = r.findLostPuts(v, f.also.Entities)
+	r.LostPuts, err = r.findLostPuts(v, &f.also)
+	if err == nil && !f.options.unattended {
+		r.Deleted, err = r.findDeleted(v, &f.also)
 	}
 	return err
 }

@@ -61,6 +61,8 @@ type decision struct {
 	// Rules and Skim say what was read for it.
 	Rules retain.Rules
 	Skim  catalog.Skim
+
+	cuts bool // as in forgetting; it is not sent
 }
 
 // carriedOut says how far a decision was carried out.
@@ -116,7 +118,7 @@ func (f *forgetting) newDecision(ctx context.Context) (d *decision, err error) {
 		if err != nil {
 			return err
 		}
-		d = &decision{Keep: f.keep, Also: f.also, Unnamed: f.unnamed, Patient: f.options.Patient, Rules: f.report.Rules, Skim: f.report.skim}
+		d = &decision{Keep: f.keep, Also: f.also, Unnamed: f.unnamed, Patient: f.options.Patient, Rules: f.report.Rules, Skim: f.report.skim, cuts: f.cuts}
 		for i, commit := range f.report.Commits {
 			if commit.Same && f.report.Reasons[i] == nil {
 				d.Joined = append(d.Joined, commit.ID)

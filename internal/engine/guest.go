@@ -191,6 +191,9 @@ func (g *guest) takeTurn(ctx context.Context, to *peer, request *message, write 
 	g.turn, g.write = m.Turn, write
 	proposal, err := plan()
 	g.planning.Unlock()
+	if err == nil && write.Forget != nil {
+		err = checkHolder(to, write.Forget.cuts)
+	}
 	if err == nil && !g.copies.areAt(to, write.Drafts) {
 		err = errUnsent
 	}
@@ -253,6 +256,9 @@ func (g *guest) carryOut(ctx context.Context, d *decision) (result carriedOut, e
 		if !to.hello.TakesDecisions {
 			return errOldHolder
 		}
+		if err := checkHolder(to, d.cuts); err != nil {
+			return err
+		}
 		if !to.hello.Erases {
 			if err := g.engine.needSound(ctx); err != nil {
 				return err
@@ -300,7 +306,7 @@ func (f *forgetting) runAsGuest(ctx context.Context, announce func()) error {
 		}
 		err := f.plan(p)
 		e.compacted.Store(false)
-		g.write.Forget = &guestForget{Keep: f.keep, Also: f.also, Unnamed: f.unnamed, Detach: f.origin}
+		g.write.Forget = &guestForget{Keep: f.keep, Also: f.also, Unnamed: f.unnamed, Detach: f.origin, cuts: f.cuts}
 		return err
 	}})
 	return err

@@ -172,7 +172,7 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 			v.retries.stop()
 		}
 		e.inUse.await(m.Awaited, e.options.Now())
-		answer.TakesContent, answer.Erases = true, true
+		answer.TakesContent, answer.Erases, answer.Cuts = true, true, true
 		answer.Shared, answer.TakesEdits, answer.TakesDecisions, answer.LendsTurns = e.options.Shared, true, true, true
 	default:
 		err = fmt.Errorf("operation %d is unknown", m.Op)

@@ -79,6 +79,8 @@ type message struct {
 	TakesContent bool
 	// Erases says of a holder that it knows opErase, and checks the tables for a Decision.
 	Erases bool
+	// Cuts says of a holder that it knows catalog.Also.Cut, and Expired in an opErase.
+	Cuts bool
 	// Awaited has the payloads that the guest has published, and may yet name; see inUse.fresh.
 	Awaited map[digest.Digest]int64
 	Reason  string
@@ -91,6 +93,7 @@ type message struct {
 	Forgot   carriedOut
 
 	Path, Author string
+	Expired      bool
 	Erased       Erased
 
 	Turn      *turn
@@ -149,6 +152,8 @@ type guestForget struct {
 	Also    catalog.Also
 	Unnamed bool
 	Detach  bool
+
+	cuts bool // as in forgetting; it is not sent
 }
 
 // failure is a status.Error, with its cause as text. For a guest that sends edits, it may also be a refusal.

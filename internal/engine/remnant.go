@@ -17,10 +17,15 @@ type Remnant struct {
 	Path          string
 	Revision      int64
 	Chunks, Bytes int64
+	Moved         bool
 }
 
-// findRemnants says who keeps chunks of the files that a purge takes.
-func findRemnants(v *catalog.View, gone *catalog.Forgetting) (list []Remnant, err error) {
+// findRemnants says who keeps chunks of the files that a purge takes, and where versions of those files stay.
+func findRemnants(v *catalog.View, gone *catalog.Forgetting, purge *tree.Purge) (list []Remnant, err error) {
+	if purge == nil {
+		return nil, nil
+	}
+	outside := maps.Clone(purge.Outside)
 	for _, row := range slices.Sorted(maps.Keys(gone.Keepers)) {
 		p, _, err := v.FindPayload(row)
 		if err != nil {
@@ -38,7 +43,19 @@ func findRemnants(v *catalog.View, gone *catalog.Forgetting) (list []Remnant, er
 		if r.Path, r.Revision, err = findName(v, gone, row); err != nil {
 			return nil, err
 		}
+		_, r.Moved = outside[r.Path]
+		delete(outside, r.Path)
 		list = append(list, r)
+	}
+	for _, path := range slices.Sorted(maps.Keys(outside)) {
+		kept := outside[path]
+		r := Remnant{Digest: kept.Digest, Path: path, Moved: true}
+		if kept.Until != catalog.Live {
+			r.Revision = gone.KeptFrom(kept.Since)
+		}
+		if r.Revision < kept.Until { // or else the same forget takes it
+			list = append(list, r)
+		}
 	}
 	return list, nil
 }

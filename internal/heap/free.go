@@ -12,6 +12,8 @@ import (
 type free struct {
 	size  map[int64]int64 // by where a range begins
 	begin map[int64]int64 // by where a range ends
+	// punched has the ranges, by where they begin, whose pages the file system has got back.
+	punched map[int64]bool
 	// classes lists where ranges begin by the binary logarithm of their size. Stale
 	// entries are skipped when encountered.
 	classes [63][]int64
@@ -20,7 +22,7 @@ type free struct {
 }
 
 func newFree() *free {
-	return &free{size: make(map[int64]int64), begin: make(map[int64]int64)}
+	return &free{size: make(map[int64]int64), begin: make(map[int64]int64), punched: make(map[int64]bool)}
 }
 
 func class(n int64) int { return bits.Len64(uint64(n)) - 1 }
@@ -77,6 +79,7 @@ func (f *free) last(end int64) (int64, bool) {
 func (f *free) remove(off int64) int64 {
 	n := f.size[off]
 	delete(f.size, off)
+	delete(f.punched, off)
 	delete(f.begin, off+n)
 	f.total -= n
 	return n
@@ -99,6 +102,9 @@ func (f *free) take(n int64) (int64, bool) {
 			}
 			list[i] = list[len(list)-1]
 			f.classes[c] = list[:len(list)-1]
+			if f.punched[off] && size > n {
+				f.punched[off+n] = true
+			}
 			f.remove(off)
 			f.add(off+n, size-n)
 			return off, true

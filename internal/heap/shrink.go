@@ -112,6 +112,13 @@ func (h *Heap) Holes() []container.Extent {
 	return h.holes()
 }
 
+// NewHoles is Holes without those that Punch has given back as they are now.
+func (h *Heap) NewHoles() []container.Extent {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.DeleteFunc(h.holes(), func(hole container.Extent) bool { return h.free.punched[hole.Offset] })
+}
+
 // WithHoles calls fn with the free ranges, while none of them can be taken.
 func (h *Heap) WithHoles(fn func([]container.Extent) error) error {
 	if err := h.Learn(); err != nil {
@@ -142,7 +149,9 @@ func (h *Heap) Punch(hole container.Extent, erase bool) (bool, error) {
 		punch = h.file.Erase
 	}
 	if h.free.size[hole.Offset] == hole.Size {
-		return punch(hole.Offset, hole.Size)
+		can, err := punch(hole.Offset, hole.Size)
+		h.free.punched[hole.Offset] = can && err == nil
+		return can, err
 	}
 	// A record has taken a part of it since it was listed, or a neighbour has joined it.
 	all := true

@@ -32,3 +32,23 @@ func TestAHoleIsErasedAroundARecordThatHasTakenAPartOfIt(t *testing.T) {
 		t.Errorf("the hole %+v, with a record at %d, has kept its bytes", hole, loc.Offset)
 	}
 }
+
+func TestAHoleIsPunchedOnceUntilItIsUsedAgain(t *testing.T) {
+	h := heap.New(file(t, nil))
+	defer h.Close()
+	for _, size := range []int{50_000, 10_000} {
+		data := noise.Bytes(1, size)
+		loc, err := h.Append(sha256.Sum256(data), data)
+		if err != nil || len(h.NewHoles()) > 0 {
+			t.Fatalf("after an append: %v, %v", h.NewHoles(), err)
+		}
+		h.Free(loc)
+		can, err := h.Punch(h.NewHoles()[0], false)
+		if err == nil && !can {
+			t.Skip("the file system has no holes")
+		}
+		if err != nil || len(h.NewHoles()) > 0 {
+			t.Fatalf("after a punch: %v, %v", h.NewHoles(), err)
+		}
+	}
+}

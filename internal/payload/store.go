@@ -40,6 +40,8 @@ type Store struct {
 	pieces              sync.Pool    // of *[spoolPiece]byte
 	copies              sync.Pool    // of *[largeCopy]byte
 	largeCopies         atomic.Int32 // how many of those are in use
+
+	flushers sync.Map // a set of Flusher
 }
 
 // New returns the store in a catalog and a heap, which stay the caller's to

@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/heap"
 	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // Parts are what a DB works on. The database owns them.
@@ -23,6 +24,8 @@ type Parts struct {
 	Begin func(ctx context.Context) (inner context.Context, end func(error) error, err error)
 	// Depart is called by a transaction that is about to remove these rows.
 	Depart func(*catalog.Tx, []catalog.Payload, []catalog.Chunk) error
+	// Purge is [DB.Purge].
+	Purge func(context.Context, *tree.Selection) error
 	// PinAll keeps all that the database has now from being forgotten, until unpin is called.
 	PinAll func(context.Context) (unpin func(), err error)
 	Path   string

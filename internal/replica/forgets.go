@@ -5,6 +5,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/digest"
 )
 
 // ask returns what a function of the tables does.
@@ -41,6 +42,11 @@ func (d *DB) Gaps(ctx context.Context) (catalog.Gaps, error) {
 // LastNamed returns the row of the last payload that a version of a file has, or zero.
 func (d *DB) LastNamed(ctx context.Context) (int64, error) {
 	return ask(ctx, d, (*catalog.View).LastNamed)
+}
+
+// Unnamed is [catalog.View.Unnamed].
+func (d *DB) Unnamed(ctx context.Context, revision int64) (map[digest.Digest]bool, error) {
+	return ask(ctx, d, func(v *catalog.View) (map[digest.Digest]bool, error) { return v.Unnamed(revision) })
 }
 
 // PlaceOf returns what stands for a bucket's identity, or for a name, in a bookmark.

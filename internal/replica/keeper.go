@@ -26,6 +26,9 @@ type Keeper struct {
 	problem func(error)
 	room    *room // nil when all that was read is kept
 
+	// adding is shared while a chunk is on its way into landed. So a Flush after a purge sees all that the purge took.
+	adding sync.RWMutex
+
 	mu     sync.Mutex
 	landed map[int64]landed // by row
 	bytes  int64
@@ -33,8 +36,9 @@ type Keeper struct {
 	came   chan struct{} // holds a token when there is something to do
 	full   chan struct{} // holds one when that cannot wait
 
-	stop chan struct{}
-	work sync.WaitGroup
+	stop       chan struct{}
+	work       sync.WaitGroup
+	unregister func()
 }
 
 // landed is a chunk in the heap that the tables do not name yet.
@@ -55,6 +59,7 @@ func (d *DB) NewKeeper(confirm Confirm, problem func(error)) *Keeper {
 	if confirm != nil {
 		k.room = &room{db: d, confirm: confirm, used: make(map[int64]struct{})}
 	}
+	k.unregister = d.parts.Payloads.AddFlusher(k)
 	k.work.Go(k.run)
 	return k
 }
@@ -68,6 +73,15 @@ func (d *DB) Add(ctx context.Context, k *Keeper, c *catalog.Chunk, data []byte) 
 	if k == nil {
 		d.parts.Payloads.Offer(c.ID, data)
 		return nil
+	}
+	k.adding.RLock()
+	defer k.adding.RUnlock()
+	exists, err := ask(ctx, d, func(v *catalog.View) (bool, error) {
+		_, found, err := v.FindChunk(c.ID)
+		return found, err
+	})
+	if err != nil || !exists {
+		return err
 	}
 	_, end, err := d.parts.Begin(ctx)
 	if err != nil {
@@ -187,12 +201,14 @@ func (k *Keeper) Flush(ctx context.Context) error {
 	}
 	k.turn.Lock()
 	defer k.turn.Unlock()
+	k.adding.Lock()
 	k.mu.Lock()
 	all := make([]landed, 0, len(k.landed))
 	for _, one := range k.landed {
 		all = append(all, one)
 	}
 	k.mu.Unlock()
+	k.adding.Unlock()
 	if len(all) == 0 {
 		return nil
 	}
@@ -227,7 +243,7 @@ func (k *Keeper) Flush(ctx context.Context) error {
 			k.bytes -= all[i].location.Stored
 		}
 	}
-	// The compaction of a purge could not know of these records.
+	// They may be of a purged file.
 	for _, location := range spare {
 		err = errors.Join(err, k.db.parts.Heap.Erase(location))
 	}
@@ -242,4 +258,5 @@ func (k *Keeper) Close() {
 	close(k.stop)
 	k.work.Wait()
 	k.settle()
+	k.unregister()
 }

@@ -174,3 +174,6 @@ func (d *decider) describeOne(j job, runs []entry) Series {
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+// IdlePile is how many revisions the idle series must keep before their owner is told.
+const IdlePile = 5

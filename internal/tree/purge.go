@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"encoding/json"
 	"maps"
 	"slices"
 
@@ -9,9 +10,16 @@ import (
 
 // Purge is what removing some paths from all history takes with it.
 type Purge struct {
-	// Entities are the nodes that ever had such a path, and those that were ever in them.
+	// Entities are the nodes that go whole, and Cut the versions that go of other files (purge_reach.go).
 	Entities map[int64]bool
-	// Paths are all that those nodes had, sorted; Others are the ones that do not match.
+	Cut      map[catalog.VersionID]bool
+	// Nodes counts those nodes and files.
+	Nodes int64
+	// Outside has the other paths of those files, each with the last version that had it.
+	Outside map[string]PathVersion
+	// Interrupts says that one of those files is missing between two versions that stay.
+	Interrupts bool
+	// Paths are all that the purged versions had, sorted; Others are the ones that do not match.
 	Paths, Others []string
 	// Namesakes are those of Others that a node which stays has had too, and may be another version.
 	Namesakes []string
@@ -19,8 +27,10 @@ type Purge struct {
 	Policies []string
 	// Notes are the new values of the notes that name such a path.
 	Notes map[catalog.NoteID][]byte
-	// Record is the next value of AttributePurged.
+	// Record is the next value of catalog.AttributePurged.
 	Record []byte
+	// Rules, if not nil, is the next value of AttributePolicy; see retain.Rules.Interrupted.
+	Rules []byte
 
 	// The last revision and the last forget that it has seen.
 	after int64
@@ -35,12 +45,32 @@ type Selection struct {
 	Path string
 	// Spared are nodes that stay, with all directories that they were in.
 	Spared []int64
+	// Unspared are versions of those nodes that go all the same, if they match or their directory goes.
+	Unspared map[catalog.VersionID]bool
 	// All lets it take every node. It must be set with Path.
 	All bool
+	// Force lets it take a node that lives on under a path that does not match.
+	Force bool
+	// Expired lets it take nothing, if a forget may have taken what matched. Replicas and buckets then wipe that.
+	Expired bool
 }
 
-// FindPurge finds the nodes whose path ever matched. It refuses to take nothing, everything unless the
-// selection allows that, and a node that lives on under a path that does not match.
+// Takes reports whether a version of a node goes.
+func (p *Purge) Takes(entity, revision int64) bool {
+	return p.Entities[entity] || p.Cut[catalog.VersionID{Entity: entity, Revision: revision}]
+}
+
+// Also returns what a forget is to take for the purge.
+func (p *Purge) Also() catalog.Also {
+	also := catalog.Also{Entities: p.Entities, Cut: p.Cut, Notes: p.Notes}
+	if len(p.Entities) == 0 { // a holder of any release tells a purge by them, and no node has this one
+		also.Entities = map[int64]bool{p.after + 1: true}
+	}
+	return also
+}
+
+// FindPurge finds the nodes whose path ever matched. Unless the selection allows it, it refuses to take
+// nothing, everything, and a node that lives on under a path that does not match.
 //
 // It walks all paths, unless the selection has a Path, or earlier is its result with no forget since. Then it
 // costs what it takes, and what was named since.
@@ -53,7 +83,10 @@ func FindPurge(v *catalog.View, of *Selection, earlier *Purge) (*Purge, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Purge{Entities: make(map[int64]bool)}
+	p := &Purge{
+		Entities: make(map[int64]bool), Cut: make(map[catalog.VersionID]bool),
+		Outside: make(map[string]PathVersion), Notes: make(map[catalog.NoteID][]byte),
+	}
 	p.after, err = v.LastRevision()
 	if err == nil {
 		p.mark, err = v.ForgetMark()
@@ -67,69 +100,88 @@ func FindPurge(v *catalog.View, of *Selection, earlier *Purge) (*Purge, error) {
 	if err := s.run(of, earlier); err != nil {
 		return nil, err
 	}
-	all, sameFile := s.all, s.swaps.sameFiles(s.remade)
-	children := make(map[int64][]int64)
-	var waiting []int64
-	for entity, places := range all {
-		for _, o := range places {
-			children[o.parent] = append(children[o.parent], entity)
-			if o.matches {
-				waiting = append(waiting, entity)
-			}
-		}
+	runs, err := RunRows(v)
+	if err != nil {
+		return nil, err
 	}
-	stays := withDirectories(of.Spared, all)
-	paths := make(map[string]bool) // whether each matches
-	for ; len(waiting) > 0; waiting = waiting[1:] {
-		entity := waiting[0]
-		if p.Entities[entity] || stays[entity] {
-			continue
-		}
-		waiting = append(waiting, sameFile[entity]...)
-		delete(sameFile, entity)
-		if all[entity] == nil { // a file's first entity may be forgotten
-			continue
-		}
-		p.Entities[entity], waiting = true, append(waiting, children[entity]...)
-		for _, o := range all[entity] {
-			if o.live && !o.matches {
-				return nil, Refuse(Invalid, "%s had such a path, or was in a directory that had; purge its present path too, or remove it first", Quote("/"+o.path))
-			}
-			paths["/"+o.path] = paths["/"+o.path] || o.matches
-		}
+	s.findVersions(of, runs, p)
+	paths, err := p.findPaths(s.all, of)
+	if err != nil {
+		return nil, err
 	}
-	p.Notes = make(map[catalog.NoteID][]byte)
-	notes := notePurge{match: match, paths: paths, shared: p.sharedPaths(all, paths), notes: p.Notes}
-	if err := notes.find(v); err != nil {
+	notes := &notePurge{match: match, paths: paths, shared: p.sharedPaths(s.all, paths), notes: p.Notes}
+	if err := notes.find(v, runs); err != nil {
 		return nil, err
 	}
 	switch {
 	case len(paths) == 0:
-		return nil, Refuse(Missing, "no revision has a path that matches")
-	case len(p.Entities) == len(all) && !of.All && earlier == nil:
-		return nil, Refuse(Invalid, "everything that the database ever had matches; to be rid of all of it, remove its file")
+		err = checkExpired(v, of, s.gaps)
+	case len(p.Entities) == len(s.all) && !of.All && earlier == nil:
+		err = Refuse(Invalid, "everything that the database ever had matches; to be rid of all of it, remove its file")
+	}
+	if err != nil {
+		return nil, err
 	}
 	p.Paths = slices.Sorted(maps.Keys(paths))
 	p.Others = slices.DeleteFunc(slices.Clone(p.Paths), func(path string) bool { return paths[path] })
-	p.findNamesakes(all)
+	p.findNamesakes(s.all)
 	p.Policies = notes.policies
-	p.Record, err = p.record(v, paths, notes.shared)
+	if p.Interrupts && !notes.rules.Interrupted {
+		notes.rules.Interrupted = true
+		p.Rules, _ = json.Marshal(notes.rules) // never fails
+	}
+	p.Record, err = p.record(v, of, notes)
 	return p, err
 }
 
-// withDirectories returns some nodes, and all that were ever above them.
-func withDirectories(entities []int64, all map[int64][]occupant) map[int64]bool {
-	found := make(map[int64]bool)
-	for waiting := slices.Clone(entities); len(waiting) > 0; waiting = waiting[1:] {
-		if found[waiting[0]] {
+// findPaths returns the paths of the versions that go, and whether each matches. It sets Nodes, Outside and Interrupts.
+func (p *Purge) findPaths(all map[int64][]occupant, of *Selection) (map[string]bool, error) {
+	paths := make(map[string]bool)
+	goes := func(o occupant) bool { return p.Takes(o.Entity, o.Revision) }
+	for _, places := range all {
+		if !slices.ContainsFunc(places, goes) {
 			continue
 		}
-		found[waiting[0]] = true
-		for _, o := range all[waiting[0]] {
-			waiting = append(waiting, o.parent)
+		p.Nodes++
+		stayed := false
+		for i, o := range places {
+			at := "/" + o.path
+			switch {
+			case !goes(o):
+				returns := stayed && goes(places[i-1])
+				p.Interrupts, stayed = p.Interrupts || returns, true
+				if o.Since > p.Outside[at].Since {
+					p.Outside[at] = *o.PathVersion
+				}
+			case o.Until == catalog.Live && !o.matches && !of.Force:
+				return nil, Refuse(Invalid, "%s had such a path, or was in a directory that had; purge its present path too, or remove it first", Quote(at))
+			default:
+				paths[at] = paths[at] || o.matches
+			}
 		}
 	}
-	return found
+	return paths, nil
+}
+
+// checkExpired refuses a purge that takes nothing, unless it has something to tell replicas and buckets: that
+// they must wipe what was forgotten, or a path that they may still have.
+func checkExpired(v *catalog.View, of *Selection, gaps catalog.Gaps) error {
+	refusal := Refuse(Missing, "no revision has a path that matches")
+	if !of.Expired {
+		return refusal
+	}
+	forgot, err := v.ForgotSincePurge()
+	if err != nil || forgot {
+		return err
+	}
+	if len(gaps) == 0 || of.Path == "" {
+		return refusal
+	}
+	recorded, err := PurgedSince(v, 0)
+	if err == nil && recorded.Covers(of.Path) {
+		return refusal
+	}
+	return err
 }
 
 // sharedPaths returns those of the purged nodes' paths that a node which stays has had too.
@@ -138,7 +190,7 @@ func (p *Purge) sharedPaths(all map[int64][]occupant, purged map[string]bool) ma
 	for entity, places := range all {
 		for _, o := range places {
 			_, had := purged["/"+o.path]
-			if had && !p.Entities[entity] {
+			if had && !p.Takes(entity, o.Revision) {
 				shared["/"+o.path] = true
 			}
 		}
@@ -151,20 +203,25 @@ func (p *Purge) sharedPaths(all map[int64][]occupant, purged map[string]bool) ma
 // A directory that was made in place of a moved one is none, nor is what it holds.
 func (p *Purge) findNamesakes(all map[int64][]occupant) {
 	newest := make(map[string]int64) // of the purged nodes with a path that does not match
-	files := make(map[occupant]bool)
-	for entity := range p.Entities {
-		for _, o := range all[entity] {
-			if !o.matches {
+	type place struct {
+		path   string
+		parent int64
+		file   bool
+	}
+	files := make(map[place]bool)
+	for entity, places := range all {
+		for _, o := range places {
+			if !o.matches && p.Takes(entity, o.Revision) {
 				newest[o.path] = max(newest[o.path], entity)
-				files[occupant{path: o.path, parent: o.parent, file: o.file}] = o.file
+				files[place{o.path, o.Parent, o.File}] = o.File
 			}
 		}
 	}
 	found := make(map[string]bool)
 	for entity, places := range all {
 		for _, o := range places {
-			alike := entity < newest[o.path] || files[occupant{path: o.path, parent: o.parent, file: o.file}]
-			if alike && !p.Entities[entity] {
+			alike := entity < newest[o.path] || files[place{o.path, o.Parent, o.File}]
+			if alike && !p.Takes(entity, o.Revision) {
 				found["/"+o.path] = true
 			}
 		}

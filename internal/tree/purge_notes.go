@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/retain"
 )
 
 // notePurge takes purged paths out of the notes that repeat them: the marks of runs, and the
@@ -19,7 +20,8 @@ type notePurge struct {
 	paths    map[string]bool // of the purged nodes, and those found here
 	shared   map[string]bool // those of paths that a node which stays has had too
 	notes    map[catalog.NoteID][]byte
-	policies []string // the paths whose present policies go
+	policies []string     // the paths whose present policies go
+	rules    retain.Rules // the present ones, without those
 }
 
 // takes reports whether a path, with a slash in front, is purged. A note may name one that no
@@ -38,11 +40,7 @@ func (p *notePurge) takes(name string, directory bool) bool {
 	return false
 }
 
-func (p *notePurge) find(v *catalog.View) error {
-	rows, err := RunRows(v)
-	if err != nil {
-		return err
-	}
+func (p *notePurge) find(v *catalog.View, rows []RunRow) (err error) {
 	names := make(map[string]bool)
 	for purged, matches := range p.paths {
 		if matches || !p.shared[purged] {
@@ -61,6 +59,10 @@ func (p *notePurge) find(v *catalog.View) error {
 		return err
 	}
 	p.policies = slices.DeleteFunc(slices.Sorted(maps.Keys(rules.In)), func(name string) bool { return !p.takes(name, true) })
+	p.rules = rules
+	for _, name := range p.policies {
+		delete(p.rules.In, name)
+	}
 	var bad error
 	err = v.AttributeRows(catalog.Root, AttributePolicy, func(a *catalog.AttributeRow) bool {
 		bad = p.scrubRules(a)

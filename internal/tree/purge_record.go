@@ -4,68 +4,109 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"path"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
-// AttributePurged is the note with a [PurgeRecord]. Each purge writes it.
-const AttributePurged = "stardust/purged"
-
-// maxPurgedPaths bounds the paths in a PurgeRecord.
+// maxPurgedPaths bounds the paths that one purge records.
 const maxPurgedPaths = 1024
 
-// PurgeRecord tells which paths recent purges took, without naming them. A repair needs that: the
-// commits that it brings back may have files of which the purge has left no other trace.
-type PurgeRecord struct {
-	// Paths has, by [PathKey], the revision that each purge followed. It leaves out those beneath another.
+// purgeRecord is a value of [catalog.AttributePurged]. It tells which paths a purge took, without naming them.
+// A replay or a repair needs that: its commits may have files of which the purge has left no other trace.
+type purgeRecord struct {
+	// Paths has, by pathKey, the revision that each purge followed. It leaves out those beneath another.
 	Paths map[string]int64 `json:"paths"`
-	// Unlisted is above the revision that any purge followed whose paths are not all there.
+	// Unlisted is above the revision that any purge followed whose paths are not all here. If it is the
+	// revision of an earlier record, that one has the rest.
 	Unlisted int64 `json:"unlisted,omitempty"`
 }
 
-// PathKey returns what stands for a path, which begins with a slash.
-func PathKey(at string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte("purged\x00"+at))) }
+// pathKey returns what stands for a path, which begins with a slash.
+func pathKey(at string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte("purged\x00"+at))) }
 
-// ParsePurgeRecord returns the record in a note, given the revision of the last purge. That is a later
-// one than the note's if an earlier release made it.
-func ParsePurgeRecord(note catalog.AttributeRow, lastPurge int64) (r PurgeRecord) {
-	if json.Unmarshal(note.Value, &r) != nil || note.Revision != lastPurge {
-		r.Unlisted = lastPurge
-	}
-	return r
+// PurgedPaths is a set of paths that were purged. It cannot list them.
+type PurgedPaths struct {
+	keys map[string]bool
+	// Any says that there was a purge, and Unlisted that the set lacks some of the paths.
+	Any, Unlisted bool
 }
 
-// record returns the next value of AttributePurged. shared are the former paths that a node which stays has had too.
-func (p *Purge) record(v *catalog.View, matches, shared map[string]bool) ([]byte, error) {
-	after := p.after
-	next := PurgeRecord{Paths: make(map[string]int64)}
-	for _, at := range p.Paths {
-		_, withDirectory := matches[path.Dir(at)]
-		if shared[at] && !matches[at] {
-			next.Unlisted = after + 1
-		} else if !withDirectory {
-			next.Paths[PathKey(at)] = after
-		}
-	}
-	if len(next.Paths) > maxPurgedPaths {
-		return json.Marshal(PurgeRecord{Unlisted: after + 1})
-	}
+// PurgedSince returns the paths of the purges after a revision.
+func PurgedSince(v *catalog.View, revision int64) (*PurgedPaths, error) {
 	last, err := v.Note(catalog.AttributePurge)
 	if err != nil {
 		return nil, err
 	}
-	note, err := v.Note(AttributePurged)
+	p := &PurgedPaths{keys: make(map[string]bool), Any: last.Revision > revision}
+	unlisted := last.Revision
+	err = v.NoteValues(catalog.AttributePurged, func(note *catalog.AttributeRow) bool {
+		var record purgeRecord
+		if note.Revision <= revision || json.Unmarshal(note.Value, &record) != nil {
+			return false
+		}
+		if note.Revision == unlisted {
+			unlisted = record.Unlisted
+		}
+		for key, after := range record.Paths {
+			p.keys[key] = p.keys[key] || after >= revision
+		}
+		return true
+	})
+	p.Unlisted = unlisted > revision
+	return p, err
+}
+
+// Add adds paths, which begin with a slash.
+func (p *PurgedPaths) Add(paths ...string) {
+	for _, at := range paths {
+		p.keys[pathKey(at)] = true
+	}
+}
+
+// Selection returns one that repeats the purges in another replica, with the paths that the set has by then.
+func (p *PurgedPaths) Selection() *Selection {
+	return &Selection{Match: func(at string, _ bool) bool { return p.keys[pathKey("/"+at)] }, All: true, Force: true}
+}
+
+// Covers reports whether a path, which begins with a slash, is in the set or beneath one that is.
+func (p *PurgedPaths) Covers(at string) bool {
+	for ; len(p.keys) > 0 && at != "/"; at = path.Dir(at) {
+		if p.keys[pathKey(at)] {
+			return true
+		}
+	}
+	return false
+}
+
+// record returns the purge's own record.
+func (p *Purge) record(v *catalog.View, of *Selection, found *notePurge) ([]byte, error) {
+	last, err := v.Note(catalog.AttributePurge)
 	if err != nil {
 		return nil, err
 	}
-	earlier := ParsePurgeRecord(note, last.Revision)
-	if len(earlier.Paths)+len(next.Paths) > maxPurgedPaths {
-		earlier = PurgeRecord{Unlisted: last.Revision}
+	record := purgeRecord{Paths: make(map[string]int64), Unlisted: last.Revision}
+	_, taken := found.paths[of.Path]
+	if of.Path != "" && !taken { // a replica may have it, although no revision here does
+		record.Paths[pathKey(of.Path)] = p.after
 	}
-	all := PurgeRecord{make(map[string]int64), max(earlier.Unlisted, next.Unlisted)}
-	maps.Copy(all.Paths, earlier.Paths)
-	maps.Copy(all.Paths, next.Paths)
-	return json.Marshal(all)
+	for at, matches := range found.paths {
+		_, withDirectory := found.paths[path.Dir(at)]
+		if found.shared[at] && !matches {
+			record.Unlisted = p.after + 1
+			continue
+		}
+		if withDirectory {
+			continue
+		}
+		record.Paths[pathKey(at)] = p.after
+		sibling := path.Join(path.Dir(at), anyName)
+		if found.match(sibling[1:], false) {
+			record.Paths[pathKey(sibling)] = p.after
+		}
+	}
+	if len(record.Paths) > maxPurgedPaths {
+		record = purgeRecord{Unlisted: p.after + 1}
+	}
+	return json.Marshal(record)
 }

@@ -21,12 +21,21 @@ import (
 //  2. Visit the paths of a node that is reached. Walk all that is beneath a path which matches.
 //  3. Reach the node's children, those that it has taken a path from or left one to, and its other entities.
 
-// occupant is a node that had a path.
+// occupant is a version of a node that had a path.
 type occupant struct {
-	path                string
-	parent              int64
-	file, matches, live bool
+	*PathVersion
+	path    string
+	matches bool
+	// byName says that it is a file which matches by its own name, and not only with its directory.
+	byName bool
 }
+
+func (o occupant) id() catalog.VersionID {
+	return catalog.VersionID{Entity: o.Entity, Revision: o.Revision}
+}
+
+// anyName is no node's name. A pattern that matches it, such as /trash/*, means all that a directory has.
+const anyName = "\x00"
 
 // visit is a path whose occupants are noted.
 type visit struct {
@@ -89,6 +98,9 @@ func (s *search) run(of *Selection, earlier *Purge) (err error) {
 // reachSince takes step 1 for an earlier plan.
 func (s *search) reachSince(earlier *Purge) error {
 	s.waiting = slices.Collect(maps.Keys(earlier.Entities))
+	for id := range earlier.Cut {
+		s.waiting = append(s.waiting, id.Entity)
+	}
 	return s.view.Transactions(earlier.after+1, func(t *catalog.Transaction) bool {
 		for _, f := range t.Facts {
 			if f.Value.Kind != catalog.Retracted && (f.Attribute == catalog.AttributeName || f.Attribute == catalog.AttributeParent) {
@@ -111,7 +123,7 @@ func (s *search) visitAbove(entities []int64) error {
 			return err
 		}
 		for _, o := range s.all[waiting[0]] {
-			waiting = append(waiting, o.parent)
+			waiting = append(waiting, o.Parent)
 		}
 	}
 	return nil
@@ -123,7 +135,7 @@ func (s *search) reach(entity int64) error {
 		return err
 	}
 	s.waiting = append(append(s.waiting, s.swaps.met[entity]...), s.remade[entity]...)
-	if !slices.ContainsFunc(s.all[entity], func(o occupant) bool { return !o.file }) {
+	if !slices.ContainsFunc(s.all[entity], func(o occupant) bool { return !o.File }) {
 		return nil
 	}
 	return s.view.ChildVersions(entity, "", func(child *catalog.Version) bool {
@@ -219,14 +231,14 @@ func (s *search) walk(top visit) error {
 func (s *search) note(in visit, history PathHistory) visit {
 	s.swaps.note(history)
 	at := in.prefix + history[0].Name
-	asFile, asDirectory := in.matches || s.match(at, false), in.matches || s.match(at, true)
-	for _, one := range history {
-		o := occupant{at, one.Parent, one.File, one.File && asFile || !one.File && asDirectory, one.Until == catalog.Live}
-		known := s.all[one.Entity]
-		if len(known) > 0 && known[len(known)-1] == o {
-			continue
+	asFile, asDirectory := s.match(at, false), in.matches || s.match(at, true)
+	byName := asFile && !s.match(in.prefix+anyName, false)
+	for i, one := range history {
+		o := occupant{PathVersion: &history[i], path: at, matches: asDirectory}
+		if one.File {
+			o.matches, o.byName = in.matches || asFile, byName
 		}
-		s.all[one.Entity] = append(known, o)
+		s.all[one.Entity] = append(s.all[one.Entity], o)
 		if o.matches {
 			s.waiting = append(s.waiting, one.Entity)
 		}

@@ -1,7 +1,10 @@
 // Package treepath has what several layers need to know of paths in a database's tree.
 package treepath
 
-import "cmp"
+import (
+	"cmp"
+	"strings"
+)
 
 // Compare orders paths as a walk does: by names, not by bytes, so that a
 // directory's contents follow it immediately.
@@ -19,4 +22,9 @@ func Compare(a, b string) int {
 		return cmp.Compare(a[i], b[i])
 	}
 	return cmp.Compare(len(a), len(b))
+}
+
+// Within reports whether a path is another, or lies beneath it. Both begin with a slash, and only the root's ends with one.
+func Within(at, top string) bool {
+	return top == "/" || at == top || strings.HasPrefix(at, top+"/")
 }

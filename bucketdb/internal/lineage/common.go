@@ -5,14 +5,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/internal/tree"
 )
@@ -31,6 +30,9 @@ func (c *comparison) behindOrDiverged(ctx context.Context, r *Relation) error {
 		return err
 	}
 	r.Order, r.Common, r.Exact = Diverged, common.Transaction, true
+	if err := c.findOwn(ctx, r, rows, common); err != nil {
+		return err
+	}
 	if common.Transaction < c.local.Transaction {
 		if r.Exact, err = c.isExact(ctx, common.Transaction); err != nil {
 			return err
@@ -44,20 +46,12 @@ func (c *comparison) behindOrDiverged(ctx context.Context, r *Relation) error {
 		r.What, err = c.describe(ctx, rows, common.Transaction)
 		return err
 	}
-	named, err := c.file.LastNamed(ctx)
-	if err != nil {
-		return err
+	if len(r.Own) > 0 {
+		r.What = fmt.Sprintf("only the file has payload %v, which has no name", r.Own[0])
+		return nil
 	}
-	r.What, err = c.ownPayload(ctx, rows, max(common.Payload, named))
-	if err != nil || r.What != "" {
-		return err
-	}
-	r.What, err = c.leftOutPayload(ctx, rows, common.Payload, named)
-	r.LeftOut = r.What != ""
-	if err == nil && !r.LeftOut {
-		r.Order, r.Reload = Behind, true
-	}
-	return err
+	r.Order, r.Reload = Behind, true
+	return nil
 }
 
 // lastCommon returns the last transaction that both sides are known to have had, and a payload up
@@ -112,11 +106,17 @@ func (c *comparison) lastCommon(ctx context.Context, rows replica.Reader) (commo
 func (c *comparison) lastAlike(ctx context.Context, common int64, parts ...replica.Reader) (int64, error) {
 	alike := []int64{common}
 	last := c.local.Transaction // that both can have had
+	var errJournal error
+	forgot := func(t *catalog.Transaction) bool {
+		had, err := c.forgotFactsOf(ctx, t)
+		errJournal = cmp.Or(errJournal, err)
+		return had
+	}
 	for _, theirs := range parts {
 		err := replica.Join(replica.RecordsOf(ctx, c.file, common, last), replica.RecordsOf(ctx, theirs, common, last), func(a, b *replica.Record) {
 			switch {
 			case a == nil || b == nil || a.ID > last:
-			case sameCommit(a.Bytes, b.Bytes):
+			case sameCommit(a.Bytes, b.Bytes, forgot):
 				alike = append(alike, a.ID)
 			case !sameTime(a.Bytes, b.Bytes):
 				last = a.ID - 1
@@ -126,7 +126,28 @@ func (c *comparison) lastAlike(ctx context.Context, common int64, parts ...repli
 			return common, err
 		}
 	}
-	return slices.Max(slices.DeleteFunc(alike, func(id int64) bool { return id > last })), nil
+	return slices.Max(slices.DeleteFunc(alike, func(id int64) bool { return id > last })), errJournal
+}
+
+// forgotFactsOf reports whether the file's transaction of that id was about all the entities of another, before a
+// forget that its journal lists.
+func (c *comparison) forgotFactsOf(ctx context.Context, t *catalog.Transaction) (_ bool, err error) {
+	var edits []catalog.Edit
+	sort.Search(int(c.local.Forgets), func(forgets int) bool { // for the first that it lists
+		removal, failed := c.file.RemovalSince(ctx, replica.Position{Transaction: t.ID, Forgets: int64(forgets)})
+		err = cmp.Or(err, failed)
+		if removal != nil {
+			edits = removal.Edits
+		}
+		return removal != nil
+	})
+	if len(edits) == 0 || edits[len(edits)-1].Transaction != t.ID {
+		return false, err
+	}
+	return !slices.ContainsFunc(t.Facts, func(f catalog.Fact) bool {
+		_, edited := slices.BinarySearch(edits[len(edits)-1].Entities, f.Entity)
+		return !edited
+	}), err
 }
 
 // recordsOf returns the transactions of a batch, which a forget may have taken from the state.
@@ -140,9 +161,9 @@ func recordsOf(l *batchlog.Batch) replica.Reader {
 
 // sameCommit reports whether two records of one id are the same commit, of which either side may
 // have forgotten some facts. They have the same time, and no fact in which they contradict each
-// other. Clocks that stand still exist, so the time alone would not do. What a repair has brought
-// back is another commit than the one that was lost.
-func sameCommit(a, b []byte) bool {
+// other. Clocks that stand still exist, so the time alone would not do: they share a fact, or the first
+// side forgot those of the second. What a repair has brought back is another commit than the one that was lost.
+func sameCommit(a, b []byte, forgot func(*catalog.Transaction) bool) bool {
 	if bytes.Equal(a, b) {
 		return true
 	}
@@ -167,7 +188,7 @@ func sameCommit(a, b []byte) bool {
 		}
 		shared = shared || both
 	}
-	return shared
+	return shared || forgot(other)
 }
 
 func isRescued(t *catalog.Transaction) bool {
@@ -220,63 +241,6 @@ func (c *comparison) mayBeBehind(ctx context.Context, rows replica.Reader, commo
 		differ = differ || a != nil && b != nil && !sameTime(a.Bytes, b.Bytes)
 	})
 	return !differ, err
-}
-
-// ownPayload describes a payload after a row that the file has and the log lacks, or returns "".
-// The file has no named payload after that row.
-func (c *comparison) ownPayload(ctx context.Context, rows replica.Reader, after int64) (what string, err error) {
-	own, theirs := replica.PayloadsOf(ctx, c.file, after, c.local.Payload), replica.PayloadsOf(ctx, rows, after, c.local.Payload)
-	err = replica.Join(own, theirs, func(own, theirs *replica.Payload) {
-		if own != nil && (theirs == nil || theirs.Digest != own.Digest) {
-			what = describePayload(own.Digest)
-		}
-	})
-	return what, err
-}
-
-// leftOutPayload describes a payload without a name between two rows that the log never had, or
-// returns "". A push that stops at a revision ends with the last payload that still has a name,
-// so after a forget the log may have a transaction without all payloads that came before it.
-func (c *comparison) leftOutPayload(ctx context.Context, rows replica.Reader, after, last int64) (string, error) {
-	end := c.head.After.Payload
-	lacked := make(map[digest.Digest]bool)
-	err := replica.Join(replica.PayloadsOf(ctx, c.file, after, last), replica.PayloadsOf(ctx, rows, after, last), func(own, theirs *replica.Payload) {
-		// A row that the log has passed and lacks counts as forgotten.
-		if own != nil && (own.Row > end || theirs != nil && theirs.Digest != own.Digest) {
-			lacked[own.Digest] = true
-		}
-	})
-	if err != nil || len(lacked) == 0 {
-		return "", err
-	}
-	// The log may have one under another row.
-	errRows := replica.PayloadsOf(ctx, rows, after, end).Each(func(p *replica.Payload) error {
-		delete(lacked, p.Digest)
-		return nil
-	})
-	// One with a name was left out because the log has forgotten that name.
-	errNames := replica.RecordsOf(ctx, c.file, 0, c.local.Transaction).Each(func(r *replica.Record) error {
-		t, err := catalog.DecodeRecord(r.Bytes)
-		if err != nil {
-			return err
-		}
-		for i := range t.Facts {
-			if t.Facts[i].Value.Kind == catalog.DigestValue {
-				delete(lacked, t.Facts[i].Value.Digest)
-			}
-		}
-		return nil
-	})
-	err = cmp.Or(errRows, errNames)
-	if err != nil || len(lacked) == 0 {
-		return "", err
-	}
-	first := slices.MinFunc(slices.Collect(maps.Keys(lacked)), func(a, b digest.Digest) int { return bytes.Compare(a[:], b[:]) })
-	return describePayload(first), nil
-}
-
-func describePayload(d digest.Digest) string {
-	return fmt.Sprintf("only the file has payload %v, which has no name", d)
 }
 
 // describe says how the two sides go on after a common transaction.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/bucketformat"
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -44,6 +45,8 @@ type Relation struct {
 	// LeftOut says that the log has had the file's last commit, and only lacks content without a
 	// name from before it.
 	LeftOut bool
+	// Own has the file's payloads that the log lacks, and is not known to have forgotten.
+	Own []digest.Digest
 	// What describes the first difference.
 	What string
 }
@@ -77,7 +80,13 @@ func Relate(ctx context.Context, file File, log Log, place uint64) (*Relation, e
 }
 
 func (c *comparison) isAhead(ctx context.Context, _ *Relation) (bool, error) {
-	return c.contains(ctx, c.head)
+	contains, err := c.contains(ctx, c.head)
+	_, isFile := c.log.(fileLog) // whose own bookmark can then show that it is only behind
+	if err != nil || !contains || !isFile {
+		return contains, err
+	}
+	lacks, err := c.lacksUnnamed(ctx)
+	return !lacks, err
 }
 
 // contains reports whether the file has been in the state after a batch.

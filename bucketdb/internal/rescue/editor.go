@@ -4,37 +4,32 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
-	"maps"
 	"path"
 	"slices"
-	"sync/atomic"
-
-	"golang.org/x/sync/errgroup"
+	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/treepath"
 )
 
-const (
-	// One commit has at most so many edits, and so many bytes of their paths and attributes.
-	commitEdits, commitBytes = 16384, 8 << 20
-	// parallelCopies is how many files are copied at a time; their commits share the wait for the disk.
-	parallelCopies = 4
-)
+// One commit has at most so many edits, and so many bytes of their paths and attributes.
+const commitEdits, commitBytes = 16384, 8 << 20
 
 // goal is what a path is to have.
 type goal struct {
 	node
-	// inside returns the goals of what is in it, given its path.
-	inside func(at string) (map[string]goal, error)
+	inside goalsFunc
 }
+
+// goalsFunc returns the goals in the directory at a path: all, or at least those of some names.
+type goalsFunc func(at string, only []string) (map[string]goal, error)
 
 // whole returns the goal of having a node with all that is in it.
 func whole(n node) goal {
-	return goal{n, func(at string) (map[string]goal, error) {
-		children, err := n.children(at)
+	return goal{n, func(_ string, only []string) (map[string]goal, error) {
+		children, err := n.children(only)
 		goals := make(map[string]goal, len(children))
 		for name, child := range children {
 			goals[name] = whole(child)
@@ -43,11 +38,13 @@ func whole(n node) goal {
 	}}
 }
 
-// editor plans the edits that give the bucket another tree, and then commits them.
+// editor plans the edits that give some places of the bucket another tree, and then commits them.
 type editor struct {
 	*rescuer
-	edits   []edit
-	content map[stardust.Digest]stardust.Tree // that they need, with a tree that has it
+	places    []string
+	takesBack bool // the goal is made of the bucket's own trees
+	edits     []edit
+	content   []stardust.Digest // that they need
 }
 
 type edit struct {
@@ -55,34 +52,43 @@ type edit struct {
 	bytes int
 }
 
-func (r *rescuer) newEditor() *editor {
-	return &editor{rescuer: r, content: make(map[stardust.Digest]stardust.Tree)}
-}
-
-// present returns the root that the edits apply to.
-func (e *editor) present(ctx context.Context) (node, error) {
-	now, err := e.bucket.Snapshot()
+// edit gives some places what the goal of the root has there, and returns the last revision. The last commit has one
+// stamp, and any before it the other. Without a last stamp, it makes no commit that changes nothing.
+func (r *rescuer) edit(ctx context.Context, places []string, want goal, part, last *commit.Stamp) (int64, error) {
+	have, err := r.present(ctx)
 	if err != nil {
-		return node{}, err
+		return 0, err
 	}
-	return e.rootOf(ctx, e.bucket, now.Revision())
-}
-
-// reach plans the way to a goal for the root, by a walk of the whole tree.
-func (e *editor) reach(ctx context.Context, want goal) error {
-	have, err := e.present(ctx)
-	if err != nil {
-		return err
+	e := &editor{rescuer: r, places: places, takesBack: want.db == r.bucket}
+	haveRoot, errHave := have.db.Replica().RootMetadata(ctx, have.at)
+	wantRoot, errWant := want.db.Replica().RootMetadata(ctx, want.at)
+	if err := cmp.Or(errHave, errWant, e.walk("/", have, want)); err != nil {
+		return 0, err
 	}
-	return e.walk("/", have, want)
+	if slices.Contains(places, "/") && !slices.Equal(haveRoot, wantRoot) {
+		last = cmp.Or(last, part)
+		last.Notes[attributes.NameRoot] = wantRoot
+	}
+	if last == nil && len(e.edits) == 0 {
+		return have.at, nil
+	}
+	return e.commit(ctx, part, cmp.Or(last, part))
 }
 
 func (e *editor) walk(at string, have node, want goal) error {
-	if err := e.replace(at, have, want.node); err != nil || !want.isDirectory() {
-		return err
+	only := e.namesOnTheWay(at)
+	// On the way to a place, a backup only makes the directories that it needs.
+	isNeeded := want.isDirectory() && !have.isDirectory()
+	if only == nil || isNeeded || e.takesBack {
+		if err := e.replace(at, have, want.node); err != nil {
+			return err
+		}
 	}
-	haves, errHaves := have.children(at)
-	wants, errWants := want.inside(at)
+	if !want.isDirectory() {
+		return nil
+	}
+	haves, errHaves := have.children(only)
+	wants, errWants := want.inside(at, only)
 	if err := cmp.Or(errHaves, errWants); err != nil {
 		return err
 	}
@@ -94,33 +100,19 @@ func (e *editor) walk(at string, have node, want goal) error {
 	return nil
 }
 
-// take plans the edits that give a scope what another root has there. It visits nothing else.
-func (e *editor) take(ctx context.Context, paths scope, from node) error {
-	root, err := e.present(ctx)
-	if err != nil {
-		return err
+// namesOnTheWay returns those in a directory that lead to the places, or nil if it is within one.
+func (e *editor) namesOnTheWay(at string) (names []string) {
+	if isWithin(at, e.places) {
+		return nil
 	}
-	done := "" // the last path that was taken with all that is in it
-	for _, at := range slices.SortedFunc(maps.Keys(paths), treepath.Compare) {
-		if done != "" && isAtOrBeneath(at, done) {
-			continue
-		}
-		have, errHave := root.find(at)
-		want, errWant := from.find(at)
-		err = cmp.Or(errHave, errWant)
-		switch {
-		case err != nil:
-		case paths[at] == throughout, paths[at] == itself && !want.isDirectory():
-			done = at
-			err = e.walk(at, have, whole(want))
-		case paths[at] == itself, want.isDirectory() && !have.isDirectory():
-			err = e.replace(at, have, want)
-		}
-		if err != nil {
-			return err
+	for _, place := range e.places {
+		rest, beneath := strings.CutPrefix(place, strings.TrimSuffix(at, "/")+"/")
+		if beneath {
+			name, _, _ := strings.Cut(rest, "/")
+			names = append(names, name)
 		}
 	}
-	return nil
+	return names
 }
 
 // replace plans the edits that put one node in the place of another. A directory that stays one keeps its children.
@@ -141,7 +133,7 @@ func (e *editor) replace(at string, have, want node) error {
 		return err
 	}
 	if !want.isDirectory() {
-		e.content[want.Digest] = want.tree
+		e.content = append(e.content, want.Digest)
 	}
 	e.add(len(at)+len(text), func(b *stardust.Batch) error {
 		attributes, err := stardust.Parse(text, stardust.JSON)
@@ -175,10 +167,14 @@ func changedAttributes(have, want node) ([]byte, error) {
 	return json.Marshal(changes)
 }
 
-// commit copies the content, commits the edits, and returns the last revision. The last commit
-// has one stamp, and any before it the other.
+// commit copies the content, commits the edits, and returns the last revision.
 func (e *editor) commit(ctx context.Context, part, last *commit.Stamp) (revision int64, _ error) {
-	if err := e.copyContent(ctx); err != nil {
+	// If some is missing, the rest is still copied: another machine may have that, and can then bring the backup back.
+	missing, err := replay.Payloads(ctx, e.lost, e.bucket, e.content)
+	if err == nil && len(missing) > 0 {
+		err = &stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten}
+	}
+	if err != nil {
 		return 0, err
 	}
 	first, bytes := 0, 0
@@ -208,43 +204,4 @@ func (e *editor) commitSome(ctx context.Context, edits []edit, stamp *commit.Sta
 	}
 	result, err := b.Commit()
 	return result.Revision, err
-}
-
-// copyContent publishes the payloads that the bucket lacks. If some are missing, it still copies the others:
-// another machine may have the rest, and can then bring the state back.
-func (e *editor) copyContent(ctx context.Context) error {
-	group, failed := errgroup.WithContext(ctx)
-	group.SetLimit(parallelCopies)
-	var missing atomic.Pointer[error]
-	for digest, from := range e.content {
-		if failed.Err() != nil {
-			break
-		}
-		group.Go(func() error {
-			err := copyPayload(from, e.bucket.Tree().WithContext(ctx), digest)
-			if isForgotten(err) {
-				missing.Store(&err)
-			}
-			return unlessForgotten(err)
-		})
-	}
-	err := cmp.Or(group.Wait(), ctx.Err())
-	if err == nil && missing.Load() != nil {
-		return *missing.Load()
-	}
-	return err
-}
-
-func copyPayload(from, to stardust.Tree, digest stardust.Digest) error {
-	_, err := to.Manifest(digest)
-	if !errors.Is(err, stardust.StatusNotFound) {
-		return err
-	}
-	reader, err := from.Open(digest)
-	if err != nil {
-		return err
-	}
-	defer reader.Close()
-	_, err = to.Publish(reader)
-	return err
 }

@@ -49,9 +49,10 @@ func (r *rescuer) bringTags(ctx context.Context) error {
 
 func (r *rescuer) bringTag(ctx context.Context, tag stardust.Tag, changedThere map[string]bool) error {
 	revision := min(tag.Revision, r.common)
-	i := stateAt(r.states, tag.Revision)
-	if i >= 0 {
-		revision = r.states[i].copy
+	for _, s := range r.states {
+		if s.revision <= tag.Revision && !s.minor {
+			revision = s.copy
+		}
 	}
 	there, err := r.bucket.TagRevision(tag.Name)
 	taken := err == nil
@@ -85,16 +86,18 @@ func (r *rescuer) listForgets(ctx context.Context) error {
 	if err != nil || len(gaps) == 0 {
 		return err
 	}
-	all, err := statesOf(ctx, r.bucket, 0, false)
 	seen := make(map[string]bool)
-	for _, s := range slices.Backward(all) {
+	for _, s := range slices.Backward(r.theirs) {
+		if s.minor || s.isForgotten() {
+			continue
+		}
 		if s.revision <= r.common && !seen[s.mark.ID] && gaps.Has(s.revision) {
 			r.report.Forgotten = append(r.report.Forgotten, s.revision)
 		}
 		seen[s.mark.ID] = true
 	}
 	slices.Reverse(r.report.Forgotten)
-	return err
+	return nil
 }
 
 // listPolicies reports the lost changes of policies. Stored again, they would repeat a forget at the next chance.

@@ -6,20 +6,20 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// view is the tree of one revision of either side, without what was purged.
+// view is the tree of one revision of either side, without what the bucket has purged.
 type view struct {
 	db     *stardust.DB
 	at     int64
 	tree   stardust.Tree
 	common int64
-	hidden []*purges
+	hidden *tree.Purge
 }
 
 // node is what a view has at a path. The zero value stands for nothing.
@@ -32,61 +32,68 @@ func (n node) exists() bool      { return n.Kind != "" }
 func (n node) isDirectory() bool { return n.Kind == stardust.KindDirectory }
 
 // rootOf returns the root of a revision.
-func (r *rescuer) rootOf(ctx context.Context, db *stardust.DB, revision int64, hidden ...*purges) (node, error) {
-	then, err := db.AsOf(revision)
+func (r *rescuer) rootOf(ctx context.Context, db *stardust.DB, then *stardust.Snapshot) node {
+	v := &view{db: db, at: then.Revision(), tree: then.Tree().WithContext(ctx), common: r.common, hidden: new(tree.Purge)}
+	if db == r.lost {
+		v.hidden = r.ofBucket.Purge
+	}
+	return node{v, stardust.Record{Kind: stardust.KindDirectory}}
+}
+
+// present returns the root of the bucket's replica as it is now.
+func (r *rescuer) present(ctx context.Context) (node, error) {
+	now, err := r.bucket.Snapshot()
 	if err != nil {
 		return node{}, err
 	}
-	v := &view{db: db, at: revision, tree: then.Tree().WithContext(ctx), common: r.common, hidden: hidden}
-	return node{v, stardust.Record{Kind: stardust.KindDirectory}}, nil
+	return r.rootOf(ctx, r.bucket, now), nil
 }
 
-// nodeOf returns the node of a record at a path, or nothing if it is nil or was purged.
-func (v *view) nodeOf(at string, record *stardust.Record) (node, error) {
-	if record == nil {
-		return node{}, nil
+// rootsAround returns the roots before a state's run, and after the state.
+func (r *rescuer) rootsAround(ctx context.Context, s *state) (before, after node, _ error) {
+	first, errFirst := s.db.KeptBefore(s.first)
+	last, errLast := s.db.KeptFrom(s.shown)
+	if err := cmp.Or(errFirst, errLast); err != nil {
+		return before, after, err
 	}
-	for _, p := range v.hidden {
-		purged, err := p.took(v.tree, at, *record)
-		if err != nil || purged {
-			return node{}, err
-		}
-	}
-	return node{v, *record}, nil
+	return r.rootOf(ctx, s.db, first), r.rootOf(ctx, s.db, last), nil
 }
 
-// find returns what a root has at a path.
-func (n node) find(at string) (node, error) {
-	if at == "/" {
-		return n, nil
+// nodeOf returns the node of a record, or nothing if that was not found or is purged.
+func (v *view) nodeOf(record stardust.Record, err error) (node, error) {
+	if err != nil || v.hidden.Takes(record.Entity, record.Revision) {
+		return node{}, unlessAbsent(err)
 	}
-	record, err := n.tree.Resolve(at)
+	return node{v, record}, nil
+}
+
+func unlessAbsent(err error) error {
 	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) { // or it lies beneath a file
-		return node{}, nil
+		return nil
 	}
-	if err != nil {
-		return node{}, err
-	}
-	return n.nodeOf(at, &record)
+	return err
 }
 
-// children returns those of a node at a path, by name. Only a directory has any.
-func (n node) children(at string) (map[string]node, error) {
-	all := make(map[string]node)
+// find returns what a view has at a path.
+func (v *view) find(at string) (node, error) { return v.nodeOf(v.tree.Resolve(at)) }
+
+// children returns those of a node by name: all, or only some. Only a directory has any.
+func (n node) children(only []string) (all map[string]node, err error) {
+	all = make(map[string]node)
 	if !n.isDirectory() {
 		return all, nil
+	}
+	for i := 0; i < len(only) && err == nil; i++ {
+		all[only[i]], err = n.nodeOf(n.tree.Lookup(n.Entity, only[i]))
+	}
+	if only != nil {
+		return all, err
 	}
 	for record, err := range n.tree.Children(n.Entity) {
 		if err != nil {
 			return nil, err
 		}
-		child, err := n.nodeOf(path.Join(at, record.Name), &record)
-		if err != nil {
-			return nil, err
-		}
-		if child.exists() {
-			all[record.Name] = child
-		}
+		all[record.Name], _ = n.nodeOf(record, nil)
 	}
 	return all, nil
 }
@@ -120,33 +127,9 @@ func alike(a, b node) (bool, error) {
 	return same, cmp.Or(errOne, errOther)
 }
 
-// alikeThroughout is alike for two nodes at a path, and for all that is in them.
-func alikeThroughout(at string, a, b node) (bool, error) {
-	same, err := alike(a, b)
-	if err != nil || !same || !a.isDirectory() {
-		return same, err
-	}
-	ones, errOnes := a.children(at)
-	others, errOthers := b.children(at)
-	if err := cmp.Or(errOnes, errOthers); err != nil {
-		return false, err
-	}
-	for _, name := range namesOf(ones, others) {
-		same, err := alikeThroughout(path.Join(at, name), ones[name], others[name])
-		if err != nil || !same {
-			return false, err
-		}
-	}
-	return true, nil
-}
-
 // namesOf returns the keys of two maps, sorted.
 func namesOf[A, B any](a map[string]A, b map[string]B) []string {
 	names := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
 	slices.Sort(names)
 	return slices.Compact(names)
-}
-
-func isAtOrBeneath(at, top string) bool {
-	return top == "/" || at == top || strings.HasPrefix(at, top+"/")
 }

@@ -3,13 +3,13 @@ package rescue
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
-	"math"
-	"strconv"
+	"maps"
+	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
-	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/tree"
 )
@@ -22,7 +22,7 @@ const (
 
 // Report says what a rescue did, and what it left out.
 type Report struct {
-	// States counts those that were brought back, and Incomplete those whose content is not all there.
+	// States counts the runs that were brought back, and Incomplete the commits whose content is not all there.
 	States, Incomplete int64
 	// Conflicts are the lost changes that the latest revision lacks, and the paths that the bucket has purged.
 	Conflicts []replay.Conflict
@@ -44,13 +44,19 @@ type rescuer struct {
 	exact        bool  // they are known to have had no later one in common
 	report       *Report
 
-	latest int64   // the bucket's revision before the rescue
-	states []state // in the order of their commits
-	had    []hadRun
-	// lostDestinations are those of all the states.
-	lostDestinations map[string]bool
+	// latest is the bucket's root before the rescue. base is that of the common revision, or else of an earlier one.
+	latest, base node
+	stepper      *replay.Stepper
+	// states are the lost ones, and theirs all of the bucket's.
+	states, theirs []*state
+	// backups has those of the bucket, and those that came back, by destination.
+	backups map[string][]*state
+	had     []hadRun         // the next value of noteRescued
+	reached map[string]int64 // how many commits the bucket has had of each run
+	// brought has the runs that came back, and conflicts the paths that backups have added to the report.
+	brought, conflicts map[string]bool
 	// ofBucket and ofLost are what each side has purged since the common revision.
-	ofBucket, ofLost *purges
+	ofBucket, ofLost purges
 }
 
 // Commits adds to a replica of a bucket what another replica has committed after the last revision that both
@@ -60,9 +66,12 @@ type rescuer struct {
 // exact says that the two are known to have had no later revision in common. Otherwise the bucket may
 // have had some of these commits, and undone them.
 func Commits(ctx context.Context, lost, bucket *stardust.DB, common int64, exact bool) (*Report, error) {
-	r := &rescuer{lost: lost, bucket: bucket, common: common, exact: exact, report: new(Report), lostDestinations: make(map[string]bool)}
+	r := &rescuer{
+		lost: lost, bucket: bucket, common: common, exact: exact, report: new(Report), backups: make(map[string][]*state),
+		reached: make(map[string]int64), brought: make(map[string]bool), conflicts: make(map[string]bool),
+	}
 	steps := []func(context.Context) error{
-		r.findLatest, r.findStates, r.findHad, r.findPurges, r.bringStates, r.bringPassed, r.returnToLatest,
+		r.findPurges, r.findRoots, r.findStates, r.findHad, r.bringStates, r.finish,
 		r.bringTags, r.listForgets, r.listPurges, r.listPolicies,
 	}
 	for _, step := range steps {
@@ -73,109 +82,77 @@ func Commits(ctx context.Context, lost, bucket *stardust.DB, common int64, exact
 	return r.report, nil
 }
 
-func (r *rescuer) findLatest(ctx context.Context) error {
-	now, err := r.bucket.Snapshot()
+func (r *rescuer) findRoots(ctx context.Context) error {
+	side := r.lost
+	base, err := side.AsOf(r.common)
+	if isForgotten(err) {
+		side = r.bucket
+		base, err = side.AsOf(r.common)
+	}
+	if isForgotten(err) {
+		side = r.lost
+		base, err = side.KeptBefore(r.common)
+	}
 	if err != nil {
 		return err
 	}
-	r.latest = now.Revision()
-	return nil
-}
-
-func (r *rescuer) bringStates(ctx context.Context) error {
-	from := r.common
-	for i := range r.states {
-		s := &r.states[i]
-		if s.present {
-			if r.report.States == 0 {
-				from = s.revision
-			}
-			continue
-		}
-		if s.detour && r.report.Incomplete > 0 {
-			r.report.Incomplete++ // it waits for the commit that took it into the latest tree
-			continue
-		}
-		err := r.bring(ctx, from, s)
-		if isForgotten(err) {
-			r.report.Incomplete++
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		from = s.revision
-		r.report.States++
+	r.base = r.rootOf(ctx, side, base)
+	r.latest, err = r.present(ctx)
+	if err == nil {
+		r.stepper, err = replay.NewStepper(ctx, r.lost, r.bucket, r.common, r.base.tree)
 	}
-	return nil
-}
-
-// bringPassed gives a second chance to the imports whose changes a later state has brought with it.
-// They may have lacked only the content of the states before them.
-func (r *rescuer) bringPassed(ctx context.Context) error {
-	last := 0
-	for i, s := range r.states {
-		if s.present && !s.detour {
-			last = i
-		}
-	}
-	for i := range last {
-		s := &r.states[i]
-		if s.present || len(s.mark.Destinations) == 0 {
-			continue
-		}
-		err := r.bring(ctx, s.revision, s)
-		if isForgotten(err) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		r.report.Incomplete--
-		r.report.States++
-	}
-	return nil
-}
-
-// bring commits one state, with what has changed since an earlier lost revision. It commits nothing if some
-// content is missing, and then returns CodeForgotten.
-func (r *rescuer) bring(ctx context.Context, from int64, s *state) error {
-	want, err := r.rootOf(ctx, r.lost, s.revision, r.ofBucket)
-	if err != nil {
-		return err
-	}
-	paths, err := r.scopeOf(ctx, from, want, s.mark.Destinations)
-	if err != nil {
-		return err
-	}
-	e := r.newEditor()
-	err = e.take(ctx, paths, want)
-	if err != nil {
-		return err
-	}
-	last, part, err := r.stampsOf(s)
-	if err != nil {
-		return err
-	}
-	latest := strconv.AppendInt(nil, r.latest, 10)
-	last.Notes[noteRescuing] = latest
-	part.Notes[noteRescuing] = latest
-	if err := r.noteRoot(ctx, last, want); err != nil {
-		return err
-	}
-	s.copy, err = e.commit(ctx, part, last)
-	s.present = err == nil
 	return err
 }
 
-// noteRoot lets a commit give the root the metadata of another root.
-func (r *rescuer) noteRoot(ctx context.Context, stamp *commit.Stamp, like node) error {
-	now, errNow := r.bucket.Replica().RootMetadata(ctx, math.MaxInt64)
-	want, errWant := like.db.Replica().RootMetadata(ctx, like.at)
-	if string(now) != string(want) {
-		stamp.Notes[attributes.NameRoot] = want
+func (r *rescuer) bringStates(ctx context.Context) error {
+	since := r.common   // the last lost revision whose edits the bucket has
+	var places []string // of the backups since, and of those that a repair may yet take back
+	for _, s := range r.states {
+		places = append(places, s.places...)
+		var errEdits, errBackup error
+		if !s.isForgotten() {
+			errEdits = r.bringEdits(ctx, since, s, places)
+		}
+		isDue := len(s.places) > 0 && !s.minor && !s.had
+		if isDue && unlessForgotten(errEdits) == nil {
+			errBackup = r.bringBackup(ctx, s)
+		}
+		if err := cmp.Or(unlessForgotten(errEdits), unlessForgotten(errBackup)); err != nil {
+			return err
+		}
+		if errEdits != nil || errBackup != nil {
+			r.report.Incomplete++
+		}
+		switch {
+		case errEdits != nil && len(s.places) > 0:
+			r.remember(s, editsOwed)
+		case errEdits != nil, s.isForgotten():
+		case s.detour:
+			since = s.revision
+		default:
+			since, places = s.revision, nil
+		}
 	}
-	return cmp.Or(errNow, errWant)
+	return nil
+}
+
+// finish ends a rescue that has committed anything. It marks again each destination whose newest import was cut short.
+func (r *rescuer) finish(ctx context.Context) error {
+	now, err := r.present(ctx)
+	if err != nil || now.at == r.latest.at {
+		return err
+	}
+	notes := make(map[string][]byte)
+	for _, all := range r.backups {
+		newest := slices.MaxFunc(all, func(a, b *state) int { return a.time.Compare(b.time) })
+		if !newest.mark.Finished && newest.db == r.bucket && all[len(all)-1].db == r.lost {
+			maps.Copy(notes, r.notesOf(newest.mark))
+		}
+	}
+	notes[noteRescuing], notes[tree.AttributeMessage] = nil, []byte(`"the latest state, after a repair"`)
+	notes[noteRescued], _ = json.Marshal(r.had[max(0, len(r.had)-maxHad):]) // never fails
+	_, err = r.bucket.Replica().CommitStamp(commit.WithStamp(ctx, &commit.Stamp{Notes: notes}))
+	return err
 }
 
 func isForgotten(err error) bool {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -14,19 +15,37 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// state is a lost revision that is worth bringing back: the last of a run, one that stands alone
-// and changes the tree, or one with a tag.
+// state is a readable commit of either side, or what a forget has left of an import's.
 type state struct {
+	db       *stardust.DB
 	revision int64
+	first    int64 // the first commit of its run
+	shown    int64 // the revision that shows what it left: its own, unless it is forgotten
 	time     time.Time
 	mark     tree.RunMark
-	// detour says that an earlier rescue brought it back. It was then never meant to be the latest.
+	// places are the destinations of a backup.
+	places []string
+	// minor says that it is not worth a revision: it changes no node, ends a repair, or is superseded within its backup.
+	minor bool
+	// detour says that a repair brought it back. It may then be older than the commits before it.
 	detour bool
 
-	// present says that the bucket has had it, and settled that it had before this rescue.
-	present, settled bool
-	// copy is the bucket's revision for it, or zero if that is not known.
+	// had says that the bucket has had this lost state, and copy is its revision there, if that is known.
+	had  bool
 	copy int64
+}
+
+func (s *state) isEdit() bool      { return !s.minor && len(s.places) == 0 }
+func (s *state) isPut() bool       { return len(s.mark.Destinations) == 0 }
+func (s *state) isForgotten() bool { return s.shown != s.revision }
+
+// mirrors reports whether a backup has left nothing in its destination but what its sources had.
+func (s *state) mirrors() bool { return s.mark.Finished && !s.mark.Adds }
+
+// replaces reports whether a backup took the place of one that was committed earlier, or of nil.
+func (s *state) replaces(earlier *state) bool {
+	inOrder := !s.detour && !s.isForgotten()
+	return earlier == nil || inOrder || s.time.After(earlier.time)
 }
 
 // hadRun says how far a run has come in the bucket.
@@ -38,29 +57,38 @@ type hadRun struct {
 // maxHad bounds the runs in noteRescued, which remembers them after their commits are forgotten.
 const maxHad = 4096
 
-// markOf returns the mark of a commit's run. One that stands alone gets a run of its own, whose id every
-// replica derives alike. It reports false for a commit that is no state, such as that of a tag.
-func markOf(t *stardust.Transaction) (mark tree.RunMark, isState bool, _ error) {
-	adds := false // in any of its destinations, each of which has a note
+// stateOf returns the state of a commit. One that stands alone gets a run of its own, whose id every replica derives alike.
+func stateOf(db *stardust.DB, t *stardust.Transaction) (*state, error) {
+	s := &state{db: db, revision: t.ID, first: t.ID, shown: t.ID, time: t.Time}
+	var adds, edits, endsRepair bool
 	for _, f := range t.Facts {
 		value, set := f.Value.(*stardust.Document)
-		if !set || f.Entity != 0 || !tree.IsRunAttribute(f.Attribute) {
-			continue
+		switch {
+		case f.Entity != 0:
+			edits = true
+		case !set:
+		case f.Attribute == noteRescuing:
+			s.detour = true
+		case f.Attribute == noteRescued:
+			endsRepair = true
+		case tree.IsRunAttribute(f.Attribute):
+			if err := decode(value, &s.mark); err != nil {
+				return nil, err
+			}
+			adds = adds || s.mark.Adds // in any of its destinations, each of which has a note
 		}
-		err := decode(value, &mark)
-		if err != nil {
-			return mark, true, err
-		}
-		adds = adds || mark.Adds
 	}
-	if mark.ID != "" {
-		mark.Adds = adds
-		return mark, true, nil
+	if s.mark.ID == "" || endsRepair {
+		sum := sha256.Sum256(fmt.Appendf(nil, "%d %d", t.ID, t.Time.UnixNano()))
+		s.mark = tree.RunMark{ID: fmt.Sprintf("%.8x", sum), Finished: true, Stepwise: true, RunCounts: tree.RunCounts{Commits: 1}}
+		s.minor = endsRepair || !edits
+		return s, nil
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d", t.ID, t.Time.UnixNano()))
-	mark = tree.RunMark{ID: fmt.Sprintf("%.8x", sum), Finished: true, Stepwise: true, RunCounts: tree.RunCounts{Commits: 1}}
-	// The last commit of a rescue makes the tree the latest, even if it changes nothing.
-	return mark, slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool { return f.Entity != 0 || f.Attribute == noteRescued }), nil
+	s.mark.Adds, s.places = adds, s.mark.Destinations
+	if s.isPut() && s.mark.Command == "put" && !t.Forgotten {
+		s.places = s.mark.Files
+	}
+	return s, nil
 }
 
 func decode(value *stardust.Document, into any) error {
@@ -71,140 +99,157 @@ func decode(value *stardust.Document, into any) error {
 	return json.Unmarshal(text, into)
 }
 
-// statesOf returns the commits after a revision that have a run or change the tree.
-func statesOf(ctx context.Context, db *stardust.DB, after int64, withForgotten bool) (all []state, _ error) {
+// statesOf returns the states after a revision, in order. It calls seen, if that is not nil, with every commit.
+func statesOf(ctx context.Context, db *stardust.DB, after int64, seen func(*state)) (all []*state, _ error) {
+	runs := make(map[string]*state)
+	var unshown []*state
 	for t, err := range db.Transactions(after + 1) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
-		mark, isState, err := markOf(&t)
+		s, err := stateOf(db, &t)
 		if err != nil {
 			return nil, err
 		}
-		if isState && (withForgotten || !t.Forgotten) {
-			detour := slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool {
-				_, set := f.Value.(*stardust.Document)
-				return set && f.Entity == 0 && f.Attribute == noteRescuing
-			})
-			all = append(all, state{revision: t.ID, time: t.Time, mark: mark, detour: detour})
+		if seen != nil {
+			seen(s)
+		}
+		isPart := s.detour && !s.mark.Finished // of a repair's work on the next state
+		passed := t.Forgotten || isPart
+		if passed && len(s.places) == 0 {
+			continue
+		}
+		earlier := runs[s.mark.ID]
+		if earlier != nil {
+			s.first, earlier.minor = earlier.first, len(earlier.places) > 0 && len(s.places) > 0
+		}
+		all, runs[s.mark.ID] = append(all, s), s
+		if t.Forgotten {
+			unshown = append(unshown, s)
+		} else if !s.detour {
+			for _, forgotten := range unshown {
+				forgotten.shown = s.revision
+			}
+			unshown = nil
 		}
 	}
 	return all, nil
 }
 
-// stateAt returns the index of the last state up to a revision, or -1.
-func stateAt(states []state, revision int64) int {
-	next, _ := slices.BinarySearchFunc(states, revision+1, func(s state, revision int64) int { return cmp.Compare(s.revision, revision) })
-	return next - 1
+// stateAt returns the last state up to a revision, or nil.
+func stateAt(states []*state, revision int64) *state {
+	next, _ := slices.BinarySearchFunc(states, revision+1, func(s *state, revision int64) int { return cmp.Compare(s.revision, revision) })
+	if next == 0 {
+		return nil
+	}
+	return states[next-1]
 }
 
-func (r *rescuer) findStates(ctx context.Context) error {
-	all, errStates := statesOf(ctx, r.lost, r.common, false)
+// findStates lists the lost states. A forgotten import is worth a revision only if it is the newest of a destination.
+func (r *rescuer) findStates(ctx context.Context) (err error) {
+	r.states, err = statesOf(ctx, r.lost, r.common, nil)
+	newest := make(map[string]*state)
+	for _, s := range r.states {
+		for _, at := range s.places {
+			if !s.minor && s.replaces(newest[at]) {
+				newest[at] = s
+			}
+		}
+		s.minor = s.minor || s.isForgotten()
+	}
+	for _, s := range newest {
+		s.minor = false
+	}
 	tags, errTags := r.lost.Tags()
-	tagged := make(map[int]bool)
 	for _, tag := range tags {
-		tagged[stateAt(all, tag.Revision)] = true
-	}
-	last := make(map[string]int)
-	for i := range all {
-		last[all[i].mark.ID] = i
-	}
-	for i := range all {
-		if tagged[i] || last[all[i].mark.ID] == i {
-			r.states = append(r.states, all[i])
-		}
-		for _, at := range all[i].mark.Destinations {
-			r.lostDestinations[at] = true
+		s := stateAt(r.states, tag.Revision)
+		if s != nil && len(s.places) > 0 {
+			s.minor = false
 		}
 	}
-	return cmp.Or(errStates, errTags)
+	return cmp.Or(err, errTags)
 }
 
-// findHad finds the states that the bucket has, or has had, from another replica or an earlier attempt.
+// findHad lists the bucket's states, and finds the lost ones that it has had from another replica or an earlier attempt.
 func (r *rescuer) findHad(ctx context.Context) error {
-	note, err := r.bucket.Replica().Note(ctx, noteRescued, r.latest)
+	note, err := r.bucket.Replica().Note(ctx, noteRescued, r.latest.at)
 	if err == nil && note.Value != nil {
 		err = json.Unmarshal(note.Value, &r.had)
 	}
 	if err != nil {
 		return err
 	}
-	remembered := make(map[string]int64)
 	for _, run := range r.had {
-		remembered[run.ID] = max(remembered[run.ID], run.Commits)
+		r.reached[run.ID] = max(r.reached[run.ID], run.Commits)
 	}
-	theirs, err := statesOf(ctx, r.bucket, r.common, true)
-	byRun := make(map[string][]state)
-	for _, s := range theirs {
-		byRun[s.mark.ID] = append(byRun[s.mark.ID], s)
+	copies := make(map[hadRun]int64)
+	r.theirs, err = statesOf(ctx, r.bucket, 0, func(s *state) {
+		copies[hadRun{s.mark.ID, s.mark.Commits}] = s.revision
+		r.reached[s.mark.ID] = max(r.reached[s.mark.ID], s.mark.Commits)
+	})
+	for _, s := range r.theirs {
+		r.addBackup(s)
 	}
-	for i := range r.states {
-		s := &r.states[i]
-		commits, known := remembered[s.mark.ID]
-		s.settled = known && commits >= s.mark.Commits
-		for _, other := range byRun[s.mark.ID] {
-			if other.mark.Commits == s.mark.Commits {
-				s.copy = other.revision
-			}
-			s.settled = s.settled || other.mark.Commits >= s.mark.Commits
-		}
-		s.present = s.settled
-	}
-	return err
-}
-
-// hadNote returns the next value of noteRescued.
-func (r *rescuer) hadNote() ([]byte, error) {
-	had := r.had
 	for _, s := range r.states {
-		if s.present && !s.settled {
-			had = append(had, hadRun{s.mark.ID, s.mark.Commits})
-		}
-	}
-	return json.Marshal(had[max(0, len(had)-maxHad):])
-}
-
-// stampsOf returns the stamp of a state's commit, and that of the commits before it if one is not enough.
-func (r *rescuer) stampsOf(s *state) (last, part *commit.Stamp, _ error) {
-	last = &commit.Stamp{Time: s.time, Notes: make(map[string][]byte)}
-	part = &commit.Stamp{Time: s.time, Notes: make(map[string][]byte)}
-	for t, err := range r.lost.Transactions(s.revision) {
-		if err != nil {
-			return nil, nil, err
-		}
-		for name, text := range map[string]string{tree.AttributeMessage: t.Message(), tree.AttributeAuthor: t.Author()} {
-			if text != "" {
-				last.Notes[name], _ = json.Marshal(text) // never fails for a string
-			}
-		}
-		break
-	}
-	mark := r.withoutPurged(s.mark)
-	if !mark.Finished {
-		mark.Destinations = nil // returnToLatest decides whether they still lack its files
-	}
-	unfinished := tree.RunMark{ID: mark.ID, Command: mark.Command, Host: mark.Host}
-	return last, part, cmp.Or(noteMark(last, mark), noteMark(part, unfinished))
-}
-
-// withoutPurged returns a lost mark without the names that the bucket has purged, and without
-// what refers to revisions and forgets that it does not have.
-func (r *rescuer) withoutPurged(mark tree.RunMark) tree.RunMark {
-	mark.Owed = nil
-	mark.Ended = nil
-	mark.PutBefore = nil
-	if slices.ContainsFunc(slices.Concat(mark.Files, mark.Destinations), r.ofBucket.hasPath) {
-		mark.Sources = nil
-		mark.Files = slices.DeleteFunc(slices.Clone(mark.Files), r.ofBucket.hasPath)
-		mark.Destinations = slices.DeleteFunc(slices.Clone(mark.Destinations), r.ofBucket.hasPath)
-	}
-	return mark
-}
-
-func noteMark(stamp *commit.Stamp, mark tree.RunMark) error {
-	text, err := json.Marshal(mark)
-	for _, name := range mark.Attributes() {
-		stamp.Notes[name] = text
+		s.had, s.copy = r.hasHad(s, ""), copies[hadRun{s.mark.ID, s.mark.Commits}]
 	}
 	return err
+}
+
+func (r *rescuer) addBackup(s *state) {
+	for _, at := range s.places {
+		if !s.minor {
+			r.backups[at] = append(r.backups[at], s)
+		}
+	}
+}
+
+// hasHad reports whether a state's run, with an ending, had come that far before this rescue.
+func (r *rescuer) hasHad(s *state, ending string) bool {
+	return r.reached[s.mark.ID+ending] >= max(s.mark.Commits, 1)
+}
+
+// remember is the counterpart of hasHad, for later rescues.
+func (r *rescuer) remember(s *state, ending string) {
+	r.had = append(r.had, hadRun{s.mark.ID + ending, s.mark.Commits})
+}
+
+// cameBack notes that a lost state is a revision of the bucket.
+func (r *rescuer) cameBack(s *state, revision int64) {
+	s.copy, r.brought[s.mark.ID] = revision, true
+	r.report.States = int64(len(r.brought))
+	r.remember(s, "")
+	r.addBackup(s)
+}
+
+// stamp returns that of a state's commit. The mark loses the names that the bucket has purged, and
+// what refers to revisions and forgets that it does not have.
+func (r *rescuer) stamp(s *state, t *stardust.Transaction, mark tree.RunMark) *commit.Stamp {
+	mark.Owed, mark.Ended, mark.PutBefore = nil, nil, nil
+	if slices.ContainsFunc(slices.Concat(mark.Files, mark.Destinations), r.ofBucket.Covers) {
+		mark.Sources = nil
+		mark.Files = slices.DeleteFunc(slices.Clone(mark.Files), r.ofBucket.Covers)
+		mark.Destinations = slices.DeleteFunc(slices.Clone(mark.Destinations), r.ofBucket.Covers)
+	}
+	notes := r.notesOf(mark)
+	for name, text := range map[string]string{tree.AttributeMessage: t.Message(), tree.AttributeAuthor: t.Author()} {
+		if text != "" {
+			notes[name], _ = json.Marshal(text) // never fails for a string
+		}
+	}
+	return &commit.Stamp{Time: s.time, Notes: notes}
+}
+
+// partStamp returns that of the commits which lead up to a state's.
+func (r *rescuer) partStamp(s *state) *commit.Stamp {
+	return &commit.Stamp{Time: s.time, Notes: r.notesOf(tree.RunMark{ID: s.mark.ID, Command: s.mark.Command, Host: s.mark.Host})}
+}
+
+// notesOf returns the notes of a rescue's commit with a mark.
+func (r *rescuer) notesOf(mark tree.RunMark) map[string][]byte {
+	notes := map[string][]byte{noteRescuing: strconv.AppendInt(nil, r.latest.at, 10)}
+	for _, name := range mark.Attributes() {
+		notes[name], _ = json.Marshal(mark) // never fails
+	}
+	return notes
 }

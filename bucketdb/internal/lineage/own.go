@@ -1,0 +1,154 @@
+package lineage
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/replica"
+)
+
+// findOwn sets r.Own and r.LeftOut, given the position up to which the two sides are known to have been equal.
+// A payload that the log lacks counts as forgotten only with proof that the log has had it.
+func (c *comparison) findOwn(ctx context.Context, r *Relation, rows replica.Reader, common replica.Position) error {
+	rowOf := make(map[digest.Digest]int64) // in the file
+	var lacked []digest.Digest
+	replaced := make(map[int64]bool)
+	own, theirs := replica.PayloadsOf(ctx, c.file, common.Payload, c.local.Payload), replica.PayloadsOf(ctx, rows, common.Payload, c.local.Payload)
+	err := replica.Join(own, theirs, func(own, theirs *replica.Payload) {
+		if own == nil {
+			return
+		}
+		rowOf[own.Digest] = own.Row
+		if theirs == nil || theirs.Digest != own.Digest {
+			lacked, replaced[own.Row] = append(lacked, own.Digest), theirs != nil
+		}
+	})
+	if err != nil || lacked == nil {
+		return err
+	}
+	named, err := dropNamed(ctx, c.file, rowOf, common.Transaction)
+	if err != nil {
+		return err
+	}
+	err = replica.PayloadsOf(ctx, rows, common.Payload, c.head.After.Payload).Each(func(p *replica.Payload) error {
+		if rowOf[p.Digest] <= named { // the log has it under another row
+			delete(rowOf, p.Digest)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	// A commit stands for the payloads before it, as far as its batch reaches: a push that stops at a
+	// revision ends with the last payload that still has a name. Another file does not tell where that was.
+	batch, err := c.firstBatch(ctx, func(end replica.Position) bool { return end.Transaction >= common.Transaction })
+	if err != nil {
+		return err
+	}
+	vouched := min(named, batch.After.Payload)
+	_, isFile := c.log.(fileLog)
+	if isFile && c.bookmark.Revision < common.Transaction {
+		vouched = 0
+	}
+	for _, d := range lacked {
+		row, isLeft := rowOf[d]
+		if !isLeft {
+			continue
+		}
+		mayBeForgotten := !replaced[row] && row <= c.head.After.Payload
+		had := mayBeForgotten && row <= vouched
+		if !had && mayBeForgotten && r.Own == nil { // after a difference, the two have no row in common
+			batch, err = c.batchWith(ctx, batch, row)
+			if err == nil {
+				had, err = c.showsPayload(ctx, batch, row, named)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		if !had {
+			r.Own, r.LeftOut = append(r.Own, d), row < named && common.Transaction == c.local.Transaction
+		}
+	}
+	return nil
+}
+
+// lacksUnnamed reports whether a file that has had the log's last commit may never have had one of its payloads without
+// a name. It may have got that commit by a push that stopped there. A bookmark or the journal rules that out.
+func (c *comparison) lacksUnnamed(ctx context.Context) (bool, error) {
+	end := c.head.After
+	if c.local.Forgets == end.Forgets || c.bookmark.Revision >= end.Transaction {
+		return false, nil
+	}
+	removal, err := c.file.RemovalSince(ctx, end)
+	if err != nil || removal != nil {
+		return false, err
+	}
+	rows, err := c.log.Rows(ctx)
+	if err != nil {
+		return false, err
+	}
+	lacked := make(map[digest.Digest]int64)
+	err = replica.Join(replica.PayloadsOf(ctx, c.file, 0, end.Payload), replica.PayloadsOf(ctx, rows, 0, end.Payload), func(own, theirs *replica.Payload) {
+		same := own != nil && theirs != nil && own.Digest == theirs.Digest
+		if theirs != nil && !same {
+			lacked[theirs.Digest] = theirs.Row
+		}
+	})
+	if err == nil {
+		_, err = dropNamed(ctx, rows, lacked, end.Transaction)
+	}
+	return len(lacked) > 0, err
+}
+
+// dropNamed removes the payloads that one side's commits name up to one, and returns the last of their rows.
+// The other side has had these, or has forgotten their names.
+func dropNamed(ctx context.Context, side replica.Reader, rowOf map[digest.Digest]int64, last int64) (row int64, _ error) {
+	err := replica.RecordsOf(ctx, side, 0, last).Each(func(r *replica.Record) error {
+		t, err := catalog.DecodeRecord(r.Bytes)
+		if err != nil {
+			return err
+		}
+		for i := range t.Facts {
+			row = max(row, rowOf[t.Facts[i].Value.Digest])
+			delete(rowOf, t.Facts[i].Value.Digest)
+		}
+		return nil
+	})
+	return row, err
+}
+
+// batchWith returns the batch that passed the row of a payload, which may be one that is at hand.
+func (c *comparison) batchWith(ctx context.Context, l *batchlog.Batch, row int64) (*batchlog.Batch, error) {
+	if l.Expired == nil && l.Before.Payload < row && row <= l.After.Payload {
+		return l, nil
+	}
+	return c.firstBatch(ctx, func(end replica.Position) bool { return end.Payload >= row })
+}
+
+// showsPayload reports whether the writer of such a batch is known to have had the file's payload. named is
+// the last row that a common commit names.
+func (c *comparison) showsPayload(ctx context.Context, l *batchlog.Batch, row, named int64) (bool, error) {
+	find := func(row int64) (int, bool) {
+		return slices.BinarySearchFunc(l.Rows.Payloads, row, func(p replica.Payload, row int64) int { return cmp.Compare(p.Row, row) })
+	}
+	i, found := find(row)
+	if found {
+		own, err := c.file.Payloads(ctx, row-1, row, 1)
+		return len(own) == 1 && own[0].Equal(&l.Rows.Payloads[i]), err
+	}
+	if row == l.After.Payload {
+		return HadTip(ctx, c.file, c.local, l)
+	}
+	if l.Rows.Removal == nil || named < row || named > l.After.Payload {
+		return false, nil
+	}
+	// A writer that used these rows anew would bring or remove each. One that skips a row had it before the earlier push.
+	_, brings := find(named)
+	_, removes := slices.BinarySearch(l.Rows.Removal.Payloads, named)
+	return !brings && !removes, nil
+}

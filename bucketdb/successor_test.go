@@ -1,0 +1,110 @@
+package bucketdb
+
+import (
+	"crypto/sha256"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+)
+
+func TestAReplayCarriesPayloadsThatNobodyHasForgotten(t *testing.T) {
+	for _, commits := range []bool{false, true} {
+		db, store := newDB(t), newStore()
+		put(t, db, "first", []byte("first"))
+		uploadUnnamed(t, db, "erased there")
+		mustPush(t, db, store)
+		other := mustClone(t, store)
+		erased := put(t, other, "secret", []byte("erased there")).Digest
+		must(t, errOf(other.Erase(t.Context(), "secret", nil)))
+		mustPush(t, other, store)
+		collectAll(t, store)
+		uploadUnnamed(t, db, "kept by its digest")
+		if commits {
+			put(t, db, "index", []byte("a digest"))
+		}
+		path := db.Replica().Path()
+		must(t, db.Close())
+		report, err := Replay(t.Context(), path, store, nil)
+		if err != nil || !report.Superseded {
+			t.Fatalf("%+v, %v", report, err)
+		}
+		mustPush(t, openDB(t, path), store)
+		clone := mustClone(t, store)
+		mustHavePayload(t, clone, "kept by its digest")
+		if errOf(clone.Tree().Manifest(erased)) == nil {
+			t.Error("what the other side erased is back")
+		}
+	}
+}
+
+func TestASuccessorMustHaveEveryPayload(t *testing.T) {
+	old, successor := newDB(t), newDB(t)
+	uploadUnnamed(t, old, "only here")
+	for _, want := range []bool{false, true} {
+		has, err := hasPayloads(t.Context(), old, successor, []stardust.Digest{sha256.Sum256([]byte("only here"))})
+		if err != nil || has != want {
+			t.Errorf("%v, %v", has, err)
+		}
+		uploadUnnamed(t, successor, "only here")
+	}
+}
+
+func TestAPullKeepsAPayloadWhoseRowAnotherWriterUsedAndForgot(t *testing.T) {
+	for _, variant := range []string{"", "pushed", "collected", "pushed, collected"} {
+		_, behind, store := contentBeforeAPurgedFile(t, "without a name")
+		other := mustClone(t, store)
+		for _, text := range []string{"third", "fourth", "fifth"} {
+			put(t, other, "e", []byte(text))
+		}
+		if strings.Contains(variant, "pushed") {
+			mustPush(t, other, store)
+		}
+		forget(t, other, 1)
+		mustPush(t, other, store)
+		if strings.Contains(variant, "collected") {
+			collectAll(t, store)
+		}
+		for _, err := range []error{errOf(Pull(t.Context(), behind, store, nil)), errOf(Copy(t.Context(), other, behind, nil))} {
+			if !errors.Is(err, ErrDiverged) {
+				t.Errorf("%s: %v", variant, err)
+			}
+		}
+		path := behind.Replica().Path()
+		must(t, behind.Close(), errOf(Replay(t.Context(), path, store, nil)))
+		mustHavePayload(t, openDB(t, path), "without a name")
+	}
+}
+
+func TestACacheKeepsAPayloadThatTheBucketHasLost(t *testing.T) {
+	for _, newer := range []bool{false, true} {
+		b := newCachedBucket(t, "first")
+		restore := backUp(t, b.store)
+		r := b.open(false)
+		uploadUnnamed(t, r.DB, "kept by its digest")
+		must(t, r.Close())
+		restore()
+		must(t, b.open(true).Close())
+		if newer {
+			b.write("newer")
+		}
+		b.mustFind(1)
+		must(t, errOf(b.cache.Resend(t.Context(), b.store)))
+		mustHavePayload(t, mustClone(t, b.store), "kept by its digest")
+		b.mustFind(0)
+	}
+}
+
+func TestACommitOfWhichEachSideForgotAnotherPartIsStillCommon(t *testing.T) {
+	db, behind, store := newDB(t), newDB(t), newStore()
+	put(t, db, "stays", []byte("0"))
+	one, two := put(t, db, "one", []byte("1")), put(t, db, "two", []byte("2"))
+	b := db.Tree().NewBatch(&stardust.BatchOptions{Separable: true})
+	must(t, b.Delete("one", nil), b.Delete("two", nil), errOf(b.Commit()), errOf(Copy(t.Context(), db, behind, nil)))
+	must(t, errOf(behind.ForgetVersions(t.Context(), []stardust.Record{one})), errOf(db.ForgetVersions(t.Context(), []stardust.Record{two})))
+	put(t, db, "later", []byte("3"))
+	mustPush(t, db, store)
+	mustPull(t, behind, store)
+	mustBeReplica(t, db, behind)
+}

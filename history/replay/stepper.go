@@ -1,0 +1,124 @@
+package replay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+)
+
+// Stepper replays single commits, for a caller that brings the others in another way, as the repair of a bucket
+// does. It changes only the tree, and repeats no purge. Nodes that it has not made itself are found by their paths.
+// Only one goroutine may use it.
+type Stepper struct{ r *replayer }
+
+// Change is what a step is about to do to one node.
+type Change struct {
+	// Before and After are the source's records, or nil. Set one to nil to pretend that the node was absent.
+	Before, After *stardust.Record
+	// From and To are their paths, which begin with a slash, or are empty.
+	From, To string
+	// Contested, if set, says that the target counts as having changed the node too.
+	Contested bool
+}
+
+// NewStepper returns a Stepper. base is the tree of the last revision that both databases have, or else of an
+// earlier one, which makes more conflicts. It returns the errors of reads.
+func NewStepper(ctx context.Context, from, to *stardust.DB, common int64, base stardust.Tree) (*Stepper, error) {
+	theirs, err := to.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	r := newReplayer(from, to, common)
+	r.base, r.theirs = base, theirs.Tree().WithContext(ctx)
+	return &Stepper{r}, r.findTheirSwaps(ctx)
+}
+
+// Step replays what the source did after one readable revision, up to a commit, and returns the new conflicts.
+// adjust is called with each change first. Step returns the errors of [Commits]. If some content has expired, it
+// changes no node, and returns StatusNotFound with stardust.CodeForgotten; the Stepper can then go on.
+func (s *Stepper) Step(ctx context.Context, since int64, last *stardust.Transaction, adjust func(*Change) error) ([]Conflict, error) {
+	r := s.r
+	r.applied, r.adjust, r.reads, r.report = since, adjust, nil, new(Report)
+	for t, err := range r.from.Transactions(since + 1) {
+		if err == nil {
+			err = r.noteReads(&t)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if t.ID == last.ID {
+			break
+		}
+	}
+	err := r.tree(ctx, last)
+	return r.report.Conflicts, err
+}
+
+// adjusted lets the caller of a Stepper change a change, and reports whether it is contested.
+func (s *step) adjusted(c *change) (contested bool, err error) {
+	if c.after != nil && c.after.Revision <= s.common { // it differs only from a base that is too early
+		c.before, c.after = nil, nil
+		return false, nil
+	}
+	asked := Change{Before: c.before, After: c.after}
+	if c.before != nil {
+		asked.From, err = pathOf(s.before, c.entity)
+	}
+	if c.after != nil && err == nil {
+		asked.To, err = pathOf(s.after, c.entity)
+	}
+	if err == nil {
+		err = s.adjust(&asked)
+	}
+	c.before, c.after = asked.Before, asked.After
+	return asked.Contested, err
+}
+
+// findByPath returns the counterpart of a node that may have come to the target in another way, or nil.
+func (s *step) findByPath(entity int64) (*stardust.Record, error) {
+	side := s.before
+	ours, err := orNil(side.Get(entity))
+	if ours == nil && err == nil && s.skipped[entity] {
+		side = s.after
+		ours, err = orNil(side.Get(entity))
+	}
+	if ours == nil {
+		return nil, err
+	}
+	at, errPath := pathOf(side, entity)
+	theirs, err := orNil(s.target.Resolve(at))
+	if errors.Is(err, stardust.StatusInvalidArgument) { // it lies beneath a file
+		err = nil
+	}
+	if theirs == nil || theirs.Kind != ours.Kind {
+		return nil, cmp.Or(errPath, err)
+	}
+	s.nodes[entity] = theirs.Entity
+	return s.target.node(theirs.Entity)
+}
+
+// stepCounterpart is counterpart for a Stepper, given what the entity has led to.
+func (s *step) stepCounterpart(entity int64, now *stardust.Record) (_ *stardust.Record, err error) {
+	if now == nil {
+		now, err = s.findByPath(entity)
+	}
+	if now == nil {
+		return nil, err
+	}
+	ours, err := orNil(s.before.Get(entity))
+	if ours != nil && ours.Revision > s.common && ours.Digest == now.Digest && ours.Name == now.Name {
+		s.agreed[now.Entity] = true
+	}
+	return now, err
+}
+
+// requireContent keeps a Stepper from committing a step in part.
+func (s *step) requireContent() error {
+	if s.adjust == nil || !slices.ContainsFunc(s.changes, func(c *change) bool { return c.leftOut == ReasonExpired }) {
+		return nil
+	}
+	return &stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "replay", Message: "some content has expired"}
+}
