@@ -132,6 +132,7 @@ func (c *checker) batches(ctx context.Context) (err error) {
 			l, err = c.fromBundle(ctx, n), c.orDamage(n, err)
 		} else if hasPrevious {
 			err = c.Bucket.Follows(c.State.Last, l)
+			c.Gapless = c.Gapless && err == nil // equal positions do not join two histories
 		}
 		hasPrevious = l != nil
 		if l != nil {
