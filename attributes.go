@@ -33,7 +33,7 @@ func (db *DB) Attributes(entity int64) (*Document, error) {
 		return nil, withOp(op, err)
 	}
 	var document *Document
-	err := db.view(context.Background(), catalog.Live, true, func(v *catalog.View) (err error) {
+	err := db.viewLatest(context.Background(), true, func(v *catalog.View) (err error) {
 		document, err = attributesAt(v, commit.Target{Entity: entity})
 		return err
 	})

@@ -30,7 +30,7 @@ func (t *Transaction) Author() string {
 // RevisionAuthor is [Transaction.Author] of one revision; empty if the log has no such
 // transaction. It returns StatusEvaluationFailed for a damaged one, and StatusClosed.
 func (db *DB) RevisionAuthor(revision int64) (name string, err error) {
-	err = db.view(context.Background(), catalog.Live, true, func(v *catalog.View) error {
+	err = db.viewReaching(revision, func(v *catalog.View) error {
 		return v.Transactions(revision, func(t *catalog.Transaction) bool {
 			for i := range t.Facts {
 				if f := &t.Facts[i]; t.ID == revision && f.Entity == catalog.Root && f.Attribute == tree.AttributeAuthor {

@@ -3,6 +3,7 @@ package stardust
 import (
 	"context"
 
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/engine"
 )
 
@@ -32,5 +33,10 @@ type BackupProgress = CheckProgress
 // says that another backup is writing to the same path.
 func (db *DB) Backup(ctx context.Context, path string, options *BackupOptions) error {
 	progress := callback(orZero(options).Progress, func(p engine.ChunkProgress) BackupProgress { return BackupProgress(p) })
-	return db.run(ctx, "backup", func(ctx context.Context) error { return db.engine().Backup(ctx, path, progress) })
+	return db.run(ctx, "backup", func(ctx context.Context) error {
+		if err := db.beforeRead(ctx, catalog.Live); err != nil {
+			return err
+		}
+		return db.engine().Backup(ctx, path, progress)
+	})
 }

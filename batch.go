@@ -159,7 +159,7 @@ func (v Tree) NewBatch(options *BatchOptions) *Batch {
 
 // begin notes the latest revision.
 func (b *Batch) begin() error {
-	now, err := b.tree.pin()
+	now, err := b.tree.local().pin()
 	b.began = now.at
 	return err
 }

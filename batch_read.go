@@ -125,11 +125,22 @@ func (b *Batch) beginReading() error {
 func (b *Batch) pinSnapshot() (_ Tree, unpin func(), _ error) {
 	t := b.try
 	if t == nil || !t.rehearsal || t.model.unpin == nil {
-		return b.tree.Pin()
+		return b.pinLatest()
 	}
 	past := b.tree
 	past.at = t.model.revision
 	return past, func() {}, nil
+}
+
+// pinLatest catches up with a bucket first, unless a turn has done that.
+func (b *Batch) pinLatest() (_ Tree, unpin func(), err error) {
+	if b.turn == nil {
+		err = b.tree.db.beforeDecision(b.tree.context())
+	}
+	if err != nil {
+		return b.tree, func() {}, err
+	}
+	return b.tree.local().Pin()
 }
 
 // record answers a read, and adds it to the list that the commit checks. b.mu is held.

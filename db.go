@@ -25,9 +25,10 @@ type DB struct {
 	temporary string
 	// opened is the engine that Open made. If that is a guest and has taken over, held is the same file,
 	// open for writing; see findHolder. latest is held's engine from then on, and opened until then.
-	opened *engine.Engine
-	held   *DB
-	latest atomic.Pointer[engine.Engine]
+	opened    *engine.Engine
+	held      *DB
+	latest    atomic.Pointer[engine.Engine]
+	reopening reopening
 
 	// calls counts the calls and streams under way, so that Close can wait
 	// for them; mu guards closing and streams.
@@ -41,7 +42,7 @@ type DB struct {
 }
 
 // engine returns the one that new calls use.
-func (db *DB) engine() *engine.Engine { return db.latest.Load() }
+func (db *DB) engine() *engine.Engine { return db.newest().latest.Load() }
 
 // Tree returns the operations on files, directories and payloads, on the latest
 // state and in Go values.
@@ -73,13 +74,16 @@ func (db *DB) Close() error {
 	db.closed.Store(true)
 	db.mu.Unlock()
 	db.cancel(commit.ErrClosed)
-	left := db.opened.Leaving()
+	left := db.Leaving()
 	db.calls.Wait()
 	left()
 	db.closeStreams()
 	err := withOp("close", db.opened.Close())
 	if db.held != nil {
 		err = cmp.Or(db.held.Close(), err)
+	}
+	if db.newest() != db {
+		err = db.reopening.successor.Load().Close() // the replaced file no longer matters
 	}
 	if db.temporary != "" {
 		err = cmp.Or(err, withOp("close", os.RemoveAll(db.temporary)))
@@ -132,6 +136,7 @@ func (db *DB) enter() error {
 	}
 	db.calls.Add(1)
 	db.mu.Unlock()
+	db.noticeRestore()
 	db.engine().Container.WarnIfStale()
 	return nil
 }
@@ -241,7 +246,7 @@ type Info struct {
 // damaged.
 func (db *DB) Info() (Info, error) {
 	var info Info
-	err := db.view(context.Background(), catalog.Live, true, func(v *catalog.View) (err error) {
+	err := db.viewLatest(context.Background(), true, func(v *catalog.View) (err error) {
 		info = Info{Path: db.engine().Container.Path(), Format: db.engine().Container.Format(), Identity: db.engine().Identity(), Encrypted: db.Encrypted()}
 		if info.LastRevision, err = v.LastRevision(); err != nil {
 			return err
@@ -273,7 +278,8 @@ func (db *DB) Replica() *replica.DB {
 	return replica.New(replica.Parts{
 		Catalog: e.Catalog, Heap: e.Heap, Payloads: e.Payloads, Queue: e.Queue,
 		Depart: e.DepartForOthers, Purge: e.Purge, PinAll: e.PinAll, Path: e.Container.Path(),
-		Placed: e.Container.Placed, Pushes: e.Container,
+		Placed: e.Container.Placed, Pushes: e.Container, Consistent: &e.Consistent, BeforeUpdate: e.BeforeUpdate,
+		Reopen: db.reopen, Fence: e.Fence,
 		Listen: func() (func(context.Context), error) { return db.listen(container.RankAny) },
 		Begin: func(ctx context.Context) (context.Context, func(error) error, error) {
 			inner, end, err := db.task(ctx)

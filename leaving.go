@@ -8,7 +8,7 @@ func (db *DB) IsGuest() bool { return db != nil && db.engine().IsGuest() }
 // Leaving begins what Close does about a holder that is stopped, for a caller that waits for its own
 // calls first. Until stop is called, it hangs up on a holder that does not answer. It is for use within
 // this module.
-func (db *DB) Leaving() (stop func()) { return db.opened.Leaving() }
+func (db *DB) Leaving() (stop func()) { return db.newest().opened.Leaving() }
 
 // Outlast returns the context for a write that is made even if ctx ends. It ends only when ctx has, and
 // a guest's holder does not answer. The caller calls stop after the write. It is for use within this module.

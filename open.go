@@ -63,6 +63,9 @@ func Open(path string, options *Options) (*DB, error) {
 		open = openOrJoin
 	}
 	db, err := open(path, o)
+	if err == nil && (o.Shared || o.ReadOnly) {
+		db.reopening.blank.Store(db.isBlank())
+	}
 	if err == nil && o.Maintain {
 		db.calls.Go(func() { _ = db.Maintain(db.ctx, &MaintainOptions{Zone: time.Local}) }) // fails only if db is closed already
 	}

@@ -58,7 +58,7 @@ type PutOptions struct {
 func (v Tree) Put(path string, from io.Reader, options *PutOptions) (Record, error) {
 	file, err := v.newFile(path, options)
 	if err == nil {
-		err = v.look(file.Check) // fail early, before reading anything
+		err = v.checkEarly(file.Check) // fail early, before reading anything
 	}
 	if err != nil {
 		return Record{}, goneError(opPut, err)
@@ -114,8 +114,12 @@ func goneError(op string, err error) error {
 // path cannot name a file, or a condition does not hold.
 func (v Tree) CheckPut(path string, options *PutOptions) error {
 	file, err := v.newFile(path, options)
+	hasCondition := file.New || file.Expected != 0
+	if err == nil && hasCondition {
+		err = v.db.beforeDecision(v.context())
+	}
 	if err == nil {
-		err = v.look(file.Check)
+		err = v.checkEarly(file.Check)
 	}
 	return goneError(opPut, err)
 }
@@ -225,7 +229,7 @@ func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Rec
 func (v Tree) PutJoined(path string, parts []Digest, options *PutOptions) (Record, error) {
 	file, err := v.newFile(path, options)
 	if err == nil {
-		err = v.look(file.Check)
+		err = v.checkEarly(file.Check)
 	}
 	payloads := make([]catalog.Payload, len(parts))
 	for i := 0; i < len(parts) && err == nil; i++ {

@@ -82,8 +82,9 @@ func (db *DB) storeRules(ctx context.Context, change func(*catalog.View) (retain
 	if err := db.writable(); err != nil {
 		return err
 	}
-	// A service stores its policy at each start, which must wait for no turn and no bucket.
+	// A service stores its policy at each start, which must wait for no turn, and work without its bucket.
 	if db.engine().Catalog.IsLive() || !db.engine().Queue.HasUpstream() {
+		_ = db.beforeDecision(ctx) // in an outage, the policy that the file has will do
 		differs := true
 		err := db.view(ctx, catalog.Live, true, func(v *catalog.View) (err error) {
 			_, differs, err = changedRules(v, change)
@@ -135,6 +136,9 @@ func (db *DB) Retention() (*ForgetOptions, error) {
 // Retentions returns all stored policies: the general one, if there is one, and then those with
 // In, by path. Its errors are those of [DB.Retention].
 func (db *DB) Retentions() (all []ForgetOptions, err error) {
+	if err := db.beforeRead(context.Background(), catalog.Live); err != nil {
+		return nil, withOp("retention", err)
+	}
 	rules, err := db.storedRules()
 	if err != nil {
 		return nil, withOp("retention", err)

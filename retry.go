@@ -133,7 +133,7 @@ func (b *Batch) Retryable() bool {
 	if b.try != nil && b.try.repeat {
 		return true
 	}
-	now, _ := b.tree.pin() // the next batch meets the same error
+	now, _ := b.tree.local().pin() // the next batch meets the same error
 	return now.at != b.began && !b.staleBefore
 }
 

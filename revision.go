@@ -27,6 +27,9 @@ type Snapshot struct {
 // It returns StatusClosed when the database is closed, and
 // StatusEvaluationFailed when stored metadata is damaged.
 func (db *DB) Snapshot() (*Snapshot, error) {
+	if err := db.beforeRead(context.Background(), catalog.Live); err != nil {
+		return nil, withOp("snapshot", err)
+	}
 	last, err := db.lastRevision(context.Background())
 	if err != nil {
 		return nil, withOp("snapshot", err)
@@ -81,7 +84,7 @@ func (db *DB) snapshotFor(op string, revision int64, find func(*catalog.View) (i
 		return nil, withOp(op, invalid("revision: %d is negative", revision))
 	}
 	s := &Snapshot{db: db}
-	err := db.view(context.Background(), catalog.Live, true, func(v *catalog.View) error {
+	err := db.viewReaching(revision, func(v *catalog.View) error {
 		err := checkCommitted(v, revision)
 		if err == nil {
 			s.revision, err = find(v)
@@ -189,7 +192,7 @@ func (db *DB) RemoveTag(ctx context.Context, name string) error {
 // Tags returns all tags, in the order of their names.
 func (db *DB) Tags() ([]Tag, error) {
 	var tags []Tag
-	err := db.view(context.Background(), catalog.Live, false, func(v *catalog.View) error {
+	err := db.viewLatest(context.Background(), false, func(v *catalog.View) error {
 		return tree.Tags(v, func(t tree.Tag) bool {
 			tags = append(tags, Tag(t))
 			return true
@@ -202,7 +205,7 @@ func (db *DB) Tags() ([]Tag, error) {
 // there is no such tag.
 func (db *DB) TagRevision(name string) (int64, error) {
 	var tag tree.Tag
-	err := db.view(context.Background(), catalog.Live, false, func(v *catalog.View) (err error) {
+	err := db.viewLatest(context.Background(), false, func(v *catalog.View) (err error) {
 		tag, err = tree.FindTag(v, name)
 		return err
 	})
@@ -215,7 +218,7 @@ func (db *DB) TagRevision(name string) (int64, error) {
 // between the same two kept ones.
 func (db *DB) RevisionAt(when time.Time) (int64, error) {
 	var revision int64
-	err := db.view(context.Background(), catalog.Live, true, func(v *catalog.View) error {
+	err := db.viewLatest(context.Background(), true, func(v *catalog.View) error {
 		at, found, err := v.RevisionAt(when)
 		revision = at
 		if err == nil && !found {
@@ -230,7 +233,7 @@ func (db *DB) RevisionAt(when time.Time) (int64, error) {
 // without reading its facts. It returns StatusNotFound when the log has no such
 // transaction.
 func (db *DB) RevisionTime(revision int64) (at time.Time, err error) {
-	err = db.view(context.Background(), catalog.Live, false, func(v *catalog.View) error {
+	err = db.viewReaching(revision, func(v *catalog.View) error {
 		when, found, err := v.Time(revision)
 		if found {
 			at = when

@@ -187,7 +187,7 @@ type FinishedRun struct {
 // FinishedRuns returns the finished runs that were not forgotten, the oldest first. Commits
 // that stand alone and stepwise runs are not among them. It returns StatusClosed after Close.
 func (db *DB) FinishedRuns() (runs []FinishedRun, err error) {
-	err = db.view(context.Background(), catalog.Live, true, func(v *catalog.View) error {
+	err = db.viewLatest(context.Background(), true, func(v *catalog.View) error {
 		rows, err := tree.RunRows(v)
 		gaps, failed := v.Gaps()
 		if err := cmp.Or(err, failed); err != nil {

@@ -28,10 +28,11 @@ import (
 // writes, and StatusUnavailable on a read-only database or a snapshot. These
 // come before any check of the arguments. Each method names its other errors.
 type Tree struct {
-	db    *DB
-	at    int64
-	ctx   context.Context //nolint:containedctx // see WithContext
-	waits bool
+	db      *DB
+	at      int64
+	ctx     context.Context //nolint:containedctx // see WithContext
+	waits   bool
+	isLocal bool // see local
 }
 
 // WithContext returns the same operations bound to a context: they end with
@@ -86,7 +87,7 @@ func (v Tree) writable() error {
 // readOne runs a single query, which is a snapshot in itself. It runs fn once,
 // or not at all.
 func (v Tree) readOne(fn func(*catalog.View) error) error {
-	if err := v.enabled(); err != nil {
+	if err := v.readable(); err != nil {
 		return err
 	}
 	return v.db.view(v.context(), v.at, false, fn)
@@ -94,7 +95,7 @@ func (v Tree) readOne(fn func(*catalog.View) error) error {
 
 // read runs queries that all see one snapshot. It runs fn once, or not at all.
 func (v Tree) read(fn func(*catalog.View) error) error {
-	if err := v.enabled(); err != nil {
+	if err := v.readable(); err != nil {
 		return err
 	}
 	return v.db.view(v.context(), v.at, true, fn)
@@ -102,7 +103,7 @@ func (v Tree) read(fn func(*catalog.View) error) error {
 
 // look reads single rows of one snapshot, from the cache where it can. It may run fn twice.
 func (v Tree) look(fn func(*catalog.Lookup) error) error {
-	if err := v.enabled(); err != nil {
+	if err := v.readable(); err != nil {
 		return err
 	}
 	if err := v.db.enter(); err != nil {

@@ -146,7 +146,7 @@ func (v Tree) pages(parent int64, after string, describe func(*catalog.View, []c
 
 // pin returns the same operations at a fixed revision. Unlike [Tree.Pin], it does not keep that from a forget.
 func (v Tree) pin() (Tree, error) {
-	err := v.enabled()
+	err := v.readable()
 	if err == nil && v.at == catalog.Live {
 		v.at, err = v.db.lastRevision(v.context())
 	}

@@ -32,7 +32,7 @@ func TestNotWrittenIsSaidExactlyWhenNoAttemptCanLand(t *testing.T) {
 		db, puts := openLive(t, inner, nil), 0
 		faulty := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 			switch {
-			case !strings.HasPrefix(path.String(), batchlog.Prefix):
+			case !strings.HasPrefix(path.String(), batchlog.Prefix), op != objectstore.OpPut && puts == 0:
 				return storetest.Fault{}
 			case op != objectstore.OpPut:
 				return storetest.Fault{Before: c.read}

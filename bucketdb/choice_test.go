@@ -31,7 +31,9 @@ func (w *world) choose(of *process) *call {
 	if len(ready) == 0 {
 		return nil
 	}
-	slices.SortStableFunc(ready, func(a, b *call) int { return cmp.Or(a.p.id-b.p.id, strings.Compare(a.what, b.what)) })
+	slices.SortStableFunc(ready, func(a, b *call) int {
+		return cmp.Or(a.p.id-b.p.id, strings.Compare(a.what, b.what), strings.Compare(a.task, b.task))
+	})
 	return ready[w.draw(len(ready))]
 }
 

@@ -8,7 +8,9 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/newfile"
@@ -48,6 +50,13 @@ func (p *puller) clone(ctx context.Context, store objectstore.Store, path string
 			}
 			return err
 		}
+		if p.options.forService && !p.partial { // or else the service's first push would read the log again
+			seen, err := check.TakeInventory(ctx, p.bucket)
+			if err != nil {
+				return err
+			}
+			setBookmark(p.db, p.bucket, p.head, seen, "")
+		}
 		var problems []error
 		err := p.db.CheckTables(ctx, func(problem error) { problems = append(problems, problem) })
 		if len(problems) > 0 {
@@ -55,6 +64,34 @@ func (p *puller) clone(ctx context.Context, store objectstore.Store, path string
 		}
 		return err
 	})
+}
+
+// restoreFromSpare brings a new file to the head without reading the batches up to the spare snapshot,
+// which hold the small files. It returns false if the log must be read instead.
+func (p *puller) restoreFromSpare(ctx context.Context, log *bucket.View, snapshots []bucket.Snapshot) (done bool, err error) {
+	head := log.Head()
+	spare := bucket.NewestSpare(snapshots)
+	if spare.Number <= head.Base.Number || spare.Number > head.Number {
+		return false, nil
+	}
+	p.triedSpare = true // in case that it is damaged
+	s, err := p.bucket.ReadSpare(ctx, spare, head)
+	if s == nil {
+		return false, err
+	}
+	if s.Position.Forgets != head.After.Forgets { // the file must not get what was purged since
+		err = s.Each(ctx, head, func(l *batchlog.Batch) error { return s.Take(ctx, l) })
+	}
+	if err == nil {
+		err = s.Verify(ctx)
+	}
+	if err == nil {
+		err = p.fetchState(ctx, s)
+	}
+	if err != nil {
+		return false, err
+	}
+	return true, p.catchUp(ctx, log)
 }
 
 // keysOf returns the keys of an encrypted store, or nil. The new file gets them, unless the

@@ -128,7 +128,7 @@ func TestABatchThatIsLostBetweenTwoPollsIsNoticed(t *testing.T) {
 	store := memory.New(nil)
 	db := openLive(t, store, nil)
 	put(t, db.DB, "lost", nil)
-	lost := batchlog.Path(db.live.number())
+	lost := batchlog.Path(db.live.follower.number())
 	put(t, db.DB, "after the gap", nil)
 	must(t, store.Delete(t.Context(), lost))
 	if _, err := db.live.look(t.Context()); !errors.Is(err, ErrDamaged) {

@@ -6,6 +6,8 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -62,3 +64,35 @@ func (f fileRows) read(ctx context.Context, c replica.Chunk, use func(data []byt
 	}
 	return use(buffer.Data)
 }
+
+// committing is a database whose commits an upstream decides.
+type committing interface {
+	database
+	// Attach and Borrow are those of [replica.DB].
+	Attach(ctx context.Context, u commit.Upstream, uploader payload.Uploader) error
+	Borrow(bytes int64) (giveBack func())
+	// within returns the rows, for reading, as a transaction under way sees them.
+	within(tx *catalog.Tx) database
+	// following returns the rows with drafts that do not go to the upstream.
+	following() database
+}
+
+func (f fileRows) within(tx *catalog.Tx) database { return rowsWithin{fileRows{f.Within(tx)}} }
+
+func (f fileRows) following() database { return followingRows{f} }
+
+// rowsWithin is a file as a transaction under way sees it. It uses no memory from the
+// database's budget, since the callers waiting for the commit may hold all of it.
+type rowsWithin struct{ fileRows }
+
+func (r rowsWithin) read(ctx context.Context, c replica.Chunk, use func(data []byte) error) error {
+	data := make([]byte, c.Size)
+	if err := r.ReadChunk(ctx, c.Row, data); err != nil {
+		return err
+	}
+	return use(data)
+}
+
+type followingRows struct{ fileRows }
+
+func (r followingRows) draft() draft { return r.NewUpstreamDraft() }

@@ -87,20 +87,27 @@ func TestARollingDeploymentStrandsNothing(t *testing.T) {
 	first := newDeployment(t, store)
 	kit.Must(t, first.run(func(_ context.Context, db *stardust.DB) { put(t, db, "large", noise.Bytes(1, 1<<20)) }))
 	billed := newBill(store)
-	old, next := first.background(), newDeployment(t, billed).background()
+	var unaware sync.Mutex // keeps the next machine from noticing the old one's push
+	old, next := first.background(), newDeployment(t, beforeEachCall(billed, func(string, objectstore.Path) error {
+		unaware.Lock()
+		defer unaware.Unlock()
+		return nil
+	})).background()
+	unaware.Lock()
 	old.do(func() { put(t, old.db, "old", []byte("old")) })
 	kit.Must(t, old.end())
 	billed.settle()
 	put(t, next.db, "new", []byte("new"))
+	unaware.Unlock()
 	<-next.stopped
-	put(t, next.db, "draining", []byte("draining"))
+	mustHaveCode(t, "a write while it drains", write(next.db, "draining"), CodeNotWritten)
 	if err := next.end(); !errors.Is(err, ErrDiverged) || errors.Is(err, ErrNotPushed) {
 		t.Errorf("it ended with %v", err)
 	}
 	if items, _ := billed.settle(); items["get packs"] > 0 {
 		t.Errorf("content that the file had was downloaded: %v", items)
 	}
-	newDeployment(t, store).mustServe("old", "new", "draining")
+	newDeployment(t, store).mustServe("old", "new")
 	next.mustLeaveOnlyItsFile()
 	db := openDB(t, next.path)
 	if keep, err := Kept(t.Context(), db); keep != KeepAll || err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
@@ -20,7 +21,9 @@ import (
 
 // TestALittleContentTakesOneRequest checks that small content costs the writer one request
 // and a follower one, besides the writer's check of the two batches before.
-func TestALittleContentTakesOneRequest(t *testing.T) {
+func TestALittleContentTakesOneRequest(t *testing.T) { synctest.Test(t, writeALittleContent) }
+
+func writeALittleContent(t *testing.T) {
 	inner := newStore()
 	one, two := openLive(t, inner, nil), openLive(t, inner, nil)
 	put(t, one.DB, "first", []byte("1"))
@@ -37,7 +40,8 @@ func TestALittleContentTakesOneRequest(t *testing.T) {
 	setStore(two.live.bucket, watched)
 	put(t, one.DB, "little", noise.Bytes(1, mostInBatch/2))
 	mustSync(t, two)
-	want := []string{"get " + string(batchlog.Path(1)), "put " + string(batchlog.Path(2)), "get " + string(batchlog.Path(2)), "get " + string(batchlog.Path(3))}
+	slices.Sort(calls)
+	want := []string{"get " + string(batchlog.Path(2)), "get " + string(batchlog.Path(3)), "head " + string(batchlog.Path(1)), "put " + string(batchlog.Path(2))}
 	if !slices.Equal(calls, want) {
 		t.Errorf("it took %q, want %q", calls, want)
 	}

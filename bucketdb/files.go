@@ -195,6 +195,8 @@ func (f *fileCommit) add(ctx context.Context, c replica.Chunk, data []byte) erro
 	return f.draft.Add(ctx, c, data)
 }
 
+func (*fileCommit) reuse(replica.Chunk) bool { return false }
+
 func (f *fileCommit) full() bool { return f.bytes >= f.options.stepBytes || f.chunks >= stepChunks }
 
 func (f *fileCommit) commit(ctx context.Context, u *update) error {

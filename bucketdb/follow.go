@@ -55,7 +55,7 @@ type Status struct {
 // With a StopTimeout it returns nil in place of ctx's error, once the bucket has all that the file
 // had when ctx ended. Otherwise the error wraps ErrNotPushed.
 func Follow(ctx context.Context, db *stardust.DB, store objectstore.Store, options *FollowOptions) error {
-	f := follower{db: db, options: options.normalize(), push: (&route{db: db, store: store}).push}
+	f := pushLoop{db: db, options: options.normalize(), push: (&route{db: db, store: store}).push}
 	return f.run(ctx)
 }
 
@@ -83,8 +83,8 @@ const (
 	lastPushPause = 250 * time.Millisecond
 )
 
-// follower is one Follow under way.
-type follower struct {
+// pushLoop is one Follow under way.
+type pushLoop struct {
 	db      *stardust.DB
 	push    func(context.Context, *PushOptions) (*Report, error)
 	options FollowOptions
@@ -108,7 +108,7 @@ type follower struct {
 	current Status
 }
 
-func (f *follower) run(ctx context.Context) error {
+func (f *pushLoop) run(ctx context.Context) error {
 	if f.options.StopTimeout <= 0 {
 		return f.follow(ctx, ctx)
 	}
@@ -123,30 +123,26 @@ func (f *follower) run(ctx context.Context) error {
 }
 
 // follow pushes until ctx ends. The pushes themselves end with work.
-func (f *follower) follow(ctx, work context.Context) error {
-	for failures := 0; ; {
-		wait := f.options.Every
+func (f *pushLoop) follow(ctx, work context.Context) error {
+	loop := poller{every: f.options.Every, sleep: f.options.Sleep, steady: true}
+	loop.backoff = func(failures int) time.Duration { return f.options.Backoff.Delay(failures, rand.Float64()) }
+	return loop.run(ctx, func(ctx context.Context) (pollResult, error) {
 		err := f.look(work)
 		switch {
 		case work.Err() != nil:
-			return work.Err()
+			return pollFailed, work.Err()
 		case err == nil:
-			failures = 0
 			f.ask(ctx)
-		case !f.current.Again:
-			return err
-		default:
-			wait = f.options.Backoff.Delay(failures, rand.Float64())
-			failures++
+			return pollIdle, nil
+		case f.current.Again:
+			return pollFailed, nil
 		}
-		if err := f.options.Sleep(ctx, wait); err != nil {
-			return err
-		}
-	}
+		return pollFailed, err
+	})
 }
 
 // ask lets a file that nobody writes notice another writer, at growing intervals. It stops asking once it has found one.
-func (f *follower) ask(ctx context.Context) {
+func (f *pushLoop) ask(ctx context.Context) {
 	if f.overtaken != nil && f.idle >= pollWait(max(f.options.Every, time.Second), f.asked) {
 		f.idle = 0
 		f.asked++
@@ -158,7 +154,7 @@ func (f *follower) ask(ctx context.Context) {
 }
 
 // finish makes the last push, and repeats it until ctx ends.
-func (f *follower) finish(ctx context.Context) error {
+func (f *pushLoop) finish(ctx context.Context) error {
 	f.persistent = false
 	for ctx.Err() == nil {
 		err := f.look(ctx)
@@ -179,7 +175,7 @@ func (f *follower) finish(ctx context.Context) error {
 
 // confirm makes sure that the bucket still has what was pushed, since the file may be gone soon. A bucket that
 // does not answer is only a problem: nothing is known to be missing.
-func (f *follower) confirm(ctx context.Context) error {
+func (f *pushLoop) confirm(ctx context.Context) error {
 	if !f.confirms {
 		return nil
 	}
@@ -209,7 +205,7 @@ func keysOfFile(db *stardust.DB) string {
 }
 
 // look pushes when there is something new. After an error, f.current.Again says whether to try again.
-func (f *follower) look(ctx context.Context) error {
+func (f *pushLoop) look(ctx context.Context) error {
 	local, err := f.db.Replica().Position(ctx)
 	if err != nil {
 		f.current.Again = false
@@ -259,14 +255,14 @@ func (f *follower) look(ctx context.Context) error {
 
 // noteNewer counts the bucket as behind since a push began, if the file has changed during that push.
 // Otherwise a bucket that never catches up would seem to, after each push.
-func (f *follower) noteNewer(ctx context.Context, began time.Time) {
+func (f *pushLoop) noteNewer(ctx context.Context, began time.Time) {
 	local, err := f.db.Replica().Position(ctx)
 	if err == nil && local != f.pushed { // the next look reports an error
 		f.since, f.current.Local = began, local.Transaction
 	}
 }
 
-func (f *follower) tell() {
+func (f *pushLoop) tell() {
 	f.current.Since = f.since
 	if f.options.Status != nil {
 		f.options.Status(f.current)

@@ -31,12 +31,16 @@ type call struct {
 	p     *process
 	what  string
 	grant chan fate
-	gone  bool // it has passed, or its caller has given up
+	task  string // tells equal calls of one process apart
+	gone  bool   // it has passed, or its caller has given up
 }
+
+type taskKey struct{}
 
 // gate blocks a process's call until the world releases it.
 func (w *world) gate(ctx context.Context, p *process, what string) (fate, error) {
 	c := &call{p: p, what: what, grant: make(chan fate)}
+	c.task, _ = ctx.Value(taskKey{}).(string)
 	w.mu.Lock()
 	if p.killed {
 		w.mu.Unlock()

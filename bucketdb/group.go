@@ -3,6 +3,7 @@ package bucketdb
 import (
 	"context"
 	"errors"
+	"iter"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
@@ -39,16 +40,17 @@ func (p *puller) newGroup() *group { return &group{update: update{to: p.local}, 
 // applyBatches applies the batches after the file's last one, up to the head or the revision of the
 // options.
 func (p *puller) applyBatches(ctx context.Context, head *batchlog.Batch) error {
-	first := int64(1)
-	if p.last != nil {
-		first = p.last.Number + 1
-	}
 	if p.options.At != 0 && p.options.At == p.local.Transaction {
 		return nil
 	}
 	p.tally.expect(head.After.Chunk - p.local.Chunk)
+	return p.applyAll(ctx, p.bucket.Log.Range(ctx, batchlog.NumberOf(p.last)+1, head.Number))
+}
+
+// applyAll applies batches that follow the file's last one, in groups.
+func (p *puller) applyAll(ctx context.Context, batches iter.Seq2[*batchlog.Batch, error]) error {
 	g := p.newGroup()
-	for l, err := range p.bucket.Log.Range(ctx, first, head.Number) {
+	for l, err := range batches {
 		if err != nil {
 			return err
 		}

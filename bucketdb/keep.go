@@ -16,6 +16,7 @@ import (
 // history and the chunk lists are always complete. Zero keeps the current setting,
 // which is KeepAll for a new file. A positive number means KeepRead with a limit of
 // about that many bytes, beyond which the least recently read content is evicted.
+// Except with KeepAll, that also happens when less than 256 MiB of the disk are free.
 // Content that the bucket lacks is never evicted.
 type Keep int64
 

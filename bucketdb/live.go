@@ -11,16 +11,17 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
-	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/bucketdb/internal/lease"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/clock"
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -46,6 +47,9 @@ type LiveOptions struct {
 	URL string
 	// Keep is how much of the content the file holds from now on.
 	Keep Keep
+	// Consistent lets every read of the latest state see every write that any machine has acknowledged.
+	// Each then waits for a request, which concurrent reads share. In an outage it fails with CodeNotLocal.
+	Consistent bool
 	// Every is how often to poll for other writers' commits; zero means a second. While
 	// there are none, the interval doubles, up to ten times Every.
 	Every time.Duration
@@ -73,7 +77,7 @@ type LiveOptions struct {
 
 // push returns the options for pushes.
 func (o *LiveOptions) push() PushOptions {
-	return (&PushOptions{Workers: 2, Problem: o.Problem, Now: o.Now, sizes: o.sizes}).normalize()
+	return (&PushOptions{Problem: o.Problem, Now: o.Now, sizes: o.sizes}).normalize()
 }
 
 // pull returns the options for pulls.
@@ -85,7 +89,7 @@ func (o *LiveOptions) pull() PullOptions {
 // Others may write to the same bucket: each write sees the effects of all earlier ones,
 // as if there were one database. Reads use the local file, which has everything unless
 // Keep says otherwise, and show other writers' commits once they have arrived; see
-// [DB.Sync].
+// [DB.Sync] and LiveOptions.Consistent. Transactions and conditions see the latest state.
 type DB struct {
 	*stardust.DB
 	live *live
@@ -104,7 +108,7 @@ type DB struct {
 // batch. A write that comes after somebody else's is retried on top of it, and may then
 // be refused, for example because of an expected revision. Errors of StatusIO with
 // CodeNotWritten and CodeUnknownOutcome say what became of a write that the bucket did
-// not acknowledge. A write that takes long, such as a forget, asks busy writers to wait for it.
+// not acknowledge. An exclusive transaction makes the writes of all machines wait.
 //
 // It returns the errors of Clone, Pull and Push: ErrDiverged when each has something
 // that the other lacks. Close it when done.
@@ -139,15 +143,15 @@ func goLive(ctx context.Context, inner *stardust.DB, store objectstore.Store, o 
 	db.live.reclaim = newReclaimer(inner)
 	if err := db.live.attach(ctx, store); err != nil {
 		db.live.content.Close()
-		_ = inner.Replica().Attach(context.WithoutCancel(ctx), nil) // it fails only if no write can be made
 		return nil, err
 	}
 	if err := syncKeys(ctx, inner, store, o.Problem); err != nil {
 		db.live.bucket.Tell(err) // writes do not depend on it
 	}
+	inner.Replica().SetConsistent(o.Consistent)
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	db.stop = stop
-	db.work.Go(func() { db.live.run(background) })
+	db.work.Go(func() { db.live.poll(background) })
 	if o.Database.Maintain {
 		db.work.Go(func() { _ = inner.Maintain(background, &stardust.MaintainOptions{Zone: time.Local}) }) // fails only if it is closed already
 	}
@@ -186,6 +190,7 @@ func provide(ctx context.Context, store objectstore.Store, path string, o *LiveO
 		return err
 	}
 	pull := o.pull()
+	pull.forService = true
 	_, err := Clone(ctx, store, path, &pull)
 	if errors.Is(err, ErrNoDatabase) {
 		return nil // this file starts the database
@@ -194,16 +199,16 @@ func provide(ctx context.Context, store objectstore.Store, path string, o *LiveO
 }
 
 // Sync fetches other writers' commits so far, making them visible to reads.
-func (db *DB) Sync(ctx context.Context) error { return db.live.file.Follow(ctx) }
+func (db *DB) Sync(ctx context.Context) error { return db.Replica().CatchUp(ctx) }
 
 // Audit looks for lost objects as a [Push] does, which takes listing the packs and the log. It returns
 // ErrDamaged if one that a clone needs is missing. A job calls it after its writes: they do not send
 // content again that the bucket should have, and so succeed even if that is lost.
 func (db *DB) Audit(ctx context.Context) error {
 	l := db.live
-	limited := silence.WithLimit(ctx, l.options.Timeout)
+	limited := l.withTimeout(ctx)
 	defer limited.Stop()
-	head := l.shared.Load()
+	head := l.follower.last.Load()
 	seen, err := audit(limited, l.file, l.bucket, head)
 	if err == nil {
 		l.bookmark(ctx, head, seen)
@@ -226,100 +231,106 @@ func (l *live) bookmark(ctx context.Context, last *batchlog.Batch, seen check.In
 func (db *DB) Close() error {
 	db.stop()
 	db.work.Wait()
+	db.live.finish(context.Background())
 	db.live.content.Close()
-	db.live.bookmark(context.Background(), db.live.shared.Load(), check.Inventory{})
-	return db.DB.Close()
+	db.live.bookmark(context.Background(), db.live.follower.last.Load(), check.Inventory{})
+	err := db.DB.Close()
+	db.live.awaitRelease()
+	return err
 }
 
-// committing is a database whose commits an upstream decides: an open file or, in
-// simulations, rows in memory.
-type committing interface {
-	database
-	// Attach and Follow are those of [replica.DB].
-	Attach(ctx context.Context, u commit.Upstream) error
-	Follow(ctx context.Context) error
-	// within returns the rows, for reading, as a transaction under way sees them.
-	within(tx *catalog.Tx) database
-	// behind returns the rows with drafts that commit by apply.
-	behind(apply commit.ApplyFunc) database
-}
-
-// live is the upstream of an open database: see [commit.Upstream].
+// live is the upstream of an open database: see [commit.Upstream]. live_commit.go writes, and live_follow.go reads.
 type live struct {
 	file    committing
-	bucket  *bucket.Bucket
 	options *LiveOptions
 	push    PushOptions
 	pull    PullOptions
-	writer  *bucket.Writer // the queue's goroutine uses it; its Last is the last batch that the file has
+	bucket  *bucket.Bucket
+	writer  *bucket.Writer // has this machine's id, and names packs
 	content *lazy.Fetcher
-	witness witness
 
-	polls   atomic.Int64                   // counts those that succeeded
-	wrote   atomic.Bool                    // whether it has appended any
-	shared  atomic.Pointer[batchlog.Batch] // the last batch that the file has, or was about to commit; for any goroutine
-	freed   atomic.Bool                    // others' forgets have freed space in the file
-	reclaim *reclaimer                     // gives that back; may be nil
-	bundled int64                          // bundles are handled up to here; used by poll, then by finish
+	follower *follower
+	uploader uploader
+	lease    *lease.Writer
+	log      liveLog
+	rollback rollbackCheck
 
-	// These say when to write; the queue's goroutine uses them.
-	turns   turns
-	trip    time.Duration // approximate round trip of a batch
-	race    race
-	honored int64 // the last claim that was waited for, by its batch
+	// reserved is held by the turn or the group that renews this machine's lease.
+	reserved   *semaphore.Weighted
+	retries    bool // the last attempt has lost its race
+	catchUps   sharedCatchUp
+	announcing sync.Mutex // held while Changed runs
 
-	races    int64       // for a batch that it has won or lost
-	active   time.Time   // when it last saw the log grow
-	followed time.Time   // when it last saw another writer's batch
-	doubtful *doubtError // that the file is yet to take, or nil
+	polls       atomic.Int64 // counts those that succeeded
+	unreachable atomic.Bool  // the last read of the log has failed
+	wrote       atomic.Bool  // it has appended a batch
+	reclaim     *reclaimer   // gives back the space of others' forgets; may be nil
+	bundled     int64        // bundles are handled up to here; used by poll, then by finish
 }
 
 func newLive(file committing, o *LiveOptions) *live {
-	return &live{file: file, options: o, push: o.push(), pull: o.pull()}
+	l := &live{file: file, options: o, push: o.push(), pull: o.pull(), reserved: semaphore.NewWeighted(1)}
+	l.uploader = uploader{live: l, packs: newUploadedPacks(), borrow: file.Borrow, reserve: semaphore.NewWeighted(reservePacks)}
+	l.log.live, l.catchUps.running = l, semaphore.NewWeighted(1)
+	return l
 }
 
 // attach syncs the file and the bucket, and routes commits to the bucket.
 func (l *live) attach(ctx context.Context, store objectstore.Store) error {
+	pull, err := l.sync(ctx, store)
+	if err == nil && l.push.compressor == nil {
+		l.push.compressor, err = bucketformat.NewCompressor()
+	}
+	if err != nil {
+		return err
+	}
+	l.bucket, l.writer = pull.bucket, pull.bucket.NewWriter(l.push.Now, l.push.random)
+	l.bucket.Again, l.writer.Last = bucket.Again, pull.head
+	l.lease = lease.NewWriter(&l.log, l.writer)
+	l.follower = newFollower(pull, pull.head)
+	l.follower.db, l.follower.observe = l.file.following(), l.lease.Observe
+	l.follower.forgot.Store(pull.report.Forgot)
+	l.bundled = l.follower.number()
+	l.rollback.bucket, l.rollback.polled = l.bucket, pull.head
+	l.rollback.gapless.Store(max(0, l.bundled-1))
+	if err := l.fetch(ctx); err != nil {
+		return err
+	}
+	l.follower.partial = l.content.IsPartial()
+	return l.file.Attach(ctx, l, &l.uploader)
+}
+
+// sync pulls and pushes until the file ends with a batch: the head of the puller that it returns.
+// Others may have written since.
+func (l *live) sync(ctx context.Context, store objectstore.Store) (*puller, error) {
 	var restarts batchlog.Restarts
-	for restarts.Allow(l.number()) {
-		pull := newPuller(l.file, l.pull)
+	pull := newPuller(l.file, l.pull)
+	for restarts.Allow(batchlog.NumberOf(pull.head)) {
 		pulled := advise(pull.run(ctx, store), pullRights)
-		if pull.report.Forgot {
-			l.freed.Store(true)
+		if pulled == nil && pull.local == endOf(pull.head) {
+			return pull, advise(pull.bucket.CheckCreateOnly(ctx), pushRights)
 		}
 		if err := l.mayBegin(ctx, pulled); err != nil {
-			return err
+			return nil, err
 		}
 		push := newPusher(l.file, l.push)
 		err := advise(push.run(ctx, store), pushRights)
 		if err != nil && !errors.Is(err, ErrBehind) {
-			return err
+			return nil, err
 		}
-		if pulled != nil && l.pull.Keep != 0 {
-			continue // the database exists now, and it is the pull that applies Keep
+		needsKeep := pulled != nil && l.pull.Keep != 0 // which only a pull applies
+		if err == nil && push.log.End() == push.goal && !needsKeep {
+			pull.bucket, pull.head = push.log.Bucket, push.log.Last
+			return pull, nil
 		}
-		// Others may have written since the pull, and may keep writing: the file
-		// follows them later.
-		behind := err != nil || push.log.End() != push.goal
-		l.bucket, l.writer = push.log.Bucket, push.log
-		if !behind {
-			l.reached(push.log.Last)
-		} else if err := l.locate(ctx); errors.Is(err, errBetween) {
-			continue
-		} else if err != nil {
-			return err
-		}
-		l.bundled = l.number()
-		l.bucket.Again, l.witness.watched = bucket.Again, l.witness.latest.Load()
-		if err := l.fetch(ctx); err != nil {
-			return err
-		}
-		if err := l.file.Attach(ctx, l); err != nil || !behind {
-			return err
-		}
-		return l.file.Follow(ctx)
 	}
-	return restarts.GaveUp(errBetween)
+	return nil, restarts.GaveUp(errBetween)
+}
+
+// awaitRelease waits until the last turn has given up its lease.
+func (l *live) awaitRelease() {
+	_ = l.reserved.Acquire(context.Background(), 1) // it never fails
+	l.reserved.Release(1)
 }
 
 // fetch lets reads of the database go to its bucket.
@@ -345,50 +356,4 @@ func (l *live) mayBegin(ctx context.Context, pulled error) error {
 		err = fmt.Errorf("%w, and the file is a replica of %s; to move the database here, push the file and clone it", pulled, cmp.Or(origin.URL, "another bucket"))
 	}
 	return err
-}
-
-// run does the background work until ctx ends.
-func (l *live) run(ctx context.Context) {
-	l.poll(ctx)
-	l.finish(context.WithoutCancel(ctx))
-}
-
-// poll follows the bucket until ctx ends. Failures are retried: meanwhile reads
-// show what the file has.
-func (l *live) poll(ctx context.Context) {
-	for idle := 0; l.options.Sleep(ctx, pollWait(l.options.Every, idle)) == nil; {
-		came, err := l.look(ctx)
-		if err != nil && ctx.Err() == nil {
-			l.bucket.Tell(fmt.Errorf("look for what others wrote: %w", err))
-		}
-		if err == nil {
-			l.polls.Add(1)
-		}
-		idle++
-		if came || err == nil && l.options.steady {
-			idle = 0
-		}
-	}
-}
-
-// look follows the bucket when there is something new, and writes the bundles that
-// are due.
-func (l *live) look(ctx context.Context) (came bool, err error) {
-	if err := l.witness.look(ctx, l.bucket); err != nil {
-		return false, err
-	}
-	if err := l.bundles(ctx); err != nil {
-		return false, err
-	}
-	if l.reclaim != nil {
-		err := l.reclaim.afterLook(ctx, l.freed.Swap(false))
-		if err != nil {
-			return false, err
-		}
-	}
-	if more, err := l.bucket.Log.GoesOn(ctx, l.shared.Load()); err != nil || !more {
-		return false, err
-	}
-	err = l.file.Follow(ctx)
-	return err == nil, err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 )
 
 // Progress reports the progress of a Push, Pull or Clone. All numbers only grow, the
@@ -78,6 +79,8 @@ type PushOptions struct {
 	together bool
 	// sizes are those of bundles; nil means the log's own.
 	sizes []int64
+	// compressor is that of a live database; with nil, each batch makes its own.
+	compressor *bucketformat.Compressor
 	// random is where names and nonces come from; nil means crypto/rand.
 	random io.Reader
 }
@@ -150,6 +153,8 @@ type PullOptions struct {
 	forDirectory bool
 	// live marks a new file as live.
 	live bool
+	// forService lets a clone begin with the spare snapshot.
+	forService bool
 	// cached refuses a file that has more than the log, before anything changes it.
 	cached bool
 	// For tests: sizes of bundles, and how many batches, or bytes of a state's chunks, are

@@ -65,12 +65,13 @@ func TestAnIdleServiceIsCheapAndIsWarnedOfAnotherWriter(t *testing.T) {
 					t.Errorf("after %v: %d warnings; stopped by %v", pause, warnings.Load(), context.Cause(ctx))
 				}
 			}
-			put(t, db, "c", []byte("c"))
+			mustHaveCode(t, "a write on the old state", write(db, "c"), CodeNotWritten)
 			<-ctx.Done()
 		})
-		if !errors.Is(err, ErrDiverged) || errors.Is(err, ErrNotPushed) {
+		if !errors.Is(err, ErrBehind) || errors.Is(err, ErrNotPushed) {
 			t.Errorf("it ended with %v", err)
 		}
+		d.write("c")
 		d.mustServe("a", "b", "c")
 	})
 }

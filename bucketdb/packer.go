@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/bucketformat"
-	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -18,19 +18,20 @@ type packer struct {
 	*pusher
 	batch      *bucketformat.Batch
 	compressor *bucketformat.Compressor // nil until there is a chunk
-	pack       bucketformat.Pack
 	uploads    *errgroup.Group
 	uploading  context.Context //nolint:containedctx // of uploads; it ends with the first that fails
-	sent       sparePacks
-}
 
-// sparePacks are the packs of a batch that has lost its race, by the digests of their bytes. No batch names them,
-// so the next attempt may. By rule 9, no GC deletes one before the horizon has passed its name.
-type sparePacks map[digest.Digest]bucketformat.Name
+	// pack has the bytes of the one that is being filled, and open its places.
+	pack bucketformat.Pack
+	open *uploadedPack
+	sent []*uploadedPack // by this step
+	// packOf has the pack of each of the batch's Places.
+	packOf []*uploadedPack
+}
 
 // beginBatch implements beginStep. from is behind the log's end if chunks are to be abandoned.
 func (p *pusher) beginBatch(ctx context.Context, from replica.Position) (step, error) {
-	k := &packer{pusher: p, batch: p.log.Next(), sent: make(sparePacks)}
+	k := &packer{pusher: p, batch: p.log.Next(), compressor: p.options.compressor, open: new(uploadedPack)}
 	k.batch.Abandons = from.Chunk < k.batch.Before.Chunk
 	k.batch.Before = from
 	if p.options.presence != nil {
@@ -41,15 +42,27 @@ func (p *pusher) beginBatch(ctx context.Context, from replica.Position) (step, e
 	return k, nil
 }
 
+func (k *packer) reuse(c replica.Chunk) bool {
+	pack := k.uploaded.find(c.Digest, k.batch.Horizon)
+	if pack != nil {
+		k.place(c, pack)
+	}
+	return pack != nil
+}
+
+func (k *packer) place(c replica.Chunk, in *uploadedPack) {
+	k.batch.Places = append(k.batch.Places, in.places[c.Digest])
+	k.packOf = append(k.packOf, in)
+}
+
 func (k *packer) add(_ context.Context, c replica.Chunk, data []byte) (err error) {
 	if k.compressor == nil {
 		if k.compressor, err = bucketformat.NewCompressor(); err != nil {
 			return err
 		}
 	}
-	place := k.pack.Add(c.Digest, data, k.compressor)
-	place.Pack = len(k.batch.Packs)
-	k.batch.Places = append(k.batch.Places, place)
+	k.open.add(c.Digest, k.pack.Add(c.Digest, data, k.compressor))
+	k.place(c, k.open)
 	if k.pack.Len() < k.options.packSize {
 		return nil
 	}
@@ -57,7 +70,7 @@ func (k *packer) add(_ context.Context, c replica.Chunk, data []byte) (err error
 }
 
 func (k *packer) full() bool {
-	return len(k.batch.Places) >= k.options.batchChunks || len(k.batch.Packs) >= k.options.Workers
+	return len(k.batch.Places) >= k.options.batchChunks || len(k.sent) >= k.options.Workers
 }
 
 // upload begins to send the pack, unless it is empty.
@@ -69,52 +82,67 @@ func (k *packer) upload() error {
 	if err != nil {
 		return err
 	}
+	k.sent = append(k.sent, k.open)
 	data := k.finishPack(name)
-	if k.spare != nil {
-		sum := digest.Of(data)
-		k.sent[sum] = name
-		spare, found := (*k.spare)[sum]
-		if found && bucket.TimeOf(spare) > k.batch.Horizon {
-			k.sent[sum], k.batch.Packs[len(k.batch.Packs)-1].Name = spare, spare
-			return nil
-		}
-	}
 	k.uploads.Go(func() error { return k.log.PutPack(k.uploading, name, data) })
 	return k.uploading.Err()
 }
 
-// finishPack adds the pack to the batch under a name, and returns its bytes.
+// finishPack gives the open pack a name, and returns its bytes.
 func (k *packer) finishPack(name bucketformat.Name) []byte {
 	data := k.pack.Finish()
-	k.pack = bucketformat.Pack{}
-	k.batch.Packs = append(k.batch.Packs, bucketformat.PackRef{Name: name, Size: int64(len(data))})
+	k.open.PackRef = bucketformat.PackRef{Name: name, Size: int64(len(data))}
+	k.pack, k.open = bucketformat.Pack{}, new(uploadedPack)
 	k.report.Stored += int64(len(data))
 	return data
 }
 
-func (k *packer) commit(ctx context.Context, u *update) error {
-	err := k.write(ctx, u)
-	if k.spare != nil {
-		*k.spare = nil
-		if errors.Is(err, bucket.ErrTaken) {
-			*k.spare = k.sent
+// listPacks gives the batch its packs, beginning with some, and returns them all.
+func (k *packer) listPacks(first []*uploadedPack) (packs []*uploadedPack) {
+	index := make(map[*uploadedPack]int)
+	for _, pack := range slices.Concat(first, k.packOf) {
+		_, listed := index[pack]
+		if !listed {
+			index[pack] = len(packs)
+			packs = append(packs, pack)
+			k.batch.Packs = append(k.batch.Packs, pack.PackRef)
 		}
 	}
-	return err
+	for i, pack := range k.packOf {
+		k.batch.Places[i].Pack = index[pack]
+	}
+	return packs
 }
 
-// write sends the last pack, and then the batch.
-func (k *packer) write(ctx context.Context, u *update) error {
-	b := k.batch
+// commit sends the last pack, and then the batch.
+func (k *packer) commit(ctx context.Context, u *update) error {
+	var enclosed []*uploadedPack
 	// A little content lies in the batch's own object, and takes one request to write and to read.
 	// An unfinished push uses a pack instead: if it is abandoned, GC finds that without reading the batches.
 	size := k.pack.Len()
-	if u.tip != nil && len(b.Packs) == 0 && 0 < size && size <= k.options.inBatch {
-		b.Pack = k.finishPack(bucketformat.LogName(b.Number))
+	if u.tip != nil && len(k.sent) == 0 && 0 < size && size <= k.options.inBatch {
+		enclosed = append(enclosed, k.open)
+		k.batch.Pack = k.finishPack(bucketformat.LogName(k.batch.Number))
 	}
 	if err := cmp.Or(k.upload(), k.uploads.Wait()); err != nil {
 		return err
 	}
+	named := k.listPacks(enclosed)
+	err := k.write(ctx, u)
+	if errors.Is(err, bucket.ErrTaken) {
+		k.uploaded.add(k.sent...)
+		k.uploaded.spares = append(k.uploaded.spares, k.sent...)
+		return err
+	}
+	// The log has the batch, or may yet get it. No other may name its packs.
+	k.uploaded.remove(slices.Concat(named, k.uploaded.spares))
+	k.uploaded.spares = nil
+	return err
+}
+
+// write writes the batch, whose packs are in the bucket.
+func (k *packer) write(ctx context.Context, u *update) error {
+	b := k.batch
 	b.After, b.Rows = u.to, u.rows
 	if u.tip != nil {
 		b.Tip = *u.tip
@@ -154,7 +182,7 @@ func (p *pusher) stateAt(ctx context.Context, at replica.Position) (s *bucketfor
 }
 
 func (k *packer) close() error {
-	if k.compressor != nil {
+	if k.compressor != k.options.compressor {
 		k.compressor.Close()
 	}
 	return k.uploads.Wait()
@@ -162,13 +190,10 @@ func (k *packer) close() error {
 
 // append writes the next batch of the log.
 func (p *pusher) append(ctx context.Context, b *bucketformat.Batch) (err error) {
-	if p.witness == nil {
+	if p.put == nil {
 		err = p.log.Append(ctx, b)
 	} else {
-		// The file can take such a batch from memory, whatever else the bucket has lost.
-		alone := p.report.Batches == 0 && b.After == p.goal && !b.Removes() && b.Snapshot == digest.Digest{}
-		enclosed := len(b.Packs) == 0 || b.Packs[0].Name.InLog()
-		err = p.witness.append(ctx, p.log, b, p.busy && alone && enclosed)
+		err = p.put(ctx, b)
 	}
 	if err != nil {
 		return err

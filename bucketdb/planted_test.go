@@ -38,11 +38,12 @@ func bugs() []bug {
 		{"GC writes no horizon", ofPushes, collecting, "for len(c.garbage) > 0 {", "for false {"},
 		{"GC deletes what was named meanwhile", ofPushes, collecting, "delete(c.garbage, p.Name)", ""},
 		{"GC deletes nothing", ofPushes, collecting, "c.deletePacks, ", ""},
-		{"an unknown outcome is reported as not written", ofLive, "upstream.go", "Code: CodeUnknownOutcome, Op: \"commit\",\n", "Code: CodeNotWritten, Op: \"commit\",\n"},
-		{"a write that only the bucket has is reported as not written", ofLive, "upstream.go", "Code: CodeNotHere", "Code: CodeNotWritten"},
-		{"a write is refused on stale state", ofLive, "upstream.go", "return outcome(l.race.settle(l.number(), l.confirmLatest(ctx)))", "return nil"},
-		{"a file that fell behind counts as current", ofLive, "upstream.go", "if before != l.writer.End() {", "if false {"},
-		{"a sync ends after one batch", ofLive, "upstream.go", "came && err == nil; {", "came && err == nil; came = false {"},
+		{"an unknown outcome is reported as not written", ofLive, "live_commit.go", "CodeUnknownOutcome, message, err)", "CodeNotWritten, message, err)"},
+		{"a write that only the bucket has is reported as not written", ofLive, "live_commit.go", "(CodeNotHere,", "(CodeNotWritten,"},
+		{"a write is refused on stale state", ofLive, "live_commit.go", "case group.Early && a.caughtUp:", "case group.Early:"},
+		{"a file that fell behind counts as current", ofLive, "live_commit.go", "case group.Before != to.End():", "case false:"},
+		{"a sync ends after one window", ofLive, "follower.go", "return atEnd, f.withRows(", "return true, f.withRows("},
+		{"a batch names an uploaded pack that GC has passed", ofLive, "uploader.go", "bucket.TimeOf(pack.Name) > horizon", "bucket.TimeOf(pack.Name) > 0"},
 	}
 }
 
@@ -81,7 +82,7 @@ func bugsOfTrimming() []bug {
 	const ofTrims = "TestSimulationOfTrimming"
 	return []bug{
 		{"a stray counts as written", ofTrims + "/live", writing, "err = cmp.Or(w.checkUntrimmed(ctx, b.Number), err)", "_ = w.checkUntrimmed"},
-		{"a trimmed number counts as the end of the log", ofTrims + "/live", "upstream.go", "if err == nil && !trimmed {", "if err == nil || trimmed {"},
+		{"a trimmed number counts as the end of the log", ofTrims + "/live", "internal/batchlog/tail.go", "if trimmed || l.SeenTrim().Covers(next-1) {", "if trimmed && !atEnd {"},
 		{"a missing trim counts for later bases", ofTrims + "/live", "internal/batchlog/trim.go", "l.trim.untrimmed.Store(base)", "l.trim.untrimmed.Store(base + 1000)"},
 		{"tombstones go without the trim", ofTrims, "internal/collect/trim.go", "if to != t.stored.Trim {", "if t.stored.After == 0 {"},
 	}
@@ -105,9 +106,9 @@ func bugsOfRescue() []bug {
 		{"a repair brings a run back twice", ofRepairs, in + "rescue.go", "!s.minor && !s.had", "!s.minor"},
 		{"a repair brings back what was purged", ofRepairs, in + "purges.go", "err != nil || !p.Any", "true"},
 		{"a lost import replaces a newer one", ofRepairs, in + "backup.go", "if !b.isNewer(other, b.s) {", "if true {"},
-		{"no file keeps a doubtful batch", ofRollbacks, "upstream.go", "err = f.applyOne(ctx, doubt.batch)", "_ = f"},
+		{"no file keeps a doubtful batch", ofRollbacks, "live_commit.go", "err = saved.Apply(ctx, b.Before, b.After, b.Rows.Pages())", "_ = ctx"},
 		{"a repair swallows another writer's batches", ofRollbacks, "repair_log.go", "if !had {", "if !had && false {"},
-		{"a write checks only the batch before it", ofRollbacks, "witness.go", "if last.Number > max(1, w.gapless.Load()) {", "if false {"},
+		{"a write checks only the batch before it", ofRollbacks, "rollback.go", "if last.Number > max(1, c.gapless.Load()) {", "if false {"},
 	}
 }
 

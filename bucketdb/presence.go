@@ -61,13 +61,13 @@ var errClaimed = errors.New("another machine is about to add its commits")
 // yield returns errClaimed while the head asks writers to wait. Otherwise a machine that replays could
 // never get its commits in beside a busy one.
 func (p *presence) yield(head *batchlog.Batch) error {
-	if p == nil || p.stopping || head == nil || head.Claimed() == 0 {
+	if p == nil || p.stopping || head == nil || head.Lease() == 0 {
 		return nil
 	}
 	if p.claim != head.Number {
 		p.claim, p.waited = head.Number, p.now()
 	}
-	if p.now().Sub(p.waited).Abs() < head.Claimed() {
+	if p.now().Sub(p.waited).Abs() < head.Lease() {
 		return errClaimed
 	}
 	return nil

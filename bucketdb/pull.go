@@ -46,12 +46,13 @@ func Origin(ctx context.Context, db *stardust.DB) (string, error) {
 
 // puller is one Pull under way.
 type puller struct {
-	db      database
-	bucket  *bucket.Bucket
-	options PullOptions
-	report  *Report
-	tally   *tally
-	cloning bool // the file is new, and an interrupted clone must recognize it
+	db         database
+	bucket     *bucket.Bucket
+	options    PullOptions
+	report     *Report
+	tally      *tally
+	cloning    bool // the file is new, and an interrupted clone must recognize it
+	triedSpare bool
 
 	kept    Keep // what the file keeps
 	keep    Keep // what it is to keep; never zero while it runs
@@ -148,6 +149,11 @@ func (p *puller) attempt(ctx context.Context) (err error) {
 	p.report.Unpushed = p.local.Transaction > p.report.Revision
 	if r.Order == lineage.Ahead {
 		return nil
+	}
+	if p.options.forService && !p.triedSpare && p.local.WithoutChunks() == (replica.Position{}) {
+		if done, err := p.restoreFromSpare(ctx, r.log, snapshots); done || err != nil {
+			return err
+		}
 	}
 	// Batches cannot stop between a forget and the commits that came with it.
 	if r.Reload || p.options.At != 0 && r.End.Forgets > 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -92,11 +93,10 @@ type pusher struct {
 	log     *bucket.Writer
 	// wrote, if not nil, is called with each batch that was written.
 	wrote func(*batchlog.Batch)
-	// witness is nil unless the database is live. busy says that it may confirm beside a write.
-	witness *witness
-	busy    bool
-	// spare is nil unless the database is live.
-	spare *sparePacks
+	// put, if not nil, appends a batch in place of log.Append.
+	put func(context.Context, *bucketformat.Batch) error
+	// uploaded has packs that are in the bucket already.
+	uploaded *uploadedPacks
 
 	abandoned bool // it has given up another's unfinished push
 
@@ -109,7 +109,7 @@ func newPusher(db database, o PushOptions) *pusher {
 	report := new(Report)
 	return &pusher{
 		sender:  sender{db: db, revision: o.At, differenceBytes: o.differenceBytes, together: o.together, tally: &tally{report: report, progress: o.Progress}},
-		options: o, report: report,
+		options: o, report: report, uploaded: newUploadedPacks(),
 	}
 }
 
@@ -139,7 +139,7 @@ var errChanged = errors.New("the bucket has changed since the last push")
 func (p *pusher) resume(ctx context.Context, log *bucket.Writer) error {
 	p.log, p.report.Identity = log, log.Identity.String()
 	r := &relation{log: log.View(log.Last)}
-	err := log.Log.Confirm(ctx, log.Last.Number, log.Last.Sum)
+	err := log.Log.Confirm(ctx, log.Last)
 	if err == nil {
 		r.Relation, err = lineage.Relate(ctx, p.db, r.log, placeOf(log.Bucket))
 	}

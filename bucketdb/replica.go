@@ -42,10 +42,10 @@ type Replica struct {
 	// Offline is the transient error that kept a reader of a named file from pulling, or nil.
 	Offline error
 
-	options ReplicaOptions
-	from    StoreFunc
-	live    *DB      // nil for a reader
-	content *Fetcher // nil for a writer
+	options  ReplicaOptions
+	from     StoreFunc
+	live     *DB        // nil for a reader
+	fetchers []*Fetcher // of a reader, one for each file that it has had
 
 	// These are for a replica in the cache.
 	temporary  bool // so is the cache
@@ -74,13 +74,20 @@ func OpenReplica(ctx context.Context, from StoreFunc, options ReplicaOptions) (_
 		err = r.openNamed(ctx)
 	}
 	if err == nil && r.live == nil {
-		store := func(ctx context.Context) (objectstore.Store, error) { return r.from(ctx, r.DB) }
-		r.content, err = Fetch(ctx, r.DB, store, &FetchOptions{Timeout: options.Timeout, Problem: options.Problem})
+		err = r.fetch(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
 	return r, nil
+}
+
+// fetch lets a reader's file get its content from the bucket.
+func (r *Replica) fetch(ctx context.Context) error {
+	store := func(ctx context.Context) (objectstore.Store, error) { return r.from(ctx, r.DB) }
+	f, err := Fetch(ctx, r.DB, store, &FetchOptions{Timeout: r.options.Timeout, Problem: r.options.Problem})
+	r.fetchers = append(r.fetchers, f)
+	return err
 }
 
 func (r *Replica) isCached() bool { return r.options.Path == "" }
@@ -178,7 +185,9 @@ func (r *Replica) Distrust() { r.distrusted = true }
 
 // Close closes the database. Every write that returned is in the bucket.
 func (r *Replica) Close() error {
-	r.content.Close()
+	for _, f := range r.fetchers {
+		f.Close()
+	}
 	if r.isCached() {
 		return r.closeCached()
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/objectstore"
@@ -117,16 +118,31 @@ func (r *Replica) refresh(ctx context.Context, store objectstore.Store, report *
 	if err != nil {
 		return nil, nil, err
 	}
-	file, errFile := os.Stat(other.Path)
-	now, errNow := r.Replica().Position(ctx)
-	err = errors.Join(errFile, errNow, other.Close())
+	file, err := os.Stat(other.Path)
 	if err == nil && !r.Owns(file) {
-		err = errCacheReplaced
+		err = r.moveTo(ctx, other, b)
 	}
+	now, errNow := r.Replica().Position(ctx)
+	err = errors.Join(err, errNow, other.Close())
 	if now != before {
 		report.Batches, report.Transactions, report.Revision = 1, now.Transaction-before.Transaction, now.Transaction
 	}
 	return nil, nil, err
+}
+
+// moveTo lets a reader go on with a replica that was made anew, if the bucket has only continued what it had.
+func (r *Replica) moveTo(ctx context.Context, other *Replica, b *bucket.Bucket) error {
+	relation, err := relate(ctx, rowsOfFile(r.DB), b)
+	if err != nil && !errors.Is(err, ErrDiverged) {
+		return err
+	}
+	if relation.Order != lineage.Behind || other.Path != r.Path {
+		return errCacheReplaced
+	}
+	if err := r.Replica().Reopen(ctx); err != nil {
+		return err
+	}
+	return r.fetch(ctx)
 }
 
 // isOfReplica reports whether a new replica might not meet an error.

@@ -34,6 +34,9 @@ type ReplicateOptions struct {
 	// when it is read. The service must open the file with Shared, Guest or ReadOnly. Of Follow, Every is then
 	// the pause between polls, and Status.Since says since when they have failed. It does not work on Windows.
 	Live bool
+	// Consistent and Keep are as in [LiveOptions], for all processes of the service. They need Live.
+	Consistent bool
+	Keep       Keep
 	// Open has the keys and limits with which the file is opened; nil means none.
 	Open *stardust.Options
 	// Progress is that of the clone or pull at the start.
@@ -68,7 +71,8 @@ type ReplicateOptions struct {
 // that cause. The context also ends with ctx. When service has returned, the file's own commits are
 // put after the other writer's, as by [Replay], and pushed. While the service writes nothing, the
 // bucket is asked for such commits after pauses that grow to ten seconds, or ten times Every if that is more.
-// If there are any, Follow.Problem gets one warning, and the service goes on.
+// If there are any, Follow.Problem gets one warning, and the service goes on. Once another writer's commits were
+// seen, writes fail with CodeNotWritten, and the first one ends the service's context.
 //
 // It returns the errors of [Clone] and [Pull] before the service runs. Afterwards it returns the
 // service's error, joined with one that wraps ErrNotPushed if the last push failed, or if the bucket
@@ -82,6 +86,9 @@ func Replicate(ctx context.Context, path string, connect ConnectFunc, service fu
 	}
 	if r.options.Live {
 		return r.runLive(ctx, service)
+	}
+	if r.options.Consistent || r.options.Keep != 0 {
+		return &stardust.Error{Status: stardust.StatusInvalidArgument, Op: "replicate", Message: "Consistent and Keep need Live"}
 	}
 	r.presence.now = r.options.Follow.Now
 	r.options.Follow.presence = &r.presence
@@ -129,15 +136,26 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 
 	var work sync.WaitGroup
 	var collecting sync.Once
-	f := follower{db: db, options: r.options.Follow, persistent: true, confirms: true}
+	var refused error
+	fence := sync.OnceFunc(func() {
+		isRefusing := db.Replica().Fence()
+		work.Go(func() {
+			refused = awaitRefusal(following, isRefusing)
+			stopService(refused)
+		})
+	})
+	f := pushLoop{db: db, options: r.options.Follow, persistent: true, confirms: true}
 	f.push = func(ctx context.Context, options *PushOptions) (*Report, error) {
 		report, err := r.push(ctx, db, options, following.Err() != nil)
 		if err == nil && r.options.GCEvery > 0 {
 			collecting.Do(func() { work.Go(func() { r.collect(following, db, 0) }) })
 		}
+		if parted(err) {
+			fence()
+		}
 		return report, err
 	}
-	f.overtaken = r.overtaken
+	f.overtaken = func(ctx context.Context) bool { return r.overtaken(ctx, fence) }
 	work.Go(func() {
 		unpushed = f.run(following)
 		r.leave(following)
@@ -149,7 +167,20 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 	if container.HasWriter(r.path) {
 		r.problem(fmt.Errorf("a process still has %s open for writing; what it commits from now on is not pushed from here", r.path))
 	}
+	if refused != nil && (unpushed == nil || errors.Is(unpushed, ErrBehind)) {
+		return failed, refused
+	}
 	return failed, unpushed
+}
+
+// awaitRefusal returns ErrBehind once a fenced file refuses a commit, or nil when ctx ends.
+func awaitRefusal(ctx context.Context, isRefusing func() bool) error {
+	for !isRefusing() {
+		if clock.Sleep(ctx, 100*time.Millisecond) != nil {
+			return nil
+		}
+	}
+	return ErrBehind
 }
 
 // push is Push to a store that is opened anew after each failure. The last push opens it anew too, since it
@@ -175,9 +206,9 @@ func (r *replication) push(ctx context.Context, db *stardust.DB, options *PushOp
 	return report, err
 }
 
-// overtaken reports whether the log has got commits or content since the last push, and warns if so.
+// overtaken reports whether the log has got commits or content since the last push. If so, it calls fence, and warns.
 // It takes one cheap read if the log has not grown.
-func (r *replication) overtaken(ctx context.Context) bool {
+func (r *replication) overtaken(ctx context.Context, fence func()) bool {
 	if r.route == nil {
 		return false
 	}
@@ -197,7 +228,8 @@ func (r *replication) overtaken(ctx context.Context) bool {
 	}
 	end := log.End()
 	if head.After.Transaction > end.Transaction || head.After.Payload > end.Payload {
-		r.problem(errors.New("another machine has pushed, so the service reads an old state; a restart catches up, and a commit here stops the service"))
+		fence()
+		r.problem(errors.New("another machine has pushed, so the service reads an old state; a restart catches up, and a write here fails and stops the service"))
 		return true
 	}
 	log.Last = head // it may be of a GC, or of a machine that arrives

@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
@@ -17,17 +16,6 @@ import (
 
 // A process that opens the database on a new disk, before it is restored, makes a blank file: one that
 // has never had a node, but may have a policy. Beside a bucket's database, that counts as missing.
-
-// isBlank reports whether a file has never had a node, nor any content.
-func isBlank(ctx context.Context, db *stardust.DB) (bool, error) {
-	at, err := db.Replica().Position(ctx)
-	if err != nil || at.Payload > 0 {
-		return false, err
-	}
-	// Nodes and commits take their numbers from one sequence.
-	commits, err := db.Replica().Records(ctx, 0, at.Transaction, batchBytes)
-	return int64(len(commits)) == at.Transaction, err
-}
 
 // isTaken reports whether another process keeps Live from holding the file.
 func (r *replication) isTaken() bool { return r.options.Live && container.HasWriter(r.path) }
@@ -62,11 +50,12 @@ func (r *replication) discardBlank(ctx context.Context) error {
 	}
 	blank := false
 	if db, err := r.openAt(aside, true); err == nil {
-		blank, _ = isBlank(ctx, db) // or else it stays
-		_ = db.Close()              // it was only read
+		blank, _ = db.Replica().IsBlank(ctx) // or else it stays
+		_ = db.Close()                       // it was only read
 	}
 	if held || !blank {
-		r.problem(fmt.Errorf("a process opened %s before it was restored, and has the file that is now %s; start that process again", r.path, aside))
+		r.problem(fmt.Errorf("a process opened %s before it was restored, and made the file that is now %s; "+
+			"start that process again, unless it has the option shared and release 0.8 or later, and has not written", r.path, aside))
 		return nil
 	}
 	for _, side := range sides {

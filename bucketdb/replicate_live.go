@@ -24,7 +24,7 @@ import (
 const (
 	// liveTimeout is how long a call waits for a bucket that does not answer. Web servers end a worker after 30 seconds.
 	liveTimeout = 10 * time.Second
-	// liveFirstGC leaves the line to the first reads of a new machine.
+	// The first GC waits, so that the early reads of a new machine get the bandwidth.
 	liveFirstGC = time.Minute
 	// liveLockTimeout outlasts the guests that open the file for a moment, to see whether it is live.
 	liveLockTimeout = 5 * time.Second
@@ -43,6 +43,9 @@ func (r *replication) runLive(ctx context.Context, service func(context.Context)
 	if system.Windows {
 		return &stardust.Error{Status: stardust.StatusUnavailable, Op: "replicate", Err: container.ErrNoGuests}
 	}
+	if r.options.Keep == KeepAll {
+		return &stardust.Error{Status: stardust.StatusInvalidArgument, Op: "replicate", Message: "a live file fetches content when it is read, so it cannot keep all"}
+	}
 	var start Start
 	if err := r.prepare(ctx, &start); err != nil {
 		return err
@@ -52,6 +55,9 @@ func (r *replication) runLive(ctx context.Context, service func(context.Context)
 		return err
 	}
 	defer func() { err = cmp.Or(err, h.close()) }()
+	if err := h.file.Replica().SetGuestsConsistent(ctx, r.options.Consistent); err != nil {
+		return err
+	}
 	if start.Offline == nil {
 		if err := h.attach(ctx); err != nil {
 			return err
@@ -124,11 +130,16 @@ func (h *liveHolder) serve(ctx context.Context, service func(context.Context) er
 
 // attachAndCollect waits for the end of an outage in which the service has started, and then runs the GCs.
 func (h *liveHolder) attachAndCollect(ctx context.Context) error {
-	for failures := 0; h.db.Load() == nil; failures++ {
-		if err := clock.Sleep(ctx, pollWait(h.options.Follow.Every, failures)); err != nil {
-			return err
-		}
-		if err := h.attach(ctx); err != nil && !isOutage(err) {
+	if h.db.Load() == nil {
+		errAttached := errors.New("attached")
+		err := h.poller().run(ctx, func(ctx context.Context) (pollResult, error) {
+			err := h.attach(ctx)
+			if err != nil && isOutage(err) {
+				return pollFailed, nil
+			}
+			return pollChanged, cmp.Or(err, errAttached)
+		})
+		if !errors.Is(err, errAttached) {
 			return err
 		}
 	}
@@ -138,13 +149,17 @@ func (h *liveHolder) attachAndCollect(ctx context.Context) error {
 	return nil
 }
 
+func (h *liveHolder) poller() poller {
+	return poller{every: h.options.Follow.Every, sleep: clock.Sleep, steady: true, pauseFirst: true}
+}
+
 // watch reports the status until the file is moved. The bucket counts as behind while it does not answer the polls.
 func (h *liveHolder) watch(ctx context.Context) error {
 	follow := &h.options.Follow
-	answered := follow.Now()
-	for polls := int64(0); clock.Sleep(ctx, follow.Every) == nil; {
+	answered, polls := follow.Now(), int64(0)
+	return h.poller().run(ctx, func(ctx context.Context) (pollResult, error) {
 		if err := h.file.Replica().Placed(); err != nil {
-			return err
+			return pollFailed, err
 		}
 		at, _ := h.file.Replica().Position(ctx) // the polls report that error
 		if db := h.db.Load(); db != nil && db.live.polls.Load() != polls {
@@ -157,8 +172,8 @@ func (h *liveHolder) watch(ctx context.Context) error {
 		if follow.Status != nil {
 			follow.Status(status)
 		}
-	}
-	return nil
+		return pollIdle, nil
+	})
 }
 
 // confirm makes sure that the bucket still has what was written, since the file may be gone soon.
@@ -167,10 +182,7 @@ func (h *liveHolder) confirm(ctx context.Context) error {
 	if db == nil {
 		return nil
 	}
-	err := db.Audit(ctx)
-	if lost := db.live.witness.lost.Load(); lost != nil {
-		err = *lost
-	}
+	err := cmp.Or(db.live.rollback.refusal(), db.Audit(ctx))
 	if errors.Is(err, ErrDamaged) {
 		return fmt.Errorf("%w: %w", ErrNotPushed, err)
 	}

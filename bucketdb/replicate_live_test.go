@@ -342,14 +342,12 @@ func TestAWorkerThatHasMadeTheFileDoesNotBlockALiveStart(t *testing.T) {
 		kit.Must(t, os.MkdirAll(filepath.Dir(m.path), 0o700))
 		early := m.worker()
 		kit.Must(t, write(m.hold().worker(), name))
-		if write(early, "lost") == nil {
-			t.Error("the early worker has written")
-		}
+		kit.Must(t, write(early, "early "+name))
 	}
-	newDeployment(t, store).mustServe("first", "second")
+	newDeployment(t, store).mustServe("first", "second", "early first", "early second")
 }
 
-func TestATransactionThatWritesNothingEndsItsClaim(t *testing.T) {
+func TestATransactionThatWritesNothingEndsItsLease(t *testing.T) {
 	store := newStore()
 	m := newLiveMachine(t, store)
 	m.options.Follow.Every = time.Hour
@@ -360,7 +358,7 @@ func TestATransactionThatWritesNothingEndsItsClaim(t *testing.T) {
 	claimed := func() bool {
 		head, err := b.Head(t.Context())
 		kit.Must(t, err)
-		return head.Claimed() > 0
+		return head.Lease() > 0
 	}
 	batch := db.Tree().NewBatch(&stardust.BatchOptions{Exclusive: true})
 	_, err = batch.Stat("other")

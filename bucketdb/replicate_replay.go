@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
+	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
@@ -126,14 +127,11 @@ func (r *replication) claim(ctx context.Context, store objectstore.Store, wait t
 		return err
 	}
 	log := r.newWriter(b)
-	return untilAlone(b.Known, func() (err error) {
-		if log.Last, err = b.Head(ctx); err != nil {
-			return err
-		}
-		next := log.Next()
-		next.Claim(wait)
-		return log.Append(ctx, next)
-	})
+	log.Last, err = b.Head(ctx)
+	if err != nil {
+		return err
+	}
+	return lease.NewJob(log, func(context.Context, *batchlog.Batch) error { return nil }).Acquire(ctx, wait+time.Second)
 }
 
 // afterReplays fills the file, and removes the old ones, which may have what is erased later. One

@@ -88,7 +88,7 @@ func (r *replication) restoreOrUpdate(ctx context.Context, start *Start) error {
 	if err != nil {
 		return err
 	}
-	blank, errBlank := isBlank(ctx, db)
+	blank, errBlank := db.Replica().IsBlank(ctx)
 	keep, errKeep := lazy.KeepOf(ctx, db.Replica())
 	if err := cmp.Or(errBlank, errKeep); err != nil {
 		return errors.Join(err, db.Close())
@@ -287,14 +287,14 @@ func (r *replication) settle() error {
 func (r *replication) pullOptions(kept lazy.Keep) *PullOptions {
 	return &PullOptions{
 		URL: r.options.Follow.Place, Keep: r.keepAfter(kept), Progress: r.options.Progress, Problem: r.options.Follow.Problem,
-		forDirectory: true, live: r.options.Live,
+		forDirectory: true, forService: true, live: r.options.Live,
 	}
 }
 
 // keepAfter returns how much such a file is to keep. A start without Live fills one that Live has made partial.
 func (r *replication) keepAfter(kept lazy.Keep) Keep {
 	if r.options.Live && kept == lazy.All {
-		return Keep(lazy.Unfilled)
+		kept = lazy.Unfilled
 	}
-	return Keep(kept)
+	return cmp.Or(r.options.Keep, Keep(kept))
 }

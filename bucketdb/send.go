@@ -34,6 +34,8 @@ type sender struct {
 
 // step is one commit of a receiver under way: a batch, or a transaction of a file.
 type step interface {
+	// reuse takes a chunk whose bytes the receiver has already, and reports whether it is one.
+	reuse(c replica.Chunk) bool
 	// add takes a chunk, whose bytes are valid within the call.
 	add(ctx context.Context, c replica.Chunk, data []byte) error
 	// full reports whether the step has enough chunks.
@@ -124,7 +126,9 @@ func (s *sender) addChunks(ctx context.Context, to step, chunks *replica.Cursor[
 			return c != nil, err
 		}
 		chunks.Skip()
-		err = readKept(ctx, s.db, *c, func(data []byte) error { return to.add(ctx, *c, data) })
+		if !to.reuse(*c) {
+			err = readKept(ctx, s.db, *c, func(data []byte) error { return to.add(ctx, *c, data) })
+		}
 		if errors.Is(err, errOvertaken) {
 			continue // the caller notices the forget
 		}

@@ -1,13 +1,18 @@
 package bucketdb
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -37,6 +42,7 @@ type ask struct {
 	length int  // of the log at the beginning
 	calm   bool // faults have stopped
 
+	release  func() // its upload
 	done     chan struct{}
 	never    bool // it is not in the log, and never will be
 	idle     bool // there was nothing to forget
@@ -60,6 +66,7 @@ func (w *world) open(m *member) {
 	o := (&LiveOptions{Problem: w.problemOf(m), Now: w.clock(m.skew), sizes: []int64{3, 9}}).normalize()
 	s := newSession(m.db, &o)
 	s.live.push, s.live.pull = w.pushOptions(m).normalize(), w.pullOptions(m).normalize()
+	s.live.push.compressor = w.compressor
 	w.start("live", m, func(ctx context.Context, store objectstore.Store, p *process) error {
 		s.p = p
 		var queue, polls sync.WaitGroup
@@ -79,7 +86,7 @@ func (w *world) open(m *member) {
 		w.mu.Lock()
 		m.session = s
 		w.mu.Unlock()
-		polling, stop := context.WithCancel(ctx)
+		polling, stop := context.WithCancel(context.WithValue(ctx, taskKey{}, "poll"))
 		polls.Go(func() { s.live.poll(polling) })
 		select {
 		case <-s.closed:
@@ -87,25 +94,20 @@ func (w *world) open(m *member) {
 		}
 		stop()
 		polls.Wait()
-		s.live.bookmark(context.Background(), s.live.shared.Load(), check.Inventory{})
+		s.live.bookmark(context.Background(), s.live.follower.last.Load(), check.Inventory{})
 		return nil
 	})
 }
 
 // Attach implements committing.
-func (s *session) Attach(context.Context, commit.Upstream) error { return nil }
+func (s *session) Attach(context.Context, commit.Upstream, payload.Uploader) error { return nil }
 
-// Follow implements committing.
-func (s *session) Follow(context.Context) error {
-	a := &ask{done: make(chan struct{})}
-	s.asks <- a
-	<-a.done
-	return a.err
-}
+// Borrow implements committing.
+func (s *session) Borrow(int64) func() { return func() {} }
 
 func (s *session) within(*catalog.Tx) database { return s.tx }
 
-func (s *session) behind(commit.ApplyFunc) database { return s.memoryDB }
+func (s *session) following() database { return s.memoryDB }
 
 // serve commits requests, like the queue in package commit.
 func (s *session) serve() {
@@ -122,27 +124,29 @@ func (s *session) serve() {
 	}
 }
 
+// group answers a request, and those that wait behind it.
 func (s *session) group(first *ask) {
-	if first.label != "" {
-		s.live.Turn(nil)
-	}
-	group := []*ask{first}
-	for len(s.asks) > 0 {
-		group = append(group, <-s.asks)
-	}
+	ctx := context.Background()
 	var writes []*ask
-	for _, a := range group {
-		if a.label != "" {
-			writes = append(writes, a)
-			continue
+	for a := first; a != nil; a = s.nextAsk() {
+		if a.label == "" {
+			a.err = s.live.CatchUp(ctx)
+		} else {
+			a.release, a.err = s.upload(a)
 		}
-		a.err = s.live.Follow(nil)
-		close(a.done)
+		if a.release == nil {
+			close(a.done)
+		} else {
+			writes = append(writes, a)
+		}
 	}
 	if len(writes) == 0 {
 		return
 	}
-	err := commit.WithRetry(s.live, func() (bool, error) { return s.write(writes) }, nil)
+	err := commit.ErrUpstreamAhead
+	for errors.Is(err, commit.ErrUpstreamAhead) {
+		err = s.attempt(ctx, writes)
+	}
 	upstream, ofBucket := errors.AsType[*commit.UpstreamError](err)
 	for _, a := range writes {
 		switch {
@@ -151,23 +155,62 @@ func (s *session) group(first *ask) {
 		case err != nil:
 			a.revision, a.err = 0, err
 		}
+		a.release()
 		close(a.done)
 	}
 }
 
+func (s *session) nextAsk() *ask {
+	if len(s.asks) == 0 {
+		return nil
+	}
+	return <-s.asks
+}
+
+// upload sends the chunks of a write that the file lacks.
+func (s *session) upload(a *ask) (release func(), err error) {
+	var chunks []payload.NewChunk
+	for _, data := range slices.CompactFunc(slices.Clone(a.chunks), bytes.Equal) {
+		c := payload.NewChunk{Digest: digest.Of(data), Size: int64(len(data)), Read: func(to []byte) error {
+			copy(to, data)
+			return nil
+		}}
+		if !slices.ContainsFunc(s.tables().chunks, func(there replica.Chunk) bool { return there.Digest == c.Digest }) {
+			chunks = append(chunks, c)
+		}
+	}
+	return s.live.uploader.Upload(context.Background(), chunks)
+}
+
+func (s *session) attempt(ctx context.Context, group []*ask) error {
+	attempt, err := s.live.Begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer attempt.End()
+	appended, err := s.write(attempt, group)
+	if err == nil || !appended {
+		return err
+	}
+	if err := attempt.Recover(); err != nil {
+		return &commit.UpstreamError{Err: err, Taken: true}
+	}
+	return nil
+}
+
 // write runs a group in one transaction.
-func (s *session) write(group []*ask) (appended bool, err error) {
+func (s *session) write(attempt commit.Attempt, group []*ask) (appended bool, err error) {
 	s.tx = s.memoryDB.clone()
 	judged := false
 	for _, a := range group {
 		a.revision, a.err = s.tx.plan(a)
 		judged = judged || a.err != nil
 	}
-	if before := s.at; s.tx.at != before || judged {
-		if err := s.live.Append(nil, before); err != nil {
-			return false, &commit.UpstreamError{Err: err}
+	if s.tx.at != s.at || judged {
+		appended, err = attempt.Append(nil, commit.Group{Before: s.at, After: s.tx.at, Early: true})
+		if err != nil {
+			return appended, &commit.UpstreamError{Err: err}
 		}
-		appended = s.tx.at != before
 	}
 	if err := s.gate(context.Background(), "commit"); err != nil {
 		return appended, err

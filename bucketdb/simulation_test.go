@@ -405,7 +405,7 @@ func (w *world) drain() {
 		case w.letGo(nil):
 		case len(w.late) > 0:
 			w.arrive()
-		case w.live && w.busy() && waits < 1000:
+		case w.busy() && waits < 1000:
 			waits++
 			w.sleep(time.Second)
 		case w.busy():

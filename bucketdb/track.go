@@ -84,12 +84,13 @@ type tracker struct {
 	options TrackOptions
 
 	store objectstore.Store // nil until it could be opened
-	pull  *puller           // the last pull, if it succeeded
+	// follower goes on from the last pull. It is nil before the first, and after an error.
+	follower *follower
 }
 
 func (t *tracker) run(ctx context.Context, look func(context.Context, *Report) error) error {
 	o, reclaim := &t.options, newReclaimer(t.db)
-	for idle := 0; ; {
+	return poller{every: o.Every, sleep: o.Sleep}.run(ctx, func(ctx context.Context) (pollResult, error) {
 		var report Report
 		err := advise(look(ctx, &report), pullRights)
 		errReclaim := reclaim.afterLook(ctx, report.Forgot)
@@ -99,29 +100,20 @@ func (t *tracker) run(ctx context.Context, look func(context.Context, *Report) e
 		if report.Transactions > 0 && o.Changed != nil {
 			o.Changed(report.Revision)
 		}
-		if err != nil {
-			if ctx.Err() != nil || lasting(err) || errors.Is(err, stardust.StatusUnavailable) {
-				return cmp.Or(ctx.Err(), err)
-			}
-			if t.pull = nil; o.Problem != nil {
-				o.Problem(err)
-			}
-		} else if o.Current != nil {
+		switch {
+		case err == nil && o.Current != nil:
 			o.Current()
+		case err == nil:
+		case ctx.Err() != nil, lasting(err), errors.Is(err, stardust.StatusUnavailable):
+			return pollFailed, cmp.Or(ctx.Err(), err)
+		case o.Problem != nil:
+			o.Problem(err)
 		}
-		idle++
 		if report.Batches > 0 {
-			idle = 0
+			return pollChanged, nil
 		}
-		if err := o.Sleep(ctx, pollWait(o.Every, idle)); err != nil {
-			return err
-		}
-	}
-}
-
-// pollWait returns how long to wait for the next poll, after some in a row that found nothing.
-func pollWait(every time.Duration, idle int) time.Duration {
-	return clock.Backoff{Init: every, Max: 10 * every}.Wait(idle)
+		return pollIdle, nil
+	})
 }
 
 // look pulls new commits.
@@ -132,26 +124,37 @@ func (t *tracker) look(ctx context.Context, report *Report) (err error) {
 			return err
 		}
 	}
-	if p := t.pull; p != nil && p.head != nil {
-		if more, err := p.bucket.Log.GoesOn(ctx, p.head); err != nil || !more {
-			return err
+	if t.follower != nil {
+		err := t.follow(ctx, report)
+		if err != nil {
+			t.follower = nil
 		}
-		if p.head.After == p.local { // nothing needs comparing
-			p.report, p.tally.report, p.last = report, report, p.head
-			if p.head, err = p.bucket.Log.HeadFrom(ctx, p.last.Number+1); err != nil {
-				return err
-			}
-			err := p.catchUp(ctx, p.bucket.View(p.head))
-			if !batchlog.IsExpired(err) && !errors.Is(err, ErrDamaged) { // or a GC may have come in between
-				return err
-			}
+		if !errors.Is(err, ErrDamaged) && !errors.Is(err, errBetween) { // a pull tells what those mean
+			return err
 		}
 	}
 	store, err := withKeysOf(ctx, t.store, t.db, true)
 	if err != nil {
 		return err
 	}
-	t.pull = newPuller(rowsOfFile(t.db), (&PullOptions{Problem: t.options.Problem}).normalize())
-	t.pull.report, t.pull.tally.report = report, report
-	return t.pull.rows(ctx, store)
+	p := newPuller(rowsOfFile(t.db), (&PullOptions{Problem: t.options.Problem}).normalize())
+	p.report, p.tally.report = report, report
+	err = p.rows(ctx, store)
+	if err == nil {
+		t.follower = newFollower(p, p.head)
+	}
+	return err
+}
+
+// follow catches up without comparing the file and the log.
+func (t *tracker) follow(ctx context.Context, report *Report) error {
+	f := t.follower
+	before := f.last.Load()
+	err := f.catchUp(ctx)
+	arrived := f.arrived.Swap(nil)
+	if arrived != nil {
+		report.Batches, report.Forgot = 1, f.forgot.Swap(false)
+		report.Revision, report.Transactions = arrived.Transaction, arrived.Transaction-endOf(before).Transaction
+	}
+	return err
 }

@@ -12,7 +12,7 @@ import (
 // finish does the upkeep that is due, once polling has ended. Without it, writers that
 // close before their first poll, as commands do, would never do any.
 func (l *live) finish(ctx context.Context) {
-	if !l.wrote.Load() || l.witness.lost.Load() != nil {
+	if !l.wrote.Load() || l.rollback.refusal() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.options.Timeout)
@@ -68,11 +68,11 @@ func mustWipe(ctx context.Context, db *stardust.DB) bool {
 
 // bundles writes the missing bundles when the log has passed a multiple of their size.
 func (l *live) bundles(ctx context.Context) error {
-	n, size := l.number(), l.bucket.Log.BundleSizes[0]
+	n, size := l.follower.number(), l.bucket.Log.BundleSizes[0]
 	if n/size <= l.bundled/size {
 		return nil
 	}
-	if err := l.bucket.Log.WriteBundles(ctx, l.shared.Load().Base.Number, l.bundled, n); err != nil {
+	if err := l.bucket.Log.WriteBundles(ctx, l.follower.last.Load().Base.Number, l.bundled, n); err != nil {
 		return err
 	}
 	l.bundled = n

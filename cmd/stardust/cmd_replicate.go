@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
@@ -34,16 +35,20 @@ number of a signal that has ended it.
 
 If a push meets another machine's commits, COMMAND is stopped, and FILE's own commits are
 replayed after the other's, and pushed. The exit code is 1 if that leaves out a change, or
-gets nowhere for --stop-timeout. A COMMAND that only reads goes on, after a warning.
+gets nowhere for --stop-timeout.
+
+Once another machine's commits were seen, writes fail, and the first one stops COMMAND.
+A COMMAND that only reads goes on, after a warning.
 
 With --live, each write is in the bucket before it returns, and any number of machines
 may run at once. COMMAND starts without the content, which is fetched when it is read.
 It must open FILE with the option shared. Whoever may write FILE then writes to URL.
+With --consistent, each read asks the bucket first, and fails in an outage.
 
 With --gc-every it also frees the space of what FILE has forgotten, as stardust gc does.`,
 		Example: `  stardust replicate /data/app.stardust s3://backups/app -- gunicorn app:application
   stardust replicate app.stardust s3://backups/app --gc-every 1h --metrics :9101 -- node server.js
-  stardust replicate --live /data/app.stardust s3://apps/app -- gunicorn app:application`,
+  stardust replicate --live --consistent /data/app.stardust s3://apps/app -- gunicorn app:application`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 2 || len(args) < 3 {
 				return ui.Usagef("it takes %s", cmd.Use)
@@ -70,6 +75,8 @@ With --gc-every it also frees the space of what FILE has forgotten, as stardust 
 	}
 	r.pace.addFlags(cmd, "")
 	cmd.Flags().BoolVar(&r.live, "live", false, "store each write in the bucket before it returns, so that several machines can run")
+	cmd.Flags().BoolVar(&r.consistent, "consistent", false, "with --live, let each read see every write that any machine has acknowledged")
+	cmd.Flags().Var(&r.keep, "keep", "with --live, how much content FILE caches: a size such as 20GB, or read (all that fits on the disk)")
 	cmd.Flags().DurationVar(&r.gcEvery, "gc-every", 0, "run gc at the start, and then with pauses of this length")
 	cmd.Flags().DurationVar(&r.gcKeep, "gc-keep", 24*time.Hour, "with --gc-every, spare what was forgotten less than this long ago")
 	cmd.Flags().DurationVar(&r.gcTombstones, "gc-keep-tombstones", 0, "with --gc-every, delete tombstones after this long; see gc --help for when that is safe")
@@ -84,6 +91,10 @@ func (r *replicating) check(cmd *cobra.Command) error {
 		return ui.Usagef("%s is a bucket; the database file comes first", ui.Quote(open.Redacted(r.file)))
 	case r.to.File != "":
 		return ui.Usagef("%s is no bucket; name a URL, or a directory that exists", ui.Quote(r.to.Text))
+	case !r.live && (r.consistent || r.keep.Keep != 0):
+		return ui.Usagef("--consistent and --keep require --live")
+	case r.keep.Keep == bucketdb.KeepAll:
+		return ui.Usagef("--live fetches content when it is read; --keep takes a size, or read")
 	case r.gcEvery < 0 || r.gcKeep < 0:
 		return ui.Usagef("--gc-every and --gc-keep cannot be negative")
 	case r.gcEvery == 0 && cmd.Flags().Changed("gc-keep"):

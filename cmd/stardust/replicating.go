@@ -24,13 +24,14 @@ const exitNotExecutable, exitNotFound = 126, 127
 
 // replicating is a replicate command. It writes only to standard error: standard output is the program's.
 type replicating struct {
-	env             *env
-	file            string
-	to              open.Place
-	pace            following
-	live            bool
-	gcEvery, gcKeep time.Duration
-	gcTombstones    time.Duration // as bucketdb.GCOptions.KeepTombstones has it
+	env              *env
+	file             string
+	to               open.Place
+	pace             following
+	live, consistent bool
+	keep             keeping
+	gcEvery, gcKeep  time.Duration
+	gcTombstones     time.Duration // as bucketdb.GCOptions.KeepTombstones has it
 }
 
 func (r *replicating) run(ctx context.Context, args []string) error {
@@ -79,6 +80,7 @@ func (r *replicating) run(ctx context.Context, args []string) error {
 func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions, end func(), err error) {
 	e := r.env
 	options := &bucketdb.ReplicateOptions{Live: r.live, Open: e.Options(true), GCEvery: r.gcEvery, Collected: r.collected, Replayed: r.replayed}
+	options.Consistent, options.Keep = r.consistent, r.keep.Keep
 	if err := e.GiveKeys(ctx, options.Open); err != nil {
 		return nil, nil, err
 	}

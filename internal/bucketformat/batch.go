@@ -191,28 +191,37 @@ const (
 	codecs
 )
 
-// claimPrefix begins the nonce of a claim. The next two bytes are its seconds.
-const claimPrefix = "\xffturn\xff"
+// leasePrefix begins the nonce of a lease. The next two bytes are its term in seconds.
+const leasePrefix = "\xffturn\xff"
 
-// Claim makes a batch without rows ask other writers to wait for its writer's next one, for up to
-// about d. That is only advice, and a reader that does not know it sees an empty batch.
-func (b *Batch) Claim(d time.Duration) {
-	seconds := min(d/time.Second+1, math.MaxUint16)
-	binary.LittleEndian.PutUint16(b.Nonce[copy(b.Nonce[:], claimPrefix):], uint16(seconds))
+// SetLease makes a batch ask other writers to wait for the next one of its Writer, for a term that is
+// rounded up to seconds. That is only advice, which a reader may ignore.
+func (b *Batch) SetLease(term time.Duration) {
+	seconds := min((term+time.Second-1)/time.Second, math.MaxUint16)
+	binary.LittleEndian.PutUint16(b.Nonce[copy(b.Nonce[:], leasePrefix):], uint16(seconds))
 }
 
-// Claimed returns how long a batch asks other writers to wait, or zero.
-func (b *Batch) Claimed() time.Duration {
-	if b.Before != b.After || string(b.Nonce[:len(claimPrefix)]) != claimPrefix {
+// Lease returns that term, or zero.
+func (b *Batch) Lease() time.Duration {
+	if string(b.Nonce[:len(leasePrefix)]) != leasePrefix {
 		return 0
 	}
-	return time.Duration(binary.LittleEndian.Uint16(b.Nonce[len(claimPrefix):])) * time.Second
+	return time.Duration(binary.LittleEndian.Uint16(b.Nonce[len(leasePrefix):])) * time.Second
 }
+
+// idlePrefix begins the nonce of a batch whose writer does not expect to write again at once.
+const idlePrefix = "\xffidle\xff"
+
+// SetIdle makes a batch say that nobody should wait for its writer.
+func (b *Batch) SetIdle() { copy(b.Nonce[:], idlePrefix) }
+
+// IsIdle reports whether it says so.
+func (b *Batch) IsIdle() bool { return string(b.Nonce[:len(idlePrefix)]) == idlePrefix }
 
 // presentPrefix begins the nonce of a batch that counts machines. The next two bytes are their number.
 const presentPrefix = "\xffhere\xff"
 
-// SetPresent makes a batch say how many machines run with the state after it. Like a claim, that is only advice.
+// SetPresent makes a batch say how many machines run with the state after it. Like a lease, that is only advice.
 func (b *Batch) SetPresent(machines int) {
 	if machines > 0 {
 		binary.LittleEndian.PutUint16(b.Nonce[copy(b.Nonce[:], presentPrefix):], uint16(min(machines, math.MaxUint16)))

@@ -3,6 +3,7 @@ package bucketformat
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"slices"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -26,6 +27,9 @@ type Pack struct {
 
 // Len returns how many bytes the pack has so far.
 func (p *Pack) Len() int { return len(p.bytes) }
+
+// Grow makes room for n more bytes.
+func (p *Pack) Grow(n int) { p.bytes = slices.Grow(p.bytes, n) }
 
 // Add appends a chunk and returns its place. The caller sets the pack index.
 func (p *Pack) Add(d digest.Digest, data []byte, c *Compressor) Place {

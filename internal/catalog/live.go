@@ -1,6 +1,9 @@
 package catalog
 
-import "fmt"
+import (
+	"fmt"
+	"strconv"
+)
 
 // A live file is a partial one that takes only commits which its bucket has: that of replicate --live.
 //
@@ -37,4 +40,22 @@ func (t *Tx) IsLive() bool { return t.live.Load() }
 func (v *View) isLive() (bool, error) {
 	found, err := v.conn.number(`SELECT count(*) FROM sqlite_schema WHERE name IN ('live_log', 'place')`)
 	return found == 2, err
+}
+
+// settingConsistent is "true" if the reads of a live file must see all that its bucket has.
+const settingConsistent = "consistent"
+
+// IsConsistent returns that setting.
+func (v *View) IsConsistent() (bool, error) {
+	value, err := v.Setting(settingConsistent)
+	return value == "true", err
+}
+
+// SetConsistent stores it.
+func (t *Tx) SetConsistent(on bool) error {
+	was, err := t.IsConsistent()
+	if err != nil || was == on {
+		return err
+	}
+	return t.SetSetting(settingConsistent, strconv.FormatBool(on))
 }

@@ -209,3 +209,21 @@ func (t *Tx) RemoveOrigin() error {
 	}
 	return t.conn.exec(`DELETE FROM origin`)
 }
+
+// IsBlank reports whether the tables have never had a node, nor any content. They may have a policy.
+func (v *View) IsBlank() (bool, error) {
+	at, err := v.Position()
+	if err != nil || at.Payload > 0 {
+		return false, err
+	}
+	// Nodes and commits take their ids from one sequence, so a node leaves a gap.
+	next := int64(1)
+	err = v.Records(next, func(id int64, _ []byte) bool {
+		if id != next {
+			return false
+		}
+		next++
+		return true
+	})
+	return next > at.Transaction, err
+}

@@ -30,6 +30,9 @@ func (q *Queue) commitGroup(group []*request) {
 		finish(pending)
 		return
 	}
+	if q.retry(pending, err) {
+		return
+	}
 	if upstream, ok := errors.AsType[*UpstreamError](err); ok {
 		for _, r := range pending {
 			r.fail(upstream.Of(r.err))
@@ -42,8 +45,12 @@ func (q *Queue) commitGroup(group []*request) {
 	}
 	// Something in the group can't be applied. Alone, each write succeeds or
 	// fails for its own reasons.
-	for _, r := range pending {
-		if err := q.applyAlone(r); err != nil {
+	for i, r := range pending {
+		err := q.applyAlone(r)
+		if q.retry(pending[i:], err) {
+			return
+		}
+		if err != nil {
 			r.fail(err)
 			continue
 		}
@@ -108,7 +115,7 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 	next := q.next
 	err = q.catalog.Write(context.Background(), func(tx *catalog.Tx) (err error) {
 		var before catalog.Position
-		if q.upstream != nil {
+		if q.HasUpstream() {
 			if before, err = tx.Position(); err != nil {
 				return err
 			}
@@ -148,11 +155,16 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 			}
 			r.revision, next = t.ID, p.next
 		}
+		if next != q.next && q.CheckFence != nil {
+			if err := q.CheckFence(); err != nil {
+				return err
+			}
+		}
 		if err := awaitFlush(group); err != nil {
 			return err
 		}
-		if q.upstream != nil {
-			appended, err = q.appendUpstream(tx, before, judged)
+		if q.HasUpstream() {
+			appended, err = q.appendUpstream(tx, group, before, judged)
 		}
 		return err
 	})

@@ -30,6 +30,8 @@ type Queue struct {
 	// WithRoom, if not nil, calls a write that frees, and again with more room if the disk is
 	// full. Set it before the first write.
 	WithRoom func(write func() error) error
+	// CheckFence, if not nil, may refuse a group that adds a revision. Set it likewise.
+	CheckFence func() error
 
 	line     line
 	requests chan *request
@@ -39,11 +41,12 @@ type Queue struct {
 	mu    sync.Mutex
 	holds int
 
-	// upstream decides about commits, when there is one; only the committing
-	// goroutine uses it.
-	upstream Upstream
-	attached atomic.Bool // there is one
-	// ahead has the writes that go before the next group, for the same goroutine.
+	// upstream decides about commits, when there is one.
+	upstream atomic.Pointer[Upstream]
+	waitlist waitlist
+	// unreserve tells it that the present turn is over. The line's lock guards it.
+	unreserve func()
+	// ahead has the writes that go before the next group; only the committing goroutine uses it.
 	ahead []aheadWrite
 	// holder commits in place of this queue; nil unless it is a guest's.
 	holder Holder
@@ -88,6 +91,9 @@ type request struct {
 	finishes bool
 	// flushed waits until its chunks are durable. It is nil if there is nothing to wait for.
 	flushed func() error
+
+	// early is as in Group.
+	early bool
 
 	// decided is set by the queue when the write's turn comes, or by its caller, who gives up before that.
 	decided atomic.Bool
@@ -205,23 +211,23 @@ func (q *Queue) run() {
 		case r := <-q.requests:
 			// Callers whose write was just committed may submit another right away; let
 			// them share the flush.
-			q.turn(r)
 			runtime.Gosched()
-			q.commitGroup(q.gather(r))
+			q.commitGroup(q.divert(q.gather(r)))
+		case begun := <-q.waitlist.begun:
+			q.commitGroup(q.divert(q.gather()))
+			q.runAttempt(begun)
 		case <-q.stop:
 			q.drain()
+			q.closeWaitlist()
 			return
 		}
+		q.beginAttempt()
 	}
 }
 
-// gather collects the writes queued behind the first.
-func (q *Queue) gather(first *request) []*request {
-	group, most := []*request{first}, maxGroup
-	if q.upstream != nil {
-		most = maxUpstreamGroup
-	}
-	for len(group) < most {
+// gather adds the queued writes to a group.
+func (q *Queue) gather(group ...*request) []*request {
+	for len(group) < maxGroup {
 		select {
 		case r := <-q.requests:
 			group = append(group, r)

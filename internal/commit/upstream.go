@@ -4,43 +4,45 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/status"
 )
 
-// ApplyFunc commits one plan of what others wrote upstream, in a transaction of its own.
-// The plan's chunks must have been added to the heap. It is valid only during the call
-// that received it.
-type ApplyFunc func(plan func(*Plan) error) error
-
-// Upstream is a remote authority for commits: a group of writes takes effect when the
-// upstream has it. Its methods are called on the queue's goroutine, one at a time.
+// Upstream is a remote authority for commits: a group of writes takes effect when the upstream has it.
+// It commits what others write by [Queue.ApplyOthers]. Its methods may be called concurrently.
 type Upstream interface {
-	// Append makes a group's writes durable upstream. It is called inside the group's
-	// transaction, before the local commit; before is the tables' position prior to the
-	// group. ErrUpstreamAhead means that the upstream has commits that the tables lack,
-	// and stored none of the group. After any other error the group may have been
-	// stored. If the group wrote nothing, possibly just because of the local state,
-	// Append only checks whether the upstream is ahead.
-	Append(tx *catalog.Tx, before catalog.Position) error
-	// Follow fetches the upstream commits that the tables lack. It commits them with apply.
-	Follow(apply ApplyFunc) error
-	// Turn waits until a group may be written, so that other writers to the upstream
-	// have their turns, too, and more writes can share a group. apply is as in Follow.
-	// Turn affects only timing, not correctness.
-	Turn(apply ApplyFunc)
-	// Reserve is called when a [Turn] begins. It follows, and asks other writers to wait for the
-	// turn's commit. Its error is that of a write which was not appended.
-	Reserve(apply ApplyFunc) error
-	// Release is called when a Turn has ended, and lets those writers go on.
-	Release()
-	// NotTaken returns the error for writes that were not appended because other
-	// writers got there first and Follow failed.
-	NotTaken(err error) error
-	// NotHere returns the error for writes that were appended, but could neither be
-	// committed locally nor fetched by Follow.
-	NotHere(err error) error
+	// Begin waits until a group should be tried. It is not called again before that attempt has ended.
+	Begin(ctx context.Context) (Attempt, error)
+	// Reserve is called when a [Turn] begins. It catches up, and has other writers wait until the turn's commit
+	// or release, but only while wanted returns true. release does not block.
+	Reserve(ctx context.Context, wanted func() bool) (release func(), err error)
+	// CatchUp returns once the tables have every commit that the upstream had when it was called.
+	CatchUp(ctx context.Context) error
+	// IsReachable reports whether its last attempt at that has succeeded.
+	IsReachable() bool
+}
+
+// Attempt is the time in which nothing but the queue's present group changes the tables.
+type Attempt interface {
+	// Append makes a group durable upstream, from inside its transaction. If the group wrote nothing, it
+	// only checks that the tables were current. ErrUpstreamAhead means that none of the group was stored.
+	// appended says that all of it was, even with an error.
+	Append(tx *catalog.Tx, group Group) (appended bool, err error)
+	// Recover brings a group that was appended, but not committed here, into the tables. It returns the error of its writes.
+	Recover() error
+	End()
+}
+
+// Group describes the writes of one transaction.
+type Group struct {
+	Before, After catalog.Position
+	// Early says that all of them were waiting when Begin was called.
+	Early bool
+	// TurnGoesOn says that they lie within a turn, and are not its commit.
+	TurnGoesOn bool
 }
 
 // ErrUpstreamAhead is the error of an Append when others wrote first.
@@ -69,47 +71,63 @@ func (e *UpstreamError) Error() string { return e.Err.Error() }
 // Unwrap returns the upstream's error.
 func (e *UpstreamError) Unwrap() error { return e.Err }
 
-// Attach makes commits go to an upstream from now on. The tables must be in sync with
-// it. Nil ends that.
+// Attach makes commits go to an upstream from now on. The tables must be in sync with it. It is called at most once.
 func (q *Queue) Attach(ctx context.Context, u Upstream) error {
 	return q.alone(ctx, func() error {
-		q.upstream = u
-		q.attached.Store(u != nil)
+		q.upstream.Store(&u)
 		return nil
 	})
 }
 
-// Follow fetches the upstream's new commits. It returns ErrHeld while writes are held.
-func (q *Queue) Follow(ctx context.Context) error { return q.alone(ctx, q.follow) }
+// HasUpstream reports whether commits go to an upstream.
+func (q *Queue) HasUpstream() bool { return q.upstream.Load() != nil }
 
-// Reserve lets a turn begin on the upstream's latest state, if there is an upstream. A plan that found nothing to
-// do in an older one would pass for a write.
-func (q *Queue) Reserve(ctx context.Context) error {
-	if !q.HasUpstream() && !q.catalog.IsLive() {
-		return nil
-	}
-	return q.alone(ctx, func() error {
-		if q.upstream == nil {
-			return NoHolder()
-		}
-		return q.upstream.Reserve(q.applyOthers)
-	})
-}
-
-// release calls the upstream's Release soon, if there is an upstream, and room in the queue.
-func (q *Queue) release() {
+// CatchUp is that of the upstream. It returns NoHolder if there is none, and ErrHeld if commits have to wait for a hold.
+func (q *Queue) CatchUp(ctx context.Context) error {
 	if !q.HasUpstream() {
-		return
+		return NoHolder()
 	}
-	r := &request{ctx: context.Background(), finished: make(chan struct{}), alone: func() error {
-		if q.upstream != nil {
-			q.upstream.Release()
-		}
+	return (*q.upstream.Load()).CatchUp(ctx)
+}
+
+// IsReachable is that of the upstream, or false if there is none.
+func (q *Queue) IsReachable() bool { return q.HasUpstream() && (*q.upstream.Load()).IsReachable() }
+
+// Reserve lets a turn begin on the upstream's latest state, and extends it to other machines, if there is an upstream.
+func (q *Queue) Reserve(ctx context.Context, t *Turn) error {
+	if !q.HasUpstream() && q.catalog.IsLive() {
+		return NoHolder()
+	}
+	if !q.HasUpstream() {
 		return nil
-	}}
-	select {
-	case q.requests <- r:
-	default:
+	}
+	// Waiters on other machines cannot end a turn, so it lets them pass when those here could.
+	patienceEnds := sync.OnceValue(func() time.Time { return now().Add(t.options.Patience) })
+	release, err := (*q.upstream.Load()).Reserve(ctx, func() bool {
+		if t.isExclusive() {
+			return !t.isAbandoned()
+		}
+		return now().Before(patienceEnds())
+	})
+	patienceEnds()
+	if err != nil {
+		return err
+	}
+	q.line.mu.Lock()
+	defer q.line.mu.Unlock()
+	if q.line.turn == t {
+		q.unreserve = release
+	} else {
+		release()
+	}
+	return nil
+}
+
+// release undoes Reserve. The line's lock is held.
+func (q *Queue) release() {
+	if q.unreserve != nil {
+		q.unreserve()
+		q.unreserve = nil
 	}
 }
 
@@ -123,7 +141,7 @@ func NoHolder() error {
 
 // plan runs a write's plan. Without an upstream, a live file takes only what concerns no other machine.
 func (q *Queue) plan(p *Plan, w *Write) error {
-	if q.upstream != nil || w.Pulled || !q.catalog.IsLive() {
+	if q.HasUpstream() || w.Pulled || !q.catalog.IsLive() {
 		return p.run(w)
 	}
 	if !w.Local {
@@ -157,6 +175,13 @@ func (q *Queue) Aside(ctx context.Context, chunks bool, write func(*catalog.Tx) 
 	})
 }
 
+// AsideFreeing is Aside for a change that frees space; see [Write.Frees].
+func (q *Queue) AsideFreeing(ctx context.Context, write func(*catalog.Tx) error) error {
+	return q.alone(ctx, func() error {
+		return q.WithRoom(func() error { return q.catalog.Write(context.Background(), write) })
+	})
+}
+
 // alone runs a function on the queue's goroutine, outside of any transaction.
 func (q *Queue) alone(ctx context.Context, do func() error) error {
 	_, err := q.commit(&request{ctx: ctx, alone: do})
@@ -183,51 +208,34 @@ func (q *Queue) runAlone(group []*request) []*request {
 	return writes
 }
 
-func (q *Queue) follow() error {
-	if q.upstream == nil {
-		return nil
-	}
-	return q.upstream.Follow(q.applyOthers)
-}
-
-// applyOthers commits a plan of what others wrote.
-func (q *Queue) applyOthers(plan func(*Plan) error) error {
-	if err := q.syncChunks(); err != nil {
-		return err
-	}
-	next := q.next
-	err := q.catalog.Write(context.Background(), func(tx *catalog.Tx) error {
-		p := &Plan{tx: tx, next: next}
-		err := plan(p)
-		next = p.next
-		return err
+// ApplyOthers commits a plan of what others wrote upstream, whose chunks are in the heap. It returns ErrHeld while writes are held.
+func (q *Queue) ApplyOthers(ctx context.Context, chunks bool, plan func(*Plan) error) error {
+	return q.Aside(ctx, chunks, func(tx *catalog.Tx) error {
+		p := &Plan{tx: tx, next: q.next}
+		tx.OnCommit(func() { q.next = p.next })
+		return plan(p)
 	})
-	if err == nil {
-		q.next = next
-	}
-	return err
 }
 
-// turn waits for the turn of a group that begins with a request.
-func (q *Queue) turn(first *request) {
-	if q.upstream != nil && first.alone == nil && !first.Local {
-		q.upstream.Turn(q.applyOthers)
-	}
-}
-
-// apply writes a group, to the upstream when there is one.
+// apply writes a group, after the writes that go ahead of it.
 func (q *Queue) apply(group []*request) error {
-	write := func() (bool, error) {
-		if err := q.writeAhead(); err != nil {
-			return false, err
-		}
-		return q.write(group)
+	if err := q.writeAhead(); err != nil {
+		return err
 	}
-	return WithRetry(q.upstream, write, q.applyOthers)
+	return q.writeOrRecover(group)
 }
 
-// HasUpstream reports whether commits go to an upstream.
-func (q *Queue) HasUpstream() bool { return q.attached.Load() }
+// writeOrRecover writes a group. If only the upstream has taken it, it is fetched from there.
+func (q *Queue) writeOrRecover(group []*request) error {
+	appended, err := q.write(group)
+	if err == nil || !appended {
+		return err
+	}
+	if err := q.recoverGroup(); err != nil {
+		return &UpstreamError{Err: err, Taken: true}
+	}
+	return nil
+}
 
 // aheadWrite is a write that nobody waits for.
 type aheadWrite struct {
@@ -244,7 +252,7 @@ func (q *Queue) writeAhead() error {
 	for len(q.ahead) > 0 {
 		next := q.ahead[0]
 		r := &request{Write: next.Write, ctx: context.Background()}
-		_, err := q.write([]*request{r})
+		err := q.writeOrRecover([]*request{r})
 		if errors.Is(err, ErrUpstreamAhead) {
 			return err
 		}
@@ -254,42 +262,28 @@ func (q *Queue) writeAhead() error {
 	return nil
 }
 
-// WithRetry commits a group through an upstream. write runs the group in one
-// transaction and reports whether the upstream has it, even if the local commit failed.
-// apply is used when other writers got there first, after which the group runs again, and
-// when only the upstream has the group.
-func WithRetry(u Upstream, write func() (appended bool, err error), apply ApplyFunc) error {
-	for {
-		appended, err := write()
-		switch {
-		case err == nil:
-			return nil
-		case errors.Is(err, ErrUpstreamAhead):
-			if err := u.Follow(apply); err != nil {
-				return &UpstreamError{Err: u.NotTaken(err)}
-			}
-			u.Turn(apply)
-		case appended:
-			if err := u.Follow(apply); err != nil {
-				return &UpstreamError{Err: u.NotHere(err), Taken: true}
-			}
-			return nil
-		default:
-			return err
-		}
-	}
-}
-
 // appendUpstream hands what a transaction wrote to the upstream. When it wrote nothing,
 // the upstream is still consulted if a write was judged against the local state, which
 // others may have changed.
-func (q *Queue) appendUpstream(tx *catalog.Tx, before catalog.Position, judged bool) (appended bool, err error) {
+func (q *Queue) appendUpstream(tx *catalog.Tx, writes []*request, before catalog.Position, judged bool) (appended bool, err error) {
 	after, err := tx.Position()
-	if err != nil || after == before && !judged {
+	concernsOthers := after != before || judged
+	if err != nil || !concernsOthers {
 		return false, err
 	}
-	if err := q.upstream.Append(tx, before); err != nil {
-		return false, &UpstreamError{Err: err}
+	if q.waitlist.attempt == nil { // a local write has turned out to add rows
+		return false, ErrUpstreamAhead
 	}
-	return after != before, nil
+	q.line.mu.Lock()
+	group := Group{Before: before, After: after, Early: true, TurnGoesOn: q.line.turn != nil}
+	q.line.mu.Unlock()
+	for _, r := range writes {
+		group.Early = group.Early && r.early
+		group.TurnGoesOn = group.TurnGoesOn && r.Local
+	}
+	appended, err = q.waitlist.attempt.Append(tx, group)
+	if err != nil {
+		err = &UpstreamError{Err: err}
+	}
+	return appended, err
 }

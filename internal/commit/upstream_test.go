@@ -2,6 +2,7 @@ package commit
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,14 +23,18 @@ var (
 // fakeUpstream notes its calls, and has the commits of others that a test gives it.
 type fakeUpstream struct {
 	t     *testing.T
+	queue *Queue
 	calls []string
 
 	ahead                []*catalog.Transaction // what the tables lack
+	lost                 bool                   // an Append has met them
+	leased               chan struct{}          // if not nil, Begin waits until it is closed
+	onlyUpstream         bool                   // Append takes the group, and the commit fails
 	appendErr, followErr error
 }
 
 func (q *testQueue) attach() *fakeUpstream {
-	u := &fakeUpstream{t: q.t}
+	u := &fakeUpstream{t: q.t, queue: q.Queue}
 	if err := q.Attach(q.t.Context(), u); err != nil {
 		q.t.Fatal(err)
 	}
@@ -43,30 +48,52 @@ func (u *fakeUpstream) otherCreates(name string) {
 	}})
 }
 
-func (u *fakeUpstream) Append(tx *catalog.Tx, before catalog.Position) error {
-	after, err := tx.Position()
-	u.calls = append(u.calls, fmt.Sprintf("append %d-%d", before.Transaction, after.Transaction))
-	if len(u.ahead) > 0 {
-		return ErrUpstreamAhead
+func (u *fakeUpstream) Begin(ctx context.Context) (Attempt, error) {
+	if u.leased != nil {
+		<-u.leased
 	}
-	return cmp.Or(err, u.appendErr)
+	if u.lost {
+		if err := u.CatchUp(ctx); err != nil {
+			return nil, errors.Join(errNotTaken, err)
+		}
+	}
+	u.calls = append(u.calls, "turn")
+	return u, nil
 }
 
-func (u *fakeUpstream) Follow(apply ApplyFunc) error {
+func (u *fakeUpstream) Append(_ *catalog.Tx, group Group) (bool, error) {
+	u.calls = append(u.calls, fmt.Sprintf("append %d-%d", group.Before.Transaction, group.After.Transaction))
+	u.lost = len(u.ahead) > 0
+	if u.lost {
+		return false, ErrUpstreamAhead
+	}
+	if u.onlyUpstream {
+		u.otherCreates("a")
+		return true, errDisk
+	}
+	return u.appendErr == nil, u.appendErr
+}
+
+func (u *fakeUpstream) CatchUp(ctx context.Context) error {
 	u.calls = append(u.calls, "follow")
 	for ; u.followErr == nil && len(u.ahead) > 0; u.ahead = u.ahead[1:] {
-		if err := apply(func(p *Plan) error { return p.Replay(u.ahead[0]) }); err != nil {
+		if err := u.queue.ApplyOthers(ctx, false, func(p *Plan) error { return p.Replay(u.ahead[0]) }); err != nil {
 			return err
 		}
 	}
 	return u.followErr
 }
 
-func (u *fakeUpstream) Turn(ApplyFunc)           { u.calls = append(u.calls, "turn") }
-func (u *fakeUpstream) NotTaken(err error) error { return errors.Join(errNotTaken, err) }
-func (u *fakeUpstream) Reserve(ApplyFunc) error  { return nil }
-func (u *fakeUpstream) Release()                 {}
-func (u *fakeUpstream) NotHere(err error) error  { return errors.Join(errNotHere, err) }
+func (u *fakeUpstream) Recover() error {
+	if u.CatchUp(u.t.Context()) != nil {
+		return errNotHere
+	}
+	return nil
+}
+
+func (*fakeUpstream) End()                                                 {}
+func (*fakeUpstream) IsReachable() bool                                    { return true }
+func (*fakeUpstream) Reserve(context.Context, func() bool) (func(), error) { return func() {}, nil }
 
 func (u *fakeUpstream) mustHaveSeen(want string) {
 	u.t.Helper()
@@ -147,21 +174,39 @@ func TestAGroupThatCannotCatchUpIsNotTaken(t *testing.T) {
 }
 
 func TestAGroupThatOnlyTheUpstreamHasIsFetchedAndNotWrittenAgain(t *testing.T) {
-	onlyUpstream := func() (bool, error) { return true, errDisk }
-	u := &fakeUpstream{t: t}
-	if err := WithRetry(u, onlyUpstream, nil); err != nil {
-		t.Error(err)
+	for _, followErr := range []error{nil, errNetwork} {
+		withQueue(t, func(t *testing.T, q *testQueue) {
+			u := q.attach()
+			u.onlyUpstream, u.followErr = true, followErr
+			_, errs := q.together(mkdir("a"), mkdir("a"))
+			want := map[error]error{errNetwork: errNotHere}[followErr]
+			if !errors.Is(errs[0], want) || !tree.Refused(errs[1]) {
+				t.Errorf("with %v: %v", followErr, errs)
+			}
+			u.mustHaveSeen("turn, append 0-2, follow")
+			q.mustHave(map[error]string{nil: "a"}[followErr])
+		})
 	}
-	u.mustHaveSeen("follow")
+}
 
-	u.followErr = errNetwork
-	err := WithRetry(u, onlyUpstream, nil)
-	failed, ok := errors.AsType[*UpstreamError](err)
-	if !ok || !errors.Is(failed.Of(nil), errNotHere) {
-		t.Fatalf("without a network: %v", err)
-	}
-	refusal := tree.Refuse(tree.Taken, "the name is taken")
-	if got := failed.Of(refusal); !errors.Is(got, refusal) {
-		t.Errorf("a refusal in that group became %v", got)
-	}
+func TestTheQueueGoesOnWhileAWriteWaitsForAnotherMachine(t *testing.T) {
+	withQueue(t, func(t *testing.T, q *testQueue) {
+		u := q.attach()
+		u.leased = make(chan struct{})
+		impatient, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := q.Commit(impatient, mkdir("given up")); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a caller with a deadline: %v", err)
+		}
+		u.otherCreates("a")
+		_, err := q.Commit(t.Context(), Write{Local: true, Plan: func(*Plan) error { return nil }})
+		if err := cmp.Or(err, q.CatchUp(t.Context())); err != nil {
+			t.Error(err)
+		}
+		close(u.leased)
+		if _, err := q.Commit(t.Context(), mkdir("b")); err != nil {
+			t.Error(err)
+		}
+		q.mustHave("a b")
+	})
 }

@@ -30,6 +30,8 @@ const (
 	PinLease
 	// PinTurn is of the id of a guest's exclusive turn, which the next holder continues.
 	PinTurn
+	// PinFence is of a step in refusing commits to a file that its bucket has overtaken.
+	PinFence
 )
 
 const pinBytes = lockBase + 5*nameBytes

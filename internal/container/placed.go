@@ -41,6 +41,15 @@ func (c *Container) filePlaced() error {
 	return err
 }
 
+// IsReplaced reports whether another file is at the path.
+func (c *Container) IsReplaced() bool {
+	if c.filePlaced() == nil {
+		return false
+	}
+	_, err := os.Lstat(c.path)
+	return err == nil
+}
+
 // WarnIfStale logs once that a reader will see no later commit. That happens when its file is replaced
 // or moved, or when another machine writes it on a share. It looks at most once a second, so every
 // read may call it.

@@ -3,10 +3,12 @@ package engine
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/status"
 )
 
 // Change is a list of edits, with the content that they bring.
@@ -24,6 +26,9 @@ type Change struct {
 // edit is a [*commit.EditError].
 func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err error) {
 	defer func() { c.end(&r, err) }()
+	if slices.ContainsFunc(c.Drafts, e.isForeign) {
+		return r, errReplaced()
+	}
 	if c.Bytes != nil && (e.guest == nil || len(c.Bytes) > payload.MostHeld) {
 		if err := e.draftBytes(ctx, c); err != nil {
 			return r, err
@@ -42,6 +47,7 @@ func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err err
 		r, err = c.plan(p)
 		return err
 	}}
+	var drafts []*payload.Draft
 	for i, d := range c.Drafts {
 		if d == nil {
 			continue
@@ -50,10 +56,26 @@ func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err err
 		if err := e.ready(ctx, &c.Drafts[i]); err != nil {
 			return r, err
 		}
+		drafts = append(drafts, c.Drafts[i])
+	}
+	if err := e.Payloads.Prepare(ctx, drafts...); err != nil {
+		return r, err
 	}
 	revision, err := e.Queue.Commit(ctx, write)
 	r.Committed(revision)
 	return r, err
+}
+
+// isForeign reports whether a draft, which may be nil, lies in a file that this one has replaced.
+func (e *Engine) isForeign(d *payload.Draft) bool {
+	if d == nil || d.Held() != nil || d.IsOf(e.Payloads) {
+		return false
+	}
+	return e.predecessor == nil || !d.IsOf(e.predecessor.Payloads)
+}
+
+func errReplaced() error {
+	return &status.Error{Status: status.Unavailable, Code: status.CodeNotWritten, Message: "the database was restored during this write; make it again"}
 }
 
 // draftBytes stores the change's Bytes, if it has any.
@@ -75,7 +97,7 @@ func Bring(edit *commit.Edit, d *payload.Draft) {
 	edit.Digest, edit.Size, edit.Brings = d.Digest(), d.Size(), true
 }
 
-// ready prepares a draft for its commit. One in memory, or from before this engine took over, is replaced by a copy.
+// ready makes a draft one of this engine. One in memory, or from before this engine took over, is replaced by a copy.
 func (e *Engine) ready(ctx context.Context, d **payload.Draft) error {
 	if (*d).Held() != nil {
 		stored, err := e.Payloads.DraftOf(ctx, (*d).Held())
@@ -86,7 +108,7 @@ func (e *Engine) ready(ctx context.Context, d **payload.Draft) error {
 		*d = stored
 	}
 	if (*d).IsOf(e.Payloads) {
-		return (*d).CommitSpilled(ctx)
+		return nil
 	}
 	own := e.Payloads.NewGuestDraft()
 	err := e.predecessor.guest.copies.each((*d).Number(), func(m *message) error {
@@ -158,10 +180,13 @@ func settle(d *payload.Draft, err error) {
 // Publish makes a draft's payload readable, atomically and durably. After an error
 // the draft may be published again.
 func (e *Engine) Publish(ctx context.Context, d *payload.Draft) error {
+	if e.isForeign(d) {
+		return errReplaced()
+	}
 	if !d.IsOf(e.Payloads) {
 		return e.predecessor.Publish(ctx, d)
 	}
-	if err := d.CommitSpilled(ctx); err != nil {
+	if err := e.Payloads.Prepare(ctx, d); err != nil {
 		return err
 	}
 	_, err := e.Queue.Commit(ctx, commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error {

@@ -39,6 +39,8 @@ type Engine struct {
 
 	// Pace is that of its forgets. Tests change it before they make one.
 	Pace Pace
+	// Consistent says that its reads catch up with its own upstream first.
+	Consistent atomic.Bool
 
 	options    Options
 	checking   chan struct{} // holds a token while a check is under way
@@ -122,7 +124,7 @@ func (e *Engine) start(ctx context.Context) error {
 		return err
 	}
 	e.Queue = commit.Start(e.Catalog, e.Heap.Sync, e.options.Now, last)
-	e.Queue.WithRoom = e.withRoom
+	e.Queue.WithRoom, e.Queue.CheckFence = e.withRoom, e.checkFence
 	e.inheritTurn()
 	return nil
 }

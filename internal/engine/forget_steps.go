@@ -74,9 +74,7 @@ type carriedOut struct {
 // runInSteps returns catalog.ErrOutdated if it leaves the rest of a pass to the next.
 func (f *forgetting) runInSteps(ctx context.Context) error {
 	e := f.engine
-	if e.guest == nil {
-		_ = e.Queue.Follow(ctx) // so that it decides on an upstream's latest state; the commit reports a failure
-	}
+	_ = e.BeforeDecision(ctx) // the commit reports a failure
 	var earlier ForgetReport
 	made := 0
 	for ; made < decisions; made++ {

@@ -24,6 +24,7 @@ import (
 func (e *Engine) AcceptGuests(admits container.Rank, explain func(error) error) (*holder.Server, error) {
 	var readers holder.Handler[message]
 	if e.Catalog.IsLive() {
+		e.KeepReserve() // so that it can evict content from a disk that others have filled
 		readers = (&visit{engine: e, explain: explain}).fetch
 	}
 	lending := new(sync.RWMutex)
@@ -261,13 +262,15 @@ func (e *Engine) describeUse(ctx context.Context, t *turn) error {
 // to publish again or abandon.
 func (v *visit) commit(ctx context.Context, w *guestWrite, write func(context.Context, commit.Write) (int64, error), answer *message) error {
 	drafts := make(map[uint64]*payload.Draft)
+	var inOrder []*payload.Draft
 	for _, number := range w.Drafts {
 		if drafts[number] == nil {
 			drafts[number] = v.take(number)
+			inOrder = append(inOrder, drafts[number])
 		}
 	}
 	f := forgetting{engine: v.engine}
-	revision, err := write(ctx, commit.Write{Chunks: w.Proposal.Chunks, Local: w.Proposal.Local, Frees: w.Proposal.Frees, Plan: func(p *commit.Plan) error {
+	planned := commit.Write{Chunks: w.Proposal.Chunks, Local: w.Proposal.Local, Frees: w.Proposal.Frees, Plan: func(p *commit.Plan) error {
 		if err := p.Adopt(&w.Proposal); err != nil {
 			return err
 		}
@@ -285,8 +288,11 @@ func (v *visit) commit(ctx context.Context, w *guestWrite, write func(context.Co
 			return err
 		}
 		return f.remove(p.Tx())
-	}})
-	answer.Number = revision
+	}}
+	err := v.engine.Payloads.Prepare(ctx, inOrder...)
+	if err == nil {
+		answer.Number, err = write(ctx, planned)
+	}
 	for _, number := range w.Drafts {
 		answer.Deduplicated = append(answer.Deduplicated, drafts[number].Deduplicated())
 	}

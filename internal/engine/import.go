@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/importer"
 	"github.com/stardustdb/stardust/internal/tree"
@@ -246,7 +247,7 @@ func (t *ImportTarget) Published(d digest.Digest, size int64) importer.Content {
 
 // Commit writes a batch of items.
 func (t *ImportTarget) Commit(ctx context.Context, items []*importer.Item, gone func(string) bool, nodes []importer.Gone) error {
-	if err := commitSpilled(ctx, items); err != nil {
+	if err := t.prepare(ctx, items); err != nil {
 		return err
 	}
 	brought, removals := importNodes(items), newRemovals(nodes)
@@ -295,16 +296,15 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*importer.Item, gone 
 	return nil
 }
 
-// commitSpilled readies the items' content for their commit, or abandons all of it.
-func commitSpilled(ctx context.Context, items []*importer.Item) (err error) {
-	var drafts []*storedContent
+// prepare readies the items' content for their commit, or abandons all of it.
+func (t *ImportTarget) prepare(ctx context.Context, items []*importer.Item) error {
+	var drafts []*payload.Draft
 	for _, item := range items {
 		if c, ok := item.Content.(*storedContent); ok && !c.settled {
-			if drafts = append(drafts, c); err == nil {
-				err = c.CommitSpilled(ctx)
-			}
+			drafts = append(drafts, c.Draft)
 		}
 	}
+	err := t.engine.Payloads.Prepare(ctx, drafts...)
 	if err != nil {
 		for _, c := range drafts {
 			c.Abandon()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
@@ -39,10 +40,15 @@ func (e *Engine) version() int {
 }
 
 // heldContent is the upstream of a live file that another process holds.
-type heldContent struct{ link link }
+type heldContent struct {
+	link link
+	// consistent is the file's setting as it was last read, and reached says that a holder has ever answered a catch-up.
+	consistent atomic.Pointer[stampedSetting]
+	reached    atomic.Bool
+}
 
 func newHeldContent(file *container.Container) *heldContent {
-	return &heldContent{link{
+	return &heldContent{link: link{
 		holder: noPeer(),
 		find:   func(_ container.Rank, dial func(context.Context) error) error { return dial(context.Background()) },
 		dial: func(ctx context.Context, _ container.Rank) (*peer, error) {
@@ -83,6 +89,10 @@ func (*heldContent) Used(int64) {}
 // fetch answers a process that has only proved that it may read the file.
 func (v *visit) fetch(ctx context.Context, call *holder.Call[message], m *message) {
 	if len(m.Chunks) == 0 {
+		return
+	}
+	if m.Op == opCatchUp {
+		call.Send(v.catchUp(ctx, m))
 		return
 	}
 	if m.Op == opExpect {

@@ -47,6 +47,9 @@ const (
 	// Holders up to release b3226886 answer these with a Failure.
 	opResume // InTurn, Process, Idle; answered when the turn is over
 	opHurry  // not answered
+	// opCatchUp has Optional, and is answered with the same Op. The readers of a live file send it on their own
+	// connection. It names a chunk, so that a holder of release b3226886 answers it as an opFetch.
+	opCatchUp
 )
 
 // message is what a guest and its holder send each other.
@@ -59,6 +62,7 @@ type message struct {
 	Chunks     []catalog.ChunkRef
 	Number     int64
 	Quick      bool
+	Optional   bool
 	Unattended bool          // in any call; see commit.Unattended
 	Patience   time.Duration // zero asks for an exclusive turn
 	Forgets    bool

@@ -76,7 +76,7 @@ func (e *Engine) ownTurn(ctx context.Context, options commit.TurnOptions) (*comm
 func (e *Engine) reserve(ctx context.Context, t *commit.Turn) error {
 	t.Activity.Begin()
 	defer t.Activity.End()
-	err := e.Queue.Reserve(ctx)
+	err := e.Queue.Reserve(ctx, t)
 	if err != nil {
 		t.End()
 	}

@@ -35,6 +35,8 @@ type Draft struct {
 	number    uint64 // by which a holder knows it
 	content   []byte // see Held
 
+	releaseUpload func() // nil until Prepare has uploaded it
+
 	newBytes atomic.Int64 // see NewBytes
 
 	held atomic.Int64          // bytes that count toward Spill.Held
@@ -148,6 +150,10 @@ func (d *Draft) addStored(row *catalog.Chunk) {
 func (d *Draft) keep(ctx context.Context, name digest.Digest, data []byte) (draftChunk, error) {
 	if d.store.holder != nil {
 		return d.keepAtHolder(ctx, name, data)
+	}
+	uploader := d.store.uploader.Load()
+	if uploader != nil {
+		(*uploader).MakeWay()
 	}
 	if p := d.store.spiller.Load(); p != nil {
 		return p.keep(ctx, d, name, data)
@@ -292,6 +298,9 @@ func (d *Draft) end(records []heap.Location) {
 	}
 	if d.store.holder != nil {
 		d.store.holder.Release(d.number)
+	}
+	if d.releaseUpload != nil {
+		d.releaseUpload()
 	}
 	if p := d.store.spiller.Load(); p != nil {
 		p.leave(d)

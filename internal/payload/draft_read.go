@@ -75,7 +75,7 @@ func (d *Draft) Chunk(ctx context.Context, name digest.Digest) ([]byte, error) {
 		return data, s.heap.Read(Place(&c.stored.row), name, data) // which the draft relies on
 	}
 	var row catalog.Chunk
-	err := d.CommitSpilled(ctx)
+	err := d.commitSpilled(ctx)
 	if err == nil {
 		err = s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
 			row, _, err = v.ChunkByDigest(name)

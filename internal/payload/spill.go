@@ -44,16 +44,17 @@ type spiller struct {
 // keep is Draft.keep. A spilled chunk counts as one that the file has already.
 func (p *spiller) keep(ctx context.Context, d *Draft, name digest.Digest, data []byte) (draftChunk, error) {
 	size := int64(len(data))
-	if p.room.Add(-size) < 0 {
+	isHeld := p.hold(d, size)
+	// A small write leaves the step to a large one that is under way, and so does not wait for its upload.
+	overtakes := isHeld && p.users.Load() > 0
+	if p.room.Add(-size) < 0 && !overtakes {
 		if err := p.step(ctx); err != nil {
 			return draftChunk{}, err
 		}
 	}
-	if p.held.Add(size) <= p.Held {
-		d.held.Add(size)
+	if isHeld {
 		return d.keepOwn(ctx, name, data)
 	}
-	p.held.Add(-size)
 	p.turn.RLock()
 	defer p.turn.RUnlock()
 	if d.pool.Swap(p.pool) == nil {
@@ -61,6 +62,19 @@ func (p *spiller) keep(ctx context.Context, d *Draft, name digest.Digest, data [
 	}
 	isNew, err := p.pool.adopt(ctx, name, data)
 	return draftChunk{digest: name, size: size, stored: stored{state: intact}, isNew: isNew, spilled: true}, err
+}
+
+// hold counts a chunk toward Held, if it fits. One draft gets at most half of that.
+func (p *spiller) hold(d *Draft, size int64) bool {
+	if d.held.Load()+size > p.Held/2 {
+		return false
+	}
+	if p.held.Add(size) > p.Held {
+		p.held.Add(-size)
+		return false
+	}
+	d.held.Add(size)
+	return true
 }
 
 // adopt adds a chunk to a pool. Of two uploads that bring it at once each stores it, so
@@ -94,6 +108,9 @@ func (p *spiller) step(ctx context.Context) error {
 func (p *spiller) commit(ctx context.Context) error {
 	pool := p.pool
 	if len(pool.chunks) > 0 {
+		if err := p.store.Prepare(ctx, pool); err != nil {
+			return err
+		}
 		if err := p.Commit(ctx, pool.publishChunks); err != nil {
 			return err
 		}
@@ -116,9 +133,8 @@ func (d *Draft) publishChunks(tx *catalog.Tx) error {
 	return nil
 }
 
-// CommitSpilled commits the chunks that the draft has spilled, if any. It must succeed before
-// the commit that publishes the draft begins.
-func (d *Draft) CommitSpilled(ctx context.Context) error {
+// commitSpilled commits the chunks that the draft has spilled, if any.
+func (d *Draft) commitSpilled(ctx context.Context) error {
 	if d.pool.Load() == nil {
 		return nil
 	}

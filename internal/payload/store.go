@@ -32,6 +32,7 @@ type Store struct {
 	relied     relied
 	upstream   atomic.Pointer[attached]
 	spiller    atomic.Pointer[spiller]
+	uploader   atomic.Pointer[Uploader]
 	holder     Holder        // nil unless this process is a guest
 	drafts     atomic.Uint64 // the last one's number
 

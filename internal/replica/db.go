@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"context"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -33,6 +34,13 @@ type Parts struct {
 	Placed func() error
 	// Pushes is the file's list of the places that it was pushed to.
 	Pushes PushList
+	// Consistent says that this process's reads catch up first.
+	Consistent *atomic.Bool
+	// BeforeUpdate is that of the engine.
+	BeforeUpdate func(context.Context) error
+	// Reopen and Fence are the methods of DB.
+	Reopen func() error
+	Fence  func() (refused func() bool)
 	// Listen accepts guests until stop is called.
 	Listen func() (stop func(context.Context), err error)
 	// ReadOnly is the error of a write when Queue is nil.
@@ -94,15 +102,22 @@ func (d *DB) Pin(ctx context.Context) (unpin func(), err error) {
 // Path returns the file's path.
 func (d *DB) Path() string { return d.parts.Path }
 
-// Attach makes commits go to an upstream; see [commit.Queue.Attach].
-func (d *DB) Attach(ctx context.Context, u commit.Upstream) error {
-	return d.queued(ctx, func(ctx context.Context, q *commit.Queue) error { return q.Attach(ctx, u) })
+// Attach makes commits go to an upstream, and their content to an uploader; see [commit.Queue.Attach].
+func (d *DB) Attach(ctx context.Context, u commit.Upstream, uploader payload.Uploader) error {
+	err := d.queued(ctx, func(ctx context.Context, q *commit.Queue) error { return q.Attach(ctx, u) })
+	if err == nil {
+		d.parts.Payloads.SetUploader(uploader)
+	}
+	return err
 }
 
-// Follow fetches the upstream's new commits; see [commit.Queue.Follow].
-func (d *DB) Follow(ctx context.Context) error {
-	return d.queued(ctx, func(ctx context.Context, q *commit.Queue) error { return q.Follow(ctx) })
+// CatchUp fetches the upstream's new commits; see [commit.Queue.CatchUp].
+func (d *DB) CatchUp(ctx context.Context) error {
+	return d.queued(ctx, func(ctx context.Context, q *commit.Queue) error { return q.CatchUp(ctx) })
 }
+
+// Borrow is [payload.Store.Borrow].
+func (d *DB) Borrow(bytes int64) (giveBack func()) { return d.parts.Payloads.Borrow(bytes) }
 
 func (d *DB) queued(ctx context.Context, do func(context.Context, *commit.Queue) error) error {
 	ctx, end, err := d.parts.Begin(ctx)
@@ -123,6 +138,28 @@ func (d *DB) Position(ctx context.Context) (p Position, err error) {
 	})
 	return p, err
 }
+
+// IsBlank is [catalog.View.IsBlank].
+func (d *DB) IsBlank(ctx context.Context) (blank bool, err error) {
+	err = d.read(ctx, func(v *catalog.View) (err error) {
+		blank, err = v.IsBlank()
+		return err
+	})
+	return blank, err
+}
+
+// Reopen lets the database's handle go on with the file that is now at its path. d stays with the old one.
+func (d *DB) Reopen(ctx context.Context) error {
+	_, end, err := d.parts.Begin(ctx)
+	if err != nil {
+		return err
+	}
+	return end(d.parts.Reopen())
+}
+
+// Fence makes the commits of all processes fail until the database is closed. refused reports whether
+// one is failing now. Call it several times a second, since that commit waits for it.
+func (d *DB) Fence() (refused func() bool) { return d.parts.Fence() }
 
 // Origin returns the database of which this is a replica, and whether it is
 // one.

@@ -24,8 +24,8 @@ var (
 // chunks, in parallel if you like, then Apply, then Close.
 type Draft struct {
 	db *DB
-	// commit commits the plan, if it should bypass the queue.
-	commit commit.ApplyFunc
+	// ofUpstream says that the rows are those of the file's upstream.
+	ofUpstream bool
 
 	mu      sync.Mutex
 	records map[int64]heap.Location // by the chunk's row
@@ -39,12 +39,12 @@ type Draft struct {
 // NewDraft returns an empty Draft. The caller closes it.
 func (d *DB) NewDraft() *Draft { return &Draft{db: d, records: make(map[int64]heap.Location)} }
 
-// NewUpstreamDraft returns a Draft whose Apply commits through apply, as passed to a
+// NewUpstreamDraft returns a Draft whose Apply commits for a
 // [commit.Upstream]. It uses no memory from the database's budget, since the callers
 // waiting for the commit may hold all of it.
-func (d *DB) NewUpstreamDraft(apply commit.ApplyFunc) *Draft {
+func (d *DB) NewUpstreamDraft() *Draft {
 	t := d.NewDraft()
-	t.commit = apply
+	t.ofUpstream = true
 	return t
 }
 
@@ -94,8 +94,8 @@ func (t *Draft) Apply(ctx context.Context, after, to Position, rows *Pages) erro
 	}
 	return t.db.queued(ctx, func(ctx context.Context, q *commit.Queue) (err error) {
 		plan := func(p *commit.Plan) error { return t.plan(ctx, p, after, to, rows) }
-		if t.commit != nil {
-			err = t.commit(plan)
+		if t.ofUpstream {
+			err = q.ApplyOthers(ctx, len(t.records) > 0, plan)
 		} else {
 			_, err = q.Commit(ctx, commit.Write{Chunks: true, Local: true, Pulled: true, Plan: plan})
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -49,7 +50,7 @@ type landed struct {
 
 // NewKeeper starts a Keeper, or returns nil if the file is read-only. It calls problem
 // when a chunk cannot be stored; the chunk is then fetched again. Unless confirm is nil,
-// the file's content stays within the byte limit set by SetKeep. The caller closes the
+// the file's content stays within the byte limit set by SetKeep, and leaves room on the disk. The caller closes the
 // Keeper before the database.
 func (d *DB) NewKeeper(confirm Confirm, problem func(error)) *Keeper {
 	if d.parts.Queue == nil {
@@ -65,12 +66,12 @@ func (d *DB) NewKeeper(confirm Confirm, problem func(error)) *Keeper {
 }
 
 // Add compares a chunk's bytes with its digest, and keeps them. c must match the
-// chunk's row. Without a Keeper the bytes are offered to the cache in memory.
+// chunk's row. Without a Keeper, or on a disk that is nearly full, the bytes are offered to the cache in memory.
 func (d *DB) Add(ctx context.Context, k *Keeper, c *catalog.Chunk, data []byte) error {
 	if err := (Chunk{c.ID, c.Digest, c.Size}).Verify(data); err != nil {
 		return err
 	}
-	if k == nil {
+	if k == nil || k.WakeIfFull() {
 		d.parts.Payloads.Offer(c.ID, data)
 		return nil
 	}
@@ -159,6 +160,32 @@ func (k *Keeper) run() {
 // Wake makes room soon: something was written to the file.
 func (k *Keeper) Wake() { signal(k.came) }
 
+// WakeIfFull reports whether the content leaves too little of the disk free. It then makes room at once,
+// in the background. k may be nil.
+func (k *Keeper) WakeIfFull() bool {
+	if k == nil || k.room == nil {
+		return false
+	}
+	_, exceeded := k.room.diskBound()
+	if exceeded {
+		signal(k.came)
+		signal(k.full)
+	}
+	return exceeded
+}
+
+// MakeWay evicts content from a disk that is nearly full, or waits for the eviction that is under way. The
+// commit queue must not call it. k may be nil.
+func (k *Keeper) MakeWay() {
+	if k == nil || k.room == nil {
+		return
+	}
+	most, _ := k.room.diskBound()
+	if most != math.MaxInt64 {
+		k.settle()
+	}
+}
+
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -170,6 +197,9 @@ func signal(c chan struct{}) {
 // again.
 func (k *Keeper) settle() {
 	err := k.Flush(context.Background())
+	if err != nil && k.Trim(context.Background()) == nil { // the disk may be full
+		err = k.Flush(context.Background())
+	}
 	if err == nil {
 		err = k.Trim(context.Background())
 	}

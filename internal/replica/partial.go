@@ -38,6 +38,24 @@ func (d *DB) MakeLive(ctx context.Context) error {
 // IsLive reports whether it does.
 func (d *DB) IsLive() bool { return d.parts.Catalog.IsLive() }
 
+// SetConsistent says whether each read of the latest state in this process catches up with the upstream first.
+func (d *DB) SetConsistent(on bool) { d.parts.Consistent.Store(on) }
+
+// SetGuestsConsistent stores the same for the other processes of a live file.
+func (d *DB) SetGuestsConsistent(ctx context.Context, on bool) error {
+	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.SetConsistent(on) })
+}
+
+// BeforeUpdate brings a live database up to date, for reads whose result the caller writes back without
+// a condition. It does nothing for other databases.
+func (d *DB) BeforeUpdate(ctx context.Context) error {
+	ctx, end, err := d.parts.Begin(ctx)
+	if err != nil {
+		return err
+	}
+	return end(d.parts.BeforeUpdate(ctx))
+}
+
 // AcceptGuests lets other processes write and fetch through the holder of a live file, until stop is called.
 func (d *DB) AcceptGuests() (stop func(context.Context), err error) { return d.parts.Listen() }
 

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -11,8 +13,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/heap"
 	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // evictedTogether is how many chunks leave the file in one commit.
@@ -59,17 +63,44 @@ func (r *room) spare(row int64) bool {
 	return used
 }
 
+// diskReserve is how many bytes of the disk the content leaves free. Of a small disk it takes at most half.
+const diskReserve = 256 << 20
+
+// diskBound returns how many bytes of content the disk has room for, and whether it has more than that.
+// The bound is math.MaxInt64 while the reserve is free.
+func (r *room) diskBound() (most int64, exceeded bool) {
+	free, known := system.FreeSpace(filepath.Dir(r.db.Path()))
+	if !known || free >= diskReserve {
+		return math.MaxInt64, false
+	}
+	takes, _ := r.db.parts.Heap.Used() // trim reports that error
+	total := takes + int64(free)
+	most = total - min(diskReserve, total/2)
+	return most, takes > most
+}
+
+// bound returns how many bytes the content may take, or math.MaxInt64.
+func (r *room) bound(ctx context.Context) (int64, error) {
+	keep, partial, err := r.db.Keep(ctx) // a pull may have changed it
+	if err != nil || !partial {
+		return math.MaxInt64, err
+	}
+	most, _ := r.diskBound()
+	limit, err := strconv.ParseInt(keep, 10, 64)
+	if err != nil {
+		return most, nil // the setting is no size
+	}
+	return min(most, limit), nil
+}
+
 // trim evicts until the content is within its bound, and ahead more bytes would be too.
 func (r *room) trim(ctx context.Context, ahead int64) error {
 	r.turn.Lock()
 	defer r.turn.Unlock()
-	// A pull may have changed the bound meanwhile.
-	keep, _, err := r.db.Keep(ctx)
-	if err != nil {
+	var err error
+	r.most, err = r.bound(ctx)
+	if err != nil || r.most == math.MaxInt64 {
 		return err
-	}
-	if r.most, err = strconv.ParseInt(keep, 10, 64); err != nil {
-		return nil // there is no longer a bound
 	}
 	takes, err := r.db.parts.Heap.Used()
 	if err != nil || takes+ahead <= r.most {
@@ -83,11 +114,13 @@ func (r *room) trim(ctx context.Context, ahead int64) error {
 	// eviction.
 	goal := r.most - max(r.most/8, ahead)
 	var lacking error
+	exhausted := false // no more content can leave
 	for lost := make(map[int64]bool); takes > goal; {
-		victims, err := r.choose(ctx, takes-goal, lost)
+		victims, missing, err := r.choose(ctx, takes-goal, lost)
 		if err != nil {
 			return err
 		}
+		exhausted = missing > 0
 		victims, unconfirmed := r.confirmed(ctx, victims, lost)
 		for some := range slices.Chunk(victims, evictedTogether) {
 			if err := r.evict(ctx, some); err != nil {
@@ -104,7 +137,10 @@ func (r *room) trim(ctx context.Context, ahead int64) error {
 			return lacking // the next trim tries again
 		}
 	}
-	r.left, r.at = takes+r.most/8, at
+	r.left, r.at = 0, at
+	if exhausted {
+		r.left = takes + r.most/8
+	}
 	return lacking
 }
 
@@ -140,8 +176,8 @@ func (r *room) confirmed(ctx context.Context, victims []Whereabouts, lost map[in
 	return victims, err
 }
 
-// choose returns evictable chunks totaling about the given number of bytes.
-func (r *room) choose(ctx context.Context, bytes int64, lost map[int64]bool) (victims []Whereabouts, err error) {
+// choose returns evictable chunks totaling about the given number of bytes, and how many are missing.
+func (r *room) choose(ctx context.Context, bytes int64, lost map[int64]bool) (victims []Whereabouts, missing int64, err error) {
 	chosen := make(map[int64]bool)
 	err = r.db.read(ctx, func(v *catalog.View) error {
 		known := new(Places)
@@ -176,13 +212,13 @@ func (r *room) choose(ctx context.Context, bytes int64, lost map[int64]bool) (vi
 		}
 		return nil
 	})
-	return victims, err
+	return victims, bytes, err
 }
 
 // evict takes chunks out of the file. Their space may be used only once that is durable.
 func (r *room) evict(ctx context.Context, victims []Whereabouts) error {
 	var gone []heap.Location
-	err := r.db.aside(ctx, false, func(tx *catalog.Tx) error {
+	evict := func(tx *catalog.Tx) error {
 		gone = gone[:0]
 		for i := range victims {
 			left, err := tx.Evict(victims[i].Chunk.ID, victims[i].Chunk.Offset)
@@ -194,7 +230,8 @@ func (r *room) evict(ctx context.Context, victims []Whereabouts) error {
 			}
 		}
 		return nil
-	})
+	}
+	err := r.db.queued(ctx, func(ctx context.Context, q *commit.Queue) error { return q.AsideFreeing(ctx, evict) })
 	if err != nil {
 		return err
 	}

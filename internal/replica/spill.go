@@ -19,14 +19,14 @@ const (
 // also while uploads are under way; see [payload.Spill]. It does nothing if the Keeper evicts
 // nothing, and is called at most once.
 func (k *Keeper) BoundWrites(limit int64) {
-	if k == nil || k.room == nil {
+	if k == nil || k.room == nil || limit <= 0 {
 		return
 	}
 	step := min(max(limit/2, leastStep), mostStep)
 	k.db.parts.Payloads.SetSpill(payload.Spill{
 		Held: max(limit/8, leastStep), Step: step,
 		Commit: func(ctx context.Context, write func(*catalog.Tx) error) error {
-			_, err := k.db.parts.Queue.Commit(ctx, commit.Write{Chunks: true, Plan: func(p *commit.Plan) error { return write(p.Tx()) }})
+			_, err := k.db.parts.Queue.Commit(ctx, commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error { return write(p.Tx()) }})
 			return err
 		},
 		MakeRoom: func(ctx context.Context) {

@@ -81,7 +81,7 @@ func (t *Draft) hash(ctx context.Context, sum hash.Hash, c Chunk) error {
 }
 
 func (t *Draft) buffer(ctx context.Context, size int64) (data []byte, release func(), err error) {
-	if t.commit != nil {
+	if t.ofUpstream {
 		return make([]byte, size), func() {}, nil
 	}
 	buffer, err := t.db.Buffer(ctx, size)

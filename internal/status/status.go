@@ -62,6 +62,7 @@ const (
 	CodeNotLocal    = "not_local"
 	CodeWritesHeld  = "writes_held"
 	CodeInUse       = "in_use"
+	CodeNotWritten  = "not_written"
 	CodeNoHolder    = "no_holder"
 
 	CodeEmptySource     = "empty_source"

@@ -17,18 +17,19 @@ import (
 // it. Attempts count from zero.
 type RetryFunc func(ctx context.Context, attempt int) bool
 
-// Append writes batch n and reports whether the log has it. False without an error means
+// Append writes a batch, sets its ETag, and reports whether the log has it. False without an error means
 // that another batch has its number. The store may have written the batch whatever it
 // answered, so unless it reported success, Append reads the batch back. After ErrUnknown
 // the batch may be in the log; after any other error it never will be. again may be nil.
 //
 // Rule 1: the PUT is create-only, so the store decides who was first.
-func (l *Log) Append(ctx context.Context, n int64, data []byte, again RetryFunc) (bool, error) {
+func (l *Log) Append(ctx context.Context, b *Batch, again RetryFunc) (bool, error) {
+	n, data := b.Number, b.Data
 	late := false // one that was sent may still arrive
 	for attempt := 0; ; attempt++ {
 		result, err := l.store.Put(ctx, Path(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create})
 		if err == nil {
-			l.written.Store(&writtenBatch{bucketformat.Sum(data), result.ETag})
+			b.ETag = result.ETag
 			return true, nil
 		}
 		late = late || objectstore.MayTakeEffect(err) || errors.Is(err, retry.ErrAmbiguous)
@@ -73,5 +74,5 @@ func refused(err error) bool {
 func (l *Log) readBack(ctx context.Context, n int64) ([]byte, error) {
 	timer := silence.WithLimit(context.WithoutCancel(ctx), 30*time.Second)
 	defer timer.Stop()
-	return l.read(timer, Path(n), nil)
+	return l.read(timer, Path(n))
 }

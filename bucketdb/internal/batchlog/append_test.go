@@ -6,6 +6,7 @@ import (
 	"io"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
@@ -16,7 +17,7 @@ func TestOneOfTwoWritersGetsANumber(t *testing.T) {
 		data string
 		want bool
 	}{{"first", true}, {"second", false}, {"first", true}} {
-		if got, err := l.Append(t.Context(), 1, []byte(c.data), nil); got != c.want || err != nil {
+		if got, err := l.Append(t.Context(), NewBatch(&bucketformat.Batch{Number: 1}, []byte(c.data)), nil); got != c.want || err != nil {
 			t.Errorf("%s: %t, %v", c.data, got, err)
 		}
 	}
@@ -42,7 +43,7 @@ func TestAppendLearnsTheOutcomeOfAFailedRequest(t *testing.T) {
 			}
 			return f
 		})
-		written, err := l.Append(t.Context(), 1, []byte("batch"), c.again)
+		written, err := l.Append(t.Context(), NewBatch(&bucketformat.Batch{Number: 1}, []byte("batch")), c.again)
 		if written != (c.want == nil) || !errors.Is(err, c.want) || errors.Is(err, ErrUnknown) != errors.Is(c.want, ErrUnknown) {
 			t.Errorf("%s: %t, %v", name, written, err)
 		}

@@ -64,7 +64,7 @@ func (l *Log) readBundle(ctx context.Context, s *Span) ([]*Batch, error) {
 		return err
 	})
 	group.Go(func() (err error) {
-		if last, err = l.read(inner, Path(s.Last), nil); errors.Is(err, objectstore.ErrNotFound) {
+		if last, err = l.read(inner, Path(s.Last)); errors.Is(err, objectstore.ErrNotFound) {
 			err = damage.Objectf("%q in %s is missing: somebody deleted it", Path(s.Last), l.store)
 		}
 		return err
@@ -103,7 +103,7 @@ func (l *Log) readBundle(ctx context.Context, s *Span) ([]*Batch, error) {
 // GetBundle reads a bundle as it is stored, without comparing it with the log. One that
 // does not match its name is damage.Err.
 func (l *Log) GetBundle(ctx context.Context, s Span) (*bucketformat.Bundle, error) {
-	data, err := l.read(ctx, s.Path(), nil)
+	data, err := l.read(ctx, s.Path())
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (l *Log) decodeBundle(s *Span, data []byte) (*bucketformat.Bundle, error) {
 }
 
 func (l *Log) readBundleObject(ctx context.Context, path objectstore.Path) ([]byte, error) {
-	data, err := l.read(ctx, path, nil)
+	data, err := l.read(ctx, path)
 	switch {
 	case errors.Is(err, objectstore.ErrNotFound):
 		err = fmt.Errorf("%q in %s went away; %w", path, l.store, ErrFallback)

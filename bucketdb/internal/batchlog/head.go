@@ -10,7 +10,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Head returns the last batch, or nil when there is none. A gap that it meets is damage.Err.
+// Head returns a batch that was the last at some moment during the call, or nil if there was none.
+// A gap that it meets is damage.Err.
 func (l *Log) Head(ctx context.Context) (*Batch, error) { return l.HeadFrom(ctx, 0) }
 
 // HeadFrom is Head when the log is known to have at least the given number of batches.
@@ -35,26 +36,15 @@ func (l *Log) HeadFrom(ctx context.Context, known int64) (*Batch, error) {
 	}
 }
 
-// end returns a batch from known on that no other follows. With an error, it still says where it looked.
+// end returns a batch from known on that no other followed. With an error, it still says where it looked.
 func (l *Log) end(ctx context.Context, known int64) (int64, *Batch, error) {
-	var restarts Restarts
 	for {
 		n, err := l.headNumber(ctx, known)
 		if err != nil {
 			return n, nil, err
 		}
-		next, err := l.after(ctx, n)
-		switch {
-		case err != nil:
+		if err := l.checkNoGapAfter(ctx, n); err != nil || n == 0 {
 			return n, nil, err
-		case next == n+1 && restarts.Allow(n):
-			continue // it has just been written
-		case next == n+1:
-			return n, nil, restarts.GaveUp(fmt.Errorf("%s lists %q, but does not find it", l.store, Path(next)))
-		case next != 0:
-			return n, nil, damage.Objectf("%q in %s is missing, although %q is there: somebody deleted it", Path(n+1), l.store, Path(next))
-		case n == 0:
-			return n, nil, nil
 		}
 		head, err := l.Get(ctx, n)
 		if err != nil || head.Expired == nil {
@@ -66,6 +56,29 @@ func (l *Log) end(ctx context.Context, known int64) (int64, *Batch, error) {
 		}
 		known = n + 1
 	}
+}
+
+// checkNoGapAfter returns an error if the log has later batches, but not the one after n.
+func (l *Log) checkNoGapAfter(ctx context.Context, n int64) error {
+	next, err := l.after(ctx, n)
+	if err != nil || next == 0 {
+		return err
+	}
+	var restarts Restarts
+	for restarts.Allow(n) {
+		justWritten, err := l.Has(ctx, n+1)
+		if err != nil || justWritten {
+			return err
+		}
+		if next != n+1 {
+			return damage.Objectf("%q in %s is missing, although %q is there: somebody deleted it", Path(n+1), l.store, Path(next))
+		}
+		next, err = l.after(ctx, n)
+		if err != nil || next == 0 {
+			return err
+		}
+	}
+	return restarts.GaveUp(fmt.Errorf("%s lists %q, but does not find it", l.store, Path(next)))
 }
 
 // HeadNear is Head for a log that probably has batch n.
@@ -144,7 +157,12 @@ func (l *Log) CheckBetween(ctx context.Context, after, before int64) error {
 		}
 		n++
 	}
-	for ; n < before; n++ { // the listing may be stale
+	return l.ProbeBetween(ctx, n-1, before) // the listing may be stale
+}
+
+// ProbeBetween is CheckBetween by one HEAD for each batch.
+func (l *Log) ProbeBetween(ctx context.Context, after, before int64) error {
+	for n := after + 1; n < before; n++ {
 		there, err := l.Has(ctx, n)
 		if err != nil {
 			return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"sync/atomic"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/bucketformat"
@@ -21,14 +20,7 @@ type Log struct {
 	store    objectstore.Store
 	identity bucketformat.Identity
 	problem  func(error)
-	written  atomic.Pointer[writtenBatch] // the last that Append wrote, or nil
 	trim     trimming
-}
-
-// writtenBatch lets a HEAD tell whether the log still has a batch.
-type writtenBatch struct {
-	sum  digest.Digest
-	etag string
 }
 
 // New returns the log of the database with an identity. It makes no request. problem is
@@ -42,6 +34,7 @@ type Batch struct {
 	*bucketformat.Batch
 	Data []byte        // the whole object
 	Sum  digest.Digest // what the next batch has as Previous
+	ETag string        // of its object; empty if that is unknown
 	// Expired is set if only a tombstone is left. The batch then has its Number and After.
 	Expired *bucketformat.Tombstone
 	// Trimmed says that the tombstone is gone too. Expired then repeats the last one before the trim.
@@ -63,28 +56,35 @@ func (b *Batch) Summary() *bucketformat.Tombstone {
 
 // Get reads a batch or its tombstone. A missing one is objectstore.ErrNotFound; one that is not
 // batch n of this database is damage.Err.
-func (l *Log) Get(ctx context.Context, n int64) (*Batch, error) { return l.get(ctx, n, nil) }
+func (l *Log) Get(ctx context.Context, n int64) (*Batch, error) { return l.get(ctx, n, false) }
 
-func (l *Log) get(ctx context.Context, n int64, near <-chan struct{}) (*Batch, error) {
-	data, err := l.read(ctx, Path(n), near)
+// errLarge refuses a batch of more than largeBatch bytes to a reader that is ahead.
+var errLarge = errors.New("the batch is too large to read ahead")
+
+func (l *Log) get(ctx context.Context, n int64, ahead bool) (*Batch, error) {
+	data, etag, err := l.readObject(ctx, Path(n), ahead)
 	if err != nil {
 		return nil, err
 	}
-	return l.decode(n, data)
+	got, err := l.decode(n, data)
+	if err == nil {
+		got.ETag = etag
+	}
+	return got, err
 }
 
-// Confirm returns damage.Err unless batch n is the one with a sum, or its tombstone, or is trimmed.
-func (l *Log) Confirm(ctx context.Context, n int64, sum digest.Digest) error {
-	own := l.written.Load()
-	if own != nil && own.sum == sum && own.etag != "" {
-		meta, err := objectstore.Head(ctx, l.store, Path(n))
-		if err == nil && meta.ETag == own.etag {
+// Confirm returns damage.Err unless the log still has a batch, or its tombstone, or has trimmed it.
+// That usually takes one HEAD.
+func (l *Log) Confirm(ctx context.Context, b *Batch) error {
+	if b.ETag != "" {
+		meta, err := objectstore.Head(ctx, l.store, Path(b.Number))
+		if err == nil && meta.ETag == b.ETag {
 			return nil
 		}
 	}
-	there, err := l.MustGet(ctx, n)
-	if err == nil && !there.Trimmed && there.Sum != sum {
-		return damage.Objectf("%q is not the batch that this file has", Path(n))
+	there, err := l.MustGet(ctx, b.Number)
+	if err == nil && !there.Trimmed && there.Sum != b.Sum {
+		return damage.Objectf("%q is not the batch that this file has", Path(b.Number))
 	}
 	return err
 }
@@ -109,9 +109,17 @@ func (l *Log) MustGet(ctx context.Context, n int64) (*Batch, error) {
 	return got, err
 }
 
-// mustGet returns an ExpiredError for a batch that is missing because of the trim.
+// mustGet returns an ExpiredError for a batch that is missing because of the trim. A large one waits
+// until near is closed, unless that is nil.
 func (l *Log) mustGet(ctx context.Context, n int64, near <-chan struct{}) (*Batch, error) {
-	got, err := l.get(ctx, n, near)
+	got, err := l.get(ctx, n, mustWait(near))
+	if errors.Is(err, errLarge) {
+		select {
+		case <-near:
+		case <-ctx.Done():
+		}
+		got, err = l.Get(ctx, n)
+	}
 	if err == nil {
 		return got, nil
 	}
@@ -141,31 +149,29 @@ func (l *Log) decode(n int64, data []byte) (*Batch, error) {
 	return NewBatch(got, data), nil
 }
 
-// read returns a log object, whose size must be valid for a batch. A large one waits until near
-// is closed, unless that is nil.
-func (l *Log) read(ctx context.Context, path objectstore.Path, near <-chan struct{}) ([]byte, error) {
+// read returns a log object, whose size must be valid for a batch.
+func (l *Log) read(ctx context.Context, path objectstore.Path) ([]byte, error) {
+	data, _, err := l.readObject(ctx, path, false)
+	return data, err
+}
+
+func (l *Log) readObject(ctx context.Context, path objectstore.Path, ahead bool) (data []byte, etag string, err error) {
 	result, err := l.store.Get(ctx, path, nil)
 	if err != nil {
-		return nil, err
-	}
-	if result.Meta.Size > largeBatch && mustWait(near) {
-		_ = result.Body.Close() // a store would not keep the answer waiting for long
-		select {
-		case <-near:
-			return l.read(ctx, path, nil)
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+		return nil, "", err
 	}
 	defer result.Body.Close()
+	if ahead && result.Meta.Size > largeBatch {
+		return nil, "", errLarge
+	}
 	if result.Meta.Size > bucketformat.MaxSize {
-		return nil, damage.Objectf("%q in %s has %d bytes, more than a batch can have", path, l.store, result.Meta.Size)
+		return nil, "", damage.Objectf("%q in %s has %d bytes, more than a batch can have", path, l.store, result.Meta.Size)
 	}
-	data := make([]byte, result.Meta.Size)
+	data = make([]byte, result.Meta.Size)
 	if _, err := io.ReadFull(result.Body, data); err != nil {
-		return nil, &objectstore.Error{Op: objectstore.OpGet, Store: l.store.String(), Path: string(path), Err: err}
+		return nil, "", &objectstore.Error{Op: objectstore.OpGet, Store: l.store.String(), Path: string(path), Err: err}
 	}
-	return data, nil
+	return data, result.Meta.ETag, nil
 }
 
 func mustWait(near <-chan struct{}) bool {

@@ -132,10 +132,7 @@ func (l *Log) UnlessTrimmed(ctx context.Context, n int64, err error) error {
 
 // GoesOn reports whether the log has, or had, a batch after last, which is nil before the first.
 func (l *Log) GoesOn(ctx context.Context, last *Batch) (bool, error) {
-	next := int64(1)
-	if last != nil {
-		next = last.Number + 1
-	}
+	next := NumberOf(last) + 1
 	more, err := l.Has(ctx, next)
 	if more || err != nil {
 		return more, err

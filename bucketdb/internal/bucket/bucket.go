@@ -150,6 +150,16 @@ func Create(ctx context.Context, store objectstore.Store, path objectstore.Path,
 	return err
 }
 
+// Retry calls try again after each transient error, for as long as b.Again says so.
+func (b *Bucket) Retry(ctx context.Context, try func() error) error {
+	for attempt := 0; ; attempt++ {
+		err := try()
+		if !objectstore.IsTransient(err) || b.Again == nil || !b.Again(ctx, attempt) {
+			return err
+		}
+	}
+}
+
 // Again is a batchlog.RetryFunc that waits longer after each attempt, until ctx ends.
 func Again(ctx context.Context, attempt int) bool {
 	backoff := clock.Backoff{Init: 50 * time.Millisecond, Max: 5 * time.Second}

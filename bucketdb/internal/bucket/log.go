@@ -75,7 +75,8 @@ func (w *Writer) Append(ctx context.Context, b *bucketformat.Batch) error {
 	if w.Log.SeenTrim().Covers(b.Number) {
 		return ErrTaken
 	}
-	ours, err := w.Log.Append(ctx, b.Number, data, w.Again)
+	sent := batchlog.NewBatch(b, data)
+	ours, err := w.Log.Append(ctx, sent, w.Again)
 	if err == nil || errors.Is(err, objectstore.ErrAlreadyExists) {
 		err = cmp.Or(w.checkUntrimmed(ctx, b.Number), err)
 	}
@@ -85,24 +86,25 @@ func (w *Writer) Append(ctx context.Context, b *bucketformat.Batch) error {
 	if !ours {
 		return ErrTaken
 	}
-	w.Last = batchlog.NewBatch(b, data)
+	w.Last = sent
 	return nil
 }
 
 // checkUntrimmed returns batchlog.ErrUnknown unless the store's answer to the write of batch n counts.
 // If the number is trimmed, the batch may have come first before that, or may be a stray.
 func (w *Writer) checkUntrimmed(ctx context.Context, n int64) error {
-	for attempt := 0; ; attempt++ {
-		trimmed, err := w.Log.IsTrimmed(ctx, n, w.Last)
-		switch {
-		case trimmed:
-			return fmt.Errorf("%w (%q in %s): gc has deleted the tombstone of that number", batchlog.ErrUnknown, batchlog.Path(n), w.Store)
-		case err == nil:
-			return nil
-		case !objectstore.IsTransient(err) || w.Again == nil || !w.Again(ctx, attempt):
-			return fmt.Errorf("%w (%q in %s): %w", batchlog.ErrUnknown, batchlog.Path(n), w.Store, err)
-		}
+	trimmed := false
+	err := w.Retry(ctx, func() (err error) {
+		trimmed, err = w.Log.IsTrimmed(ctx, n, w.Last)
+		return err
+	})
+	if trimmed {
+		err = errors.New("gc has deleted the tombstone of that number")
 	}
+	if err != nil {
+		return fmt.Errorf("%w (%q in %s): %w", batchlog.ErrUnknown, batchlog.Path(n), w.Store, err)
+	}
+	return nil
 }
 
 // NewPackName returns a name after a horizon, whatever the time is: no batch may introduce another.
@@ -117,12 +119,7 @@ func (w *Writer) NewPackName(horizon int64) (bucketformat.Name, error) {
 // PutPack writes a pack. Its name is random, so any object with that name is ours, and the pack
 // can be sent again.
 func (b *Bucket) PutPack(ctx context.Context, name bucketformat.Name, data []byte) error {
-	for attempt := 0; ; attempt++ {
-		err := b.tryPack(ctx, PackPath(name), data)
-		if !objectstore.IsTransient(err) || b.Again == nil || !b.Again(ctx, attempt) {
-			return err
-		}
-	}
+	return b.Retry(ctx, func() error { return b.tryPack(ctx, PackPath(name), data) })
 }
 
 func (b *Bucket) tryPack(ctx context.Context, path objectstore.Path, data []byte) error {

@@ -150,6 +150,37 @@ func (b *Bucket) ReadSnapshot(ctx context.Context, s Snapshot) (*State, error) {
 	return &State{State: rows, bucket: b, Last: &batchlog.Batch{Batch: &bucketformat.Batch{Number: s.Number, After: rows.Position}}}, nil
 }
 
+// NewestSpare returns the last spare of a list, or the zero value.
+func NewestSpare(snapshots []Snapshot) (spare Snapshot) {
+	for _, s := range snapshots {
+		if s.Kind == Spare {
+			spare = s
+		}
+	}
+	return spare
+}
+
+// ReadSpare returns the state in a spare that is not beyond the head, or nil if that does not end as its batch does.
+func (b *Bucket) ReadSpare(ctx context.Context, spare Snapshot, head *batchlog.Batch) (*State, error) {
+	s, err := b.ReadSnapshot(ctx, spare)
+	if err != nil {
+		return nil, err
+	}
+	own := head
+	if spare.Number < head.Number {
+		if own, err = b.Log.MustGet(ctx, spare.Number); err != nil {
+			return nil, err
+		}
+	}
+	// If the bucket went back, the spare may be of other batches with the same numbers.
+	last, err := s.Records(ctx, own.After.Transaction-1, own.After.Transaction, 1)
+	if err != nil || s.Position != own.After || len(last) > 0 && bucketformat.RecordSum(last[0].Bytes) != own.Tip.Record {
+		return nil, err
+	}
+	s.Last = own
+	return s, nil
+}
+
 // Encoded is a snapshot that is ready to be written. The caller closes it.
 type Encoded struct {
 	Snapshot

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
@@ -49,28 +50,13 @@ func Audit(ctx context.Context, b *bucket.Bucket, head *batchlog.Batch, mark rep
 	if err := b.Log.CheckBetween(ctx, max(0, head.Base.Number-1), head.Number); err != nil {
 		return now, err
 	}
-	listed, err := b.Sizes(ctx, bucket.PackPrefix)
+	listed, err := listObjects(ctx, b)
 	if err != nil {
 		return now, err
 	}
-	snapshots, err := b.Snapshots(ctx)
-	if err != nil {
-		return now, err
-	}
-	for _, s := range snapshots {
-		if s.Kind == bucket.Named {
-			listed[s.Path()] = s.Size
-		}
-	}
-	var then Inventory
-	for path, size := range listed {
-		if name, ok := bucket.PackName(path); !ok || bucket.TimeOf(name) <= mark.PackTime {
-			then.add(path, size)
-		}
-		now.add(path, size)
-	}
+	now, then := inventoryOf(listed, math.MaxInt64), inventoryOf(listed, mark.PackTime)
 	since := head.Base.Number
-	if then.Sum != 0 && then == (Inventory{mark.PackTime, mark.PackSum}) && since < mark.Batch && mark.Batch <= head.Number {
+	if then == (Inventory{mark.PackTime, mark.PackSum}) && since < mark.Batch && mark.Batch <= head.Number {
 		since = mark.Batch
 	}
 	if there, err := allListed(ctx, b, head, since, listed); err != nil || there {
@@ -81,6 +67,38 @@ func Audit(ctx context.Context, b *bucket.Bucket, head *batchlog.Batch, mark rep
 		return now, err
 	}
 	return Inventory{}, RequirePacks(ctx, b, s.State, listed)
+}
+
+// TakeInventory is Audit for a caller that has just read all that a clone needs.
+func TakeInventory(ctx context.Context, b *bucket.Bucket) (Inventory, error) {
+	listed, err := listObjects(ctx, b)
+	return inventoryOf(listed, math.MaxInt64), err
+}
+
+// listObjects returns the sizes of the packs, and of the snapshots that the log may name.
+func listObjects(ctx context.Context, b *bucket.Bucket) (map[objectstore.Path]int64, error) {
+	listed, err := b.Sizes(ctx, bucket.PackPrefix)
+	if err != nil {
+		return nil, err
+	}
+	snapshots, err := b.Snapshots(ctx)
+	for _, s := range snapshots {
+		if s.Kind == bucket.Named {
+			listed[s.Path()] = s.Size
+		}
+	}
+	return listed, err
+}
+
+func inventoryOf(listed map[objectstore.Path]int64, upTo int64) Inventory {
+	v := Inventory{Time: 1} // the zero value says that there is none
+	for path, size := range listed {
+		name, isPack := bucket.PackName(path)
+		if !isPack || bucket.TimeOf(name) <= upTo {
+			v.add(path, size)
+		}
+	}
+	return v
 }
 
 // allListed reports whether the objects are listed that the batches after one name. After the base,

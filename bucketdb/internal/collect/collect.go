@@ -46,6 +46,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
+	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -130,8 +131,10 @@ type collection struct {
 	log    *bucket.Writer
 	plan   Report
 	report *Report
-	time   time.Time         // the store's; zero until it is needed
-	races  batchlog.Restarts // those that its next batch has lost
+	time   time.Time // the store's; zero until it is needed
+	lease  *lease.Job
+	// present is how many machines the last batch has counted, other than a lease.
+	present int
 	// maySkip lets it skip the batches up to the spare snapshot, and skipped says that it did.
 	maySkip, skipped bool
 
@@ -170,6 +173,10 @@ func (c *collection) run(ctx context.Context) error {
 		return nil
 	}
 	c.report.Young, c.report.Spared = c.plan.Young, c.plan.Spared
+	c.lease = lease.NewJob(c.log, c.take)
+	if c.log.Last != nil {
+		c.present = c.log.Last.Present()
+	}
 	// Rule 9: packs are deleted only after the batches that retire them, and that put the others
 	// behind the horizon, are in the log.
 	steps := []func(context.Context) error{c.commitPlan, c.commitHorizon, c.deletePacks, c.writeSpare, c.sweep, c.deleteCopies, c.deleteTombstones}
@@ -305,6 +312,9 @@ func (c *collection) commit(ctx context.Context, with *bucketformat.Batch, last 
 	slices.SortFunc(with.Moves, func(a, b bucketformat.Move) int { return cmp.Compare(a.Row, b.Row) })
 	slices.SortFunc(with.Retired, bucketformat.Name.Compare)
 	for {
+		if err := c.lease.Await(ctx); err != nil {
+			return err
+		}
 		b := c.log.Next()
 		b.Packs, b.Moves, b.Retired = with.Packs, with.Moves, with.Retired
 		if slices.ContainsFunc(b.Packs, func(p bucketformat.PackRef) bool { return bucket.TimeOf(p.Name) <= b.Horizon }) {
@@ -329,10 +339,13 @@ func (c *collection) commit(ctx context.Context, with *bucketformat.Batch, last 
 // commitHorizon makes sure that no later batch references a garbage pack, whatever comes in between.
 func (c *collection) commitHorizon(ctx context.Context) error {
 	for len(c.garbage) > 0 {
-		b := c.log.Next()
-		if c.horizon() == b.Horizon {
+		if c.log.Last != nil && c.horizon() == c.log.Last.Horizon {
 			return nil
 		}
+		if err := c.lease.Await(ctx); err != nil {
+			return err
+		}
+		b := c.log.Next()
 		b.Horizon = c.horizon()
 		if written, err := c.append(ctx, b); written || err != nil {
 			return err
@@ -352,37 +365,32 @@ func (c *collection) horizon() (horizon int64) {
 	return horizon
 }
 
-// append writes a batch. If somebody else's came in between, it reads those, and returns false.
+// append writes a batch. It returns false if somebody else's came in between.
 func (c *collection) append(ctx context.Context, b *bucketformat.Batch) (written bool, err error) {
-	if c.log.Last != nil {
-		b.SetPresent(c.log.Last.Present())
+	b.SetIdle()
+	b.SetPresent(c.present)
+	err = c.lease.Commit(ctx, b)
+	if errors.Is(err, bucket.ErrTaken) {
+		return false, nil
 	}
-	err = c.log.Append(ctx, b)
-	if err == nil {
-		c.races = batchlog.Restarts{}
-		return true, c.state.Take(ctx, c.log.Last)
+	return err == nil, err
+}
+
+// take adds a batch that follows the plan to the state.
+func (c *collection) take(ctx context.Context, l *batchlog.Batch) error {
+	hasNewBase := c.log.Last != nil && l.Base != c.log.Last.Base
+	movesChunks := hasNewBase || l.Abandons || len(l.Moves)+len(l.Retired) > 0
+	if movesChunks && l.Writer != c.log.ID {
+		return errOtherGC
 	}
-	if !errors.Is(err, bucket.ErrTaken) {
-		return false, err
+	if l.Lease() == 0 {
+		c.present = l.Present()
 	}
-	if !c.races.Allow(b.Number) {
-		return false, c.races.GaveUp(err)
-	}
-	head, err := c.bucket.Head(ctx)
-	if err != nil || head == nil {
-		return false, err
-	}
-	return false, c.state.Each(ctx, head, func(l *batchlog.Batch) error {
-		if c.log.Last != nil && l.Base != c.log.Last.Base || l.Abandons || len(l.Moves)+len(l.Retired) > 0 {
-			return errOtherGC
+	for _, p := range l.Packs {
+		if !p.Name.InLog() {
+			c.named[p.Name] = true
+			delete(c.garbage, p.Name)
 		}
-		c.log.Last = l
-		for _, p := range l.Packs {
-			if !p.Name.InLog() {
-				c.named[p.Name] = true
-				delete(c.garbage, p.Name)
-			}
-		}
-		return c.state.Take(ctx, l)
-	})
+	}
+	return c.state.Take(ctx, l)
 }

@@ -62,12 +62,7 @@ func (c *collection) firstState(ctx context.Context, head *batchlog.Batch, cut i
 // spareState returns the state in the newest spare, or nil if the batches up to it have more to tell:
 // one of them is missing, or has forgotten.
 func (c *collection) spareState(ctx context.Context, head *batchlog.Batch) (*bucket.State, error) {
-	var spare bucket.Snapshot
-	for _, s := range c.snapshots {
-		if s.Kind == bucket.Spare {
-			spare = s
-		}
-	}
+	spare := bucket.NewestSpare(c.snapshots)
 	if spare.Number <= c.trusted.Number || spare.Number > head.Number {
 		return nil, nil
 	}
@@ -80,23 +75,7 @@ func (c *collection) spareState(ctx context.Context, head *batchlog.Batch) (*buc
 	if err != nil || forgets != head.After.Forgets {
 		return nil, err
 	}
-	s, err := c.bucket.ReadSnapshot(ctx, spare)
-	if err != nil {
-		return nil, err
-	}
-	own := head
-	if spare.Number < head.Number {
-		if own, err = c.bucket.Log.MustGet(ctx, spare.Number); err != nil {
-			return nil, err
-		}
-	}
-	// If the bucket went back, the spare may be of other batches with the same numbers.
-	last, err := s.Records(ctx, own.After.Transaction-1, own.After.Transaction, 1)
-	if err != nil || s.Position != own.After || len(last) > 0 && bucketformat.RecordSum(last[0].Bytes) != own.Tip.Record {
-		return nil, err
-	}
-	s.Last = own
-	return s, nil
+	return c.bucket.ReadSpare(ctx, spare, head)
 }
 
 // forgetsAtBase returns how many forgets the trusted base has seen. Its snapshot must be whole, since a clone begins with it.

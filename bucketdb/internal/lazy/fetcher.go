@@ -100,8 +100,13 @@ func Start(ctx context.Context, file *replica.DB, o Options) (_ *Fetcher, err er
 	return f, nil
 }
 
-// Keeper returns what stores and evicts the file's content, or nil if the file is read-only.
-func (f *Fetcher) Keeper() *replica.Keeper { return f.keeper }
+// Keeper returns what stores and evicts the file's content, or nil if the file is read-only. f may be nil.
+func (f *Fetcher) Keeper() *replica.Keeper {
+	if f == nil {
+		return nil
+	}
+	return f.keeper
+}
 
 // IsPartial reports whether the file need not have all content. f may be nil.
 func (f *Fetcher) IsPartial() bool { return f != nil && f.keep != All }
@@ -112,9 +117,7 @@ func (f *Fetcher) Pushed(tx *catalog.Tx, l *batchlog.Batch) {
 	if !f.IsPartial() {
 		return
 	}
-	var requests bucket.Requests
-	requests.AddBatch(l)
-	for _, p := range PlacesOf(requests) {
+	for _, p := range PlacesIn(l) {
 		if err := tx.PutPlaces(&p); err != nil {
 			return
 		}

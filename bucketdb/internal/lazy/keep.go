@@ -68,9 +68,9 @@ func (k Keep) Setting() string {
 	return cmp.Or(names()[k], names()[Read])
 }
 
-// evictsBy returns confirm if content is to be evicted, and otherwise nil.
+// evictsBy returns confirm if content may be evicted, and otherwise nil.
 func (k Keep) evictsBy(confirm replica.Confirm) replica.Confirm {
-	if k > 0 {
+	if k != All {
 		return confirm
 	}
 	return nil
@@ -142,6 +142,13 @@ func PlacesOf(requests bucket.Requests) (runs []replica.Places) {
 		}
 	}
 	return runs
+}
+
+// PlacesIn returns the places of a batch's chunks.
+func PlacesIn(l *batchlog.Batch) []replica.Places {
+	var requests bucket.Requests
+	requests.AddBatch(l)
+	return PlacesOf(requests)
 }
 
 func appendPlace(runs []replica.Places, c *bucketformat.Chunk, packSize int64) []replica.Places {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -108,7 +109,7 @@ func TestASlowWriteFailsIfNobodyWaitsForIt(t *testing.T) {
 		_, err := db.Tree().Create(stardust.NewNode{Name: "slow"})
 		return err
 	})
-	if e, ok := errors.AsType[*stardust.Error](err); !ok || e.Code != CodeNotWritten || !errors.Is(err, errStarved) {
+	if e, ok := errors.AsType[*stardust.Error](err); !ok || e.Code != CodeNotWritten || !errors.Is(err, lease.ErrIgnored) {
 		t.Errorf("got %v", err)
 	}
 }
