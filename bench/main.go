@@ -213,6 +213,7 @@ func cases() []benchCase {
 		{"sidecar-cpu", sidecarCPU},
 		{"endpoint", endpoint},
 		{"bucket-commits", bucketCommits},
+		{"live", liveService},
 		{"slatedb-reads", slateReads},
 		{"slatedb-rust", slateRust},
 		{"slatedb-writes", slateWrites},
