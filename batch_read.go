@@ -29,8 +29,9 @@ type batchView struct {
 }
 
 type readKey struct {
-	verb commit.Verb
-	path string
+	verb        commit.Verb
+	path, after string
+	limit       int
 }
 
 // peek is the verb of a Stat that the commit does not check.
@@ -38,7 +39,12 @@ const peek commit.Verb = 0
 
 // read makes a read a part of the batch, and calls use with what it has found. b.mu is held meanwhile.
 func (b *Batch) read(verb commit.Verb, path string, use func(*catalog.View, *commit.Found) error) error {
-	at, err := splitPath(path)
+	return b.readAs(commit.Edit{Verb: verb}, path, use)
+}
+
+// readAs is read with an edit that lacks only its target.
+func (b *Batch) readAs(read commit.Edit, path string, use func(*catalog.View, *commit.Found) error) (err error) {
+	read.At, err = splitPath(path)
 	if err != nil {
 		return withOp(opBatch, err)
 	}
@@ -49,7 +55,7 @@ func (b *Batch) read(verb commit.Verb, path string, use func(*catalog.View, *com
 			if err != nil {
 				return err
 			}
-			found, err := b.record(view, commit.Edit{Verb: verb, At: at})
+			found, err := b.record(view, read)
 			if err == nil && found.Absent == nil {
 				found.Absent = use(view, &found)
 			}
@@ -145,7 +151,7 @@ func (b *Batch) pinLatest() (_ Tree, unpin func(), err error) {
 
 // record answers a read, and adds it to the list that the commit checks. b.mu is held.
 func (b *Batch) record(view *catalog.View, read commit.Edit) (commit.Found, error) {
-	v, key := b.view, readKey{read.Verb, read.At.Path}
+	v, key := b.view, readKey{read.Verb, read.At.Path, read.After, read.Limit}
 	read.Verb = cmp.Or(read.Verb, commit.Stat)
 	found, err := v.staging.Read(view, b.edits, &read)
 	if err != nil || key.verb == peek || v.recent[key] || v.count > MaxReads {
@@ -218,11 +224,19 @@ func (b *Batch) Attributes(path string) (document *Document, err error) {
 }
 
 // List is [Tree.List] of what the batch sees when the iteration begins. The commit depends on all
-// children, however many are used.
-func (b *Batch) List(path string) iter.Seq2[Record, error] {
+// children, however many are used; see [Batch.ListPage].
+func (b *Batch) List(path string) iter.Seq2[Record, error] { return b.ListPage(path, "", 0) }
+
+// ListPage is [Batch.List] of the first limit children whose names follow after. A limit below 1 means all.
+// It reads only those, and the commit fails only if the same call would yield something else by then.
+func (b *Batch) ListPage(path, after string, limit int) iter.Seq2[Record, error] {
+	read := commit.Edit{Verb: commit.Page, After: after, Limit: max(limit, 0)}
+	if after == "" && read.Limit == 0 {
+		read.Verb = commit.List // which holders of earlier releases know
+	}
 	return func(yield func(Record, error) bool) {
 		var records []Record
-		err := b.read(commit.List, path, func(_ *catalog.View, found *commit.Found) error {
+		err := b.readAs(read, path, func(_ *catalog.View, found *commit.Found) error {
 			for i := range found.Children {
 				records = append(records, b.view.recordOf(&found.Children[i]))
 			}

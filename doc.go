@@ -21,7 +21,7 @@
 //   - Read one: [Tree.ReadFile], [Tree.OpenFile], or [Tree.FS] for io/fs and net/http.
 //   - Look around: [Tree.Stat], [Tree.List], [Tree.Walk].
 //   - Arrange: [Tree.Mkdir], [Tree.Rename], [Tree.Delete].
-//   - Change several files at once: [Tree.Exclusively], or [Tree.Atomically], which takes no turn at first.
+//   - Change several files at once: [Tree.Exclusively], or [Tree.Atomically], which takes no turn at first and is not for uploads.
 //   - Read the past: [DB.AsOf], and package history.
 //   - Copy directories in and out: [Tree.Import], [Tree.Export].
 //   - Get space back: [DB.Forget] and [DB.Compact], or [DB.Maintain].

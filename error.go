@@ -104,7 +104,8 @@ const (
 	CodeIsDirectory = "is_a_directory"
 	// CodeTooLarge: a write does not fit in one commit, or a batch reads too much.
 	CodeTooLarge = "too_large"
-	// CodeUsedUp: [Tree.Atomically] has called a function again whose stream was used up.
+	// CodeUsedUp: [Tree.Atomically] has called a function again whose stream was used up. Not every such
+	// function is noticed, so use [Tree.Exclusively] for uploads.
 	CodeUsedUp = "used_up"
 	// CodeUnknownOutcome: the write was made once or not at all, and only a read can tell which.
 	CodeUnknownOutcome = status.CodeUnknownOutcome

@@ -9,7 +9,8 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// A second try must not store a used-up stream as an empty file.
+// This guard notices a second try that stores a used-up stream as an empty file. It cannot notice one that
+// stores anything else for it, such as an empty archive. Only an exclusive batch is safe for uploads.
 //
 // The problem: the function of a transaction may read a stream that the library never sees. Its next call
 // then gets nothing. But a file may also be empty rightly, because of what another writer has done.

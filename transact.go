@@ -18,10 +18,9 @@ func (v Tree) Exclusively(fn func(*Batch) error) (BatchResult, error) {
 // the batch depends on. So fn must have no other effects than its edits. The call that is committed is always the last.
 //
 // The first try locks nothing. A later one waits for its turn, and other writers then wait for it for at most two seconds.
+// It yields sooner to a write whose deadline is near.
 //
-// fn must not use up a reader that its next call needs. If a later try stores an empty file, fn is called once more
-// on what an earlier try has read. If that gives more empty files than it did then, Atomically returns
-// StatusInvalidArgument with CodeUsedUp.
+// A reader that one call of fn has read is used up in the next. For an upload, use [Tree.Exclusively], which runs once.
 //
 // It returns the last conflict, of CodeStaleRevision, once the deadline of the tree's context has come. It
 // returns one at once that is not [Batch.Retryable].

@@ -227,11 +227,18 @@ func TestABatchKeepsItsTurnWhileItMakesCallsOrMovesBytes(t *testing.T) {
 func TestAServiceStartsBesideAnExclusiveBatch(t *testing.T) {
 	need.NotOnWindows(t, need.NoGuests)
 	path, policy := newPath(t), &stardust.ForgetOptions{KeepLast: 3}
-	db, tree := openAt(t, path, &stardust.Options{Shared: true})
+	db, _ := openAt(t, path, &stardust.Options{Shared: true})
 	ok(t, db.SetRetention(t.Context(), policy))
+	_, tree := openAt(t, path, &stardust.Options{Shared: true})
 	b := tree.NewBatch(exclusive)
-	defer b.Close()
-	started, _ := openAt(t, path, &stardust.Options{Shared: true})
-	ok(t, started.SetRetention(t.Context(), policy))
-	wantCode(t, errorOf(briefly(t, tree).Mkdir("d", nil)), "canceled") // the turn is still there
+	var closing errgroup.Group
+	closing.Go(db.Close) // which waits for the batch
+	for range 2 {
+		started, _ := openAt(t, path, &stardust.Options{Shared: true})
+		ok(t, started.SetRetention(t.Context(), policy))
+		if errorOf(briefly(t, tree).Mkdir("d", nil)) == nil {
+			t.Error("the turn has ended")
+		}
+	}
+	ok(t, b.Close(), closing.Wait())
 }

@@ -26,6 +26,7 @@ const (
 	List                        // wants the children that a batch has read
 	Glob                        // wants the nodes that a pattern has matched
 	AsBefore                    // wants the entries of some directories as they were at the revision Expected
+	Page                        // wants the children in a range that a batch has read
 )
 
 // Target names a node: by its path, by its entity, or by its name in the directory of an entity.
@@ -74,7 +75,10 @@ type Edit struct {
 	// The options of Remove. Part lets it stop when the commit is full: see [Result.Unfinished].
 	Recursive, Part, IfExists, OnlyFile, OnlyDirectory bool
 
-	// Seen is what Stat, List or Glob has found; see [Staging.Read].
+	// A Page has the first Limit children whose names follow After. A Limit of zero means all.
+	After string
+	Limit int
+	// Seen is what Stat, List, Page or Glob has found; see [Staging.Read].
 	Seen Fingerprint
 	// Directories are the entities that AsBefore is about, in order.
 	Directories []int64
@@ -97,7 +101,7 @@ func (p *Plan) plan(e *Edit) (catalog.Node, error) {
 		return e.require(p.recorder())
 	case RequireFree:
 		return catalog.Node{}, p.requireFree(&e.At)
-	case Stat, List, Glob:
+	case Stat, List, Page, Glob:
 		return catalog.Node{}, p.recheck(e)
 	case AsBefore:
 		p.reads.Everything = true

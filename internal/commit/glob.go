@@ -54,7 +54,7 @@ func (p *Plan) matching(directory int64, part string) (matches []catalog.Node, _
 		}
 		return matches, err
 	}
-	children, err := p.children(directory)
+	children, err := p.page(directory, "", 0)
 	for i := range children {
 		isMatch, _ := path.Match(part, children[i].Name)
 		if isMatch {

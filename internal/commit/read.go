@@ -37,7 +37,7 @@ type Fingerprint [16]byte
 // Found is the answer to a read.
 type Found struct {
 	Node     catalog.Node
-	Children []catalog.Node // of a List, in name order; or the matches of a Glob, with their paths as names
+	Children []catalog.Node // of a List or a Page, in name order; or the matches of a Glob, with their paths as names
 	// Absent says why there is no node, or no directory to list.
 	Absent error
 }
@@ -141,12 +141,12 @@ func (s *Staging) IsNew(entity int64) bool { return entity >= s.overlay.firstNew
 // IsEdited reports whether the edits have made or changed a node.
 func (s *Staging) IsEdited(entity int64) bool { return s.overlay.nodes[entity] != nil }
 
-// read looks at what a Stat, a List or a Glob names.
+// read looks at what a Stat, a List, a Page or a Glob names.
 func (p *Plan) read(e *Edit) (found Found, seen Fingerprint, err error) {
 	if e.Verb != Glob {
 		found.Node, err = p.lookUp(&e.At)
 	}
-	if err == nil && e.Verb == List && found.Node.File {
+	if err == nil && e.lists() && found.Node.File {
 		err = e.At.wrongKind(&found.Node)
 	}
 	hash := sha256.New()
@@ -170,9 +170,12 @@ func (p *Plan) read(e *Edit) (found Found, seen Fingerprint, err error) {
 		if e.Verb == Glob {
 			found.Children, err = p.glob(e.At.Names)
 		} else {
-			found.Children, err = p.children(found.Node.Entity)
+			found.Children, err = p.page(found.Node.Entity, e.After, e.Limit)
 		}
 		slices.SortFunc(found.Children, func(a, b catalog.Node) int { return cmp.Compare(a.Name, b.Name) })
+		if e.Limit > 0 {
+			found.Children = found.Children[:min(e.Limit, len(found.Children))]
+		}
 		for i := range found.Children {
 			add(&found.Children[i])
 		}
@@ -180,12 +183,19 @@ func (p *Plan) read(e *Edit) (found Found, seen Fingerprint, err error) {
 	return found, Fingerprint(hash.Sum(nil)), err
 }
 
-// children lists a directory, and remembers the dependency.
-func (p *Plan) children(directory int64) (children []catalog.Node, err error) {
+func (e *Edit) lists() bool { return e.Verb == List || e.Verb == Page }
+
+// page returns some children of a directory, in no order. The first limit that follow a name are among them, or
+// all for zero. A replay depends on the whole directory, since a commit's notes must hold no name.
+func (p *Plan) page(directory int64, after string, limit int) (children []catalog.Node, err error) {
 	p.reads.Listed = append(p.reads.Listed, directory)
-	err = p.state().Children(directory, "", func(n *catalog.Node) bool {
+	stored := 0
+	err = p.state().Children(directory, after, func(n *catalog.Node) bool {
 		children = append(children, *n)
-		return true
+		if p.overlay == nil || p.overlay.nodes[n.Entity] == nil { // the edited ones come first, whatever their names
+			stored++
+		}
+		return limit == 0 || stored < limit
 	})
 	return children, err
 }
@@ -205,7 +215,7 @@ func (p *Plan) recheck(e *Edit) error {
 	if e.Verb == Glob {
 		return e.At.refuse(tree.Stale, "another writer has changed what it matches; run the transaction again")
 	}
-	if e.Verb == List {
+	if e.lists() {
 		return e.At.refuse(tree.Stale, "another writer has changed what is in it since it was listed; run the transaction again")
 	}
 	return e.At.refuse(tree.Stale, "another writer has changed it since it was read; run the transaction again")

@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/holder"
@@ -52,10 +51,24 @@ func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err erro
 	return r, err
 }
 
+// takes reports whether a holder knows all that a change has.
+func (p *peer) takes(c *guestChange) bool {
+	var newest commit.Verb
+	for i := range c.Edits.List {
+		newest = max(newest, c.Edits.List[i].Verb)
+	}
+	switch {
+	case newest == commit.Page:
+		return p.hello.TakesPages
+	case newest > commit.List || c.Contents != nil:
+		return p.hello.TakesContent
+	}
+	return p.hello.TakesEdits
+}
+
 // applyAt is apply with one holder.
 func (g *guest) applyAt(ctx context.Context, to *peer, m *message) (commit.Result, error) {
-	isNewer := m.Change.Contents != nil || slices.ContainsFunc(m.Change.Edits.List, func(e commit.Edit) bool { return e.Verb > commit.List })
-	if !to.hello.TakesEdits || isNewer && !to.hello.TakesContent {
+	if !to.takes(m.Change) {
 		return commit.Result{}, errOldHolder
 	}
 	for _, d := range m.Change.Drafts {

@@ -34,6 +34,7 @@ func (e *Engine) AcceptGuests(admits container.Rank, explain func(error) error) 
 	})
 	if err == nil {
 		server.Drain = func() { drain(lending) }
+		server.GuestsOutlast = e.options.Shared || admits == container.RankShared
 	}
 	return server, err
 }
@@ -173,7 +174,7 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 			v.retries.stop()
 		}
 		e.inUse.await(m.Awaited, e.options.Now())
-		answer.TakesContent, answer.Erases, answer.Cuts = true, true, true
+		answer.TakesContent, answer.TakesPages, answer.Erases, answer.Cuts = true, true, true, true
 		answer.Shared, answer.TakesEdits, answer.TakesDecisions, answer.LendsTurns = e.options.Shared, true, true, true
 	default:
 		err = fmt.Errorf("operation %d is unknown", m.Op)

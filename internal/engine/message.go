@@ -79,8 +79,9 @@ type message struct {
 	TakesEdits     bool
 	TakesDecisions bool
 	LendsTurns     bool
-	// TakesContent says of a holder that it knows a change's Contents, and the verbs after commit.List.
+	// TakesContent says of a holder that it knows a change's Contents, commit.Glob and commit.AsBefore.
 	TakesContent bool
+	TakesPages   bool // see commit.Page
 	// Erases says of a holder that it knows opErase, and checks the tables for a Decision.
 	Erases bool
 	// Cuts says of a holder that it knows catalog.Also.Cut, and Expired in an opErase.

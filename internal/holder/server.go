@@ -18,6 +18,8 @@ const acceptRetry = 100 * time.Millisecond
 type Server struct {
 	// Drain, unless it is nil, is called by Shutdown before it disconnects the guests. Set it before that.
 	Drain func()
+	// GuestsOutlast says that every guest goes on with the next holder. New ones are then admitted during Drain, too.
+	GuestsOutlast bool
 
 	withdraw func()
 	stop     context.CancelFunc
@@ -105,7 +107,7 @@ func (s *Server) accept(ctx context.Context, listener socket, serve func(net.Con
 func (s *Server) arrive() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.full {
+	if s.full && !s.GuestsOutlast {
 		return false
 	}
 	if s.guests++; s.guests == 1 {
