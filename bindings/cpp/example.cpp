@@ -111,6 +111,7 @@ static void batches(const std::string &dir) {
 	}
 	need(db.read_file("/a").content == "/b?", "an exclusive batch commits");
 
+	// The function may run again, so an upload belongs in an exclusive batch.
 	int calls = 0;
 	db.atomically([&](stardust::Batch &batch) {
 		batch.write_file("/a", batch.read_file("/a").content + "!");

@@ -361,6 +361,7 @@ public:
 	}
 	// atomically calls build with a batch and commits that, and does both again after a
 	// conflict: see stardust_db_atomically. What build throws ends it, and is passed on.
+	// For an upload, use an exclusive batch, which runs once.
 	int64_t atomically(const std::function<void(Batch &)> &build, std::chrono::milliseconds timeout = {}) const {
 		Building building{build, nullptr};
 		int64_t revision = 0;

@@ -191,3 +191,41 @@ inDirectory(":memory: is a file, and warns", async (_, directory) => {
   assert.match(stderr, /Database\.temporary/);
   assert.deepEqual(await fs.readdir(directory), [":memory:"]);
 });
+
+inDirectory("exclusively returns what its function does, and calls that once", async (open) => {
+  const both = [await open(), await open()];
+  await both[0].writeFile("/next", "0");
+  let calls = 0;
+  const numbers = await Promise.all([...both, ...both].map((db) => db.exclusively(async (tx) => {
+    calls++;
+    const number = Number(await tx.readFile("/next", "utf8"));
+    await tx.writeFile("/next", String(number + 1));
+    return number;
+  })));
+  assert.deepEqual([numbers.sort(), calls], [[0, 1, 2, 3], 4]);
+});
+
+inDirectory("the turn of a retry yields to a write whose signal times out", async (open) => {
+  const [hasty, slow] = [await open(), await open()];
+  await slow.writeFile("/input", "0");
+  for (const content of ["whole", ["in ", "pieces"]]) {
+    let tries = 0;
+    await slow.atomically(async (tx) => {
+      await tx.writeFile("/copy", await tx.readFile("/input"));
+      tries++;
+      if (tries === 1) await hasty.appendFile("/input", "0");
+      else await hasty.writeFile("/unrelated", content, { signal: AbortSignal.timeout(1000) });
+    });
+    assert.equal(tries, 2);
+  }
+});
+
+inDirectory("a page of a transaction depends only on its range", async (open) => {
+  const [db, other] = [await open(), await open()];
+  await Promise.all(["/a", "/b", "/c"].map((path) => db.mkdir(path)));
+  await db.transaction(async (tx) => {
+    for await (const { name } of tx.list("/", { after: "a", limit: 1 })) await tx.rmdir(name);
+    await other.mkdir("/d");
+  });
+  assert.deepEqual(await db.readdir(), ["a", "c", "d"]);
+});

@@ -346,10 +346,12 @@ export class Database {
 
   /** Commits the edits that build makes as one revision, and returns it: 0 if nothing changed. If build throws, nothing changes. */
   transaction(build: (transaction: Transaction) => unknown, options?: TransactionOptions): Promise<number>;
+  /** As transaction with the option exclusive, but returns what build does. It calls build once. */
+  exclusively<T>(build: (transaction: Transaction) => T | PromiseLike<T>, options?: Omit<TransactionOptions, "exclusive">): Promise<T>;
   /**
    * As transaction, but returns what build does. If another writer has changed what the transaction read, it waits for its turn
    * and calls build again, so that must have no other effect than its edits. In the end it rejects with the last conflict.
-   * A stream that one try has read is empty in the next. If a file would then be empty, it rejects with ERR_INVALID_ARG_VALUE and the reason "used_up".
+   * A stream that one try has read is used up in the next. For an upload, use exclusively.
    */
   atomically<T>(build: (transaction: Transaction) => T | PromiseLike<T>, options?: RetryOptions): Promise<T>;
   /** Stores a file, with missing directories, in one commit. */

@@ -388,3 +388,16 @@ def test_the_settings_alone_encrypt_and_bound_the_database(tmp_path):
         default_storage.database.close()
     with pytest.raises(PermissionError):
         stardust.Database(tmp_path / "db")
+
+
+@pytest.mark.parametrize("stored", ["30d", "7d"])
+def test_a_first_read_waits_for_no_turn(tmp_path, stored):
+    with stardust.Database(tmp_path / "db", shared=True) as db, configured(database=tmp_path / "db", retention={"keep_within": "30d"}):
+        db.set_retention(keep_within=stored)
+        with db.transaction(exclusive=True):
+            assert not default_storage.exists("a")
+            assert db.retention() == {"keepWithin": stored}
+        deadline = time.monotonic() + 300
+        while db.retention() != {"keepWithin": "30d"}:
+            assert time.monotonic() < deadline
+            time.sleep(0.05)

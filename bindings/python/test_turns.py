@@ -5,6 +5,7 @@ import os
 import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextvars import Context
 from unittest import mock
 
 import stardust
@@ -89,6 +90,39 @@ class Turns(Case):
                     self.assertRegex(str(ended.exception()), "another transaction")
             self.assertIsInstance(threads.submit(holder.transaction, exclusive=True, timeout=0).exception(), TimeoutError)
         self.assertEqual(guest.listdir(), ["n"])
+
+    def test_a_thread_of_a_pool_waits_for_the_transaction_that_it_has_begun_for_another(self):
+        with ThreadPoolExecutor(1) as pool:
+            first = pool.submit(Context().run, lambda: self.db.transaction(exclusive=True).__enter__()).result()
+            second = pool.submit(Context().run, count, self.db)
+            self.assertFalse(wait([second], 0.2).done)
+            first.__exit__()
+        self.assertEqual(self.db.read_text("/n"), "1")
+
+    def test_the_turn_of_a_retry_yields_before_a_write_timeout(self):
+        self.db.close()
+        hasty, paths = self.open(shared=True, write_timeout=1.9), ["/unrelated", "/n"]
+
+        def function(tx):
+            tx.write_text("/copy", tx.read_text("/n"))
+            pool.submit(hasty.write_text, paths.pop(), "1").result()
+
+        with ThreadPoolExecutor(1) as pool:
+            self.open(shared=True).atomically(function)
+        self.assertEqual(hasty.listdir(), ["copy", "n", "unrelated"])
+
+    def test_a_file_that_gets_a_few_bytes_keeps_its_turn(self):
+        with ThreadPoolExecutor(1) as pool, self.db.transaction(exclusive=True) as tx, tx.open("/slow", "w") as file:
+            other = pool.submit(self.db.transaction, exclusive=True, timeout=23)
+            while not wait([other], 1).done:
+                file.write("x")
+            self.assertRegex(str(other.exception()), f"process {os.getpid()} has had its turn")
+
+    def test_a_page_depends_only_on_its_range(self):
+        with ThreadPoolExecutor(1) as pool, self.db.transaction() as tx:
+            tx.remove(tx.listdir(limit=1)[0])
+            pool.submit(self.db.mkdir, "/z").result()
+        self.assertEqual(self.db.listdir(), ["z"])
 
     def test_ctrl_c_ends_a_wait_and_leaves_no_turn(self):
         self.addCleanup(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, signal.default_int_handler))

@@ -167,6 +167,9 @@ func stardust_batch_create_file_if_entity(handle C.stardust_batch, path *C.stard
 			defer b.countFile(p.path, -1)
 			return nil, b.edits.PutUpload(p.path, u, putOptions(flags, expected, entity))
 		})
+		if err == nil {
+			w.batch = b.edits
+		}
 		return err
 	})
 	if result != 0 {

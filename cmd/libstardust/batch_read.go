@@ -8,6 +8,7 @@ import "C"
 import (
 	"cmp"
 	"io"
+	"math"
 	"time"
 )
 
@@ -55,8 +56,21 @@ func stardust_batch_attributes(handle C.stardust_batch, path *C.stardust_const_c
 
 //export stardust_batch_list
 func stardust_batch_list(handle C.stardust_batch, path *C.stardust_const_char) C.stardust_result {
+	return stardust_batch_list_page(handle, path, nil, 0)
+}
+
+// pageSize returns a limit for [stardust.Batch.ListPage]. One that no batch could hold stands for all.
+func pageSize(limit C.size_t) int {
+	if limit >= math.MaxInt32 {
+		return 0
+	}
+	return int(limit)
+}
+
+//export stardust_batch_list_page
+func stardust_batch_list_page(handle C.stardust_batch, path, after *C.stardust_const_char, limit C.size_t) C.stardust_result {
 	return readBatch(handle, path, func(b *batch, p place) (C.stardust_result, error) {
-		nodes, err := firstNodes(b.edits.List(p.path), 0)
+		nodes, err := firstNodes(b.edits.ListPage(p.path, C.GoString(after), pageSize(limit)), 0)
 		if err != nil {
 			return 0, err
 		}

@@ -50,6 +50,15 @@ func stardust_db_is_guest(handle C.stardust_db) C.int {
 	return 0
 }
 
+//export stardust_db_hurry
+func stardust_db_hurry(handle C.stardust_db) C.stardust_status {
+	d, err := openDatabase(handle)
+	if err == nil {
+		d.db.Hurry()
+	}
+	return statusOf(err)
+}
+
 //export stardust_db_leave
 func stardust_db_leave(handle C.stardust_db) C.stardust_status {
 	d, err := openDatabase(handle)

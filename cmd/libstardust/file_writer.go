@@ -26,6 +26,7 @@ import (
 type fileWriter struct {
 	place place
 	size  atomic.Int64
+	batch *stardust.Batch // that it will be added to, or nil
 
 	mu      sync.Mutex
 	upload  *stardust.Upload
@@ -43,6 +44,9 @@ func (w *fileWriter) Size() int64 { return w.size.Load() }
 
 // use makes a call whose error ends the writer.
 func (w *fileWriter) use(call func() error) error {
+	if w.batch != nil {
+		_ = w.batch.Err() // any call keeps the batch's turn; the finish reports the error
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.err == nil && w.place.of.closed.Load() {

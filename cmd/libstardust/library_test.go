@@ -38,6 +38,8 @@ func TestLibrary(t *testing.T) {
 	beside("Wheel", l.testWheel)
 	beside("DataTools", l.testDataTools)
 	beside("Django", l.testDjango)
+	beside("FastAPI", l.testFastAPI)
+	beside("Express", l.testExpress)
 	beside("Tarballs", l.testTarballs)
 }
 

@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"encoding/hex"
 	"errors"
-	"iter"
 	"time"
 	"unsafe"
 
@@ -19,7 +18,6 @@ import (
 // nodes is what a database, a snapshot and a batch have in common.
 type nodes interface {
 	Stat(path string) (stardust.FileInfo, error)
-	List(path string) iter.Seq2[stardust.Record, error]
 }
 
 // inView is readBatch for the handle of a database, a snapshot or a batch.
@@ -102,11 +100,10 @@ func libstardust_list(handle C.stardust_view, path, after *C.stardust_const_char
 		return fail(err)
 	}
 	return inView(handle, path, func(view nodes, p place) error {
-		behind := C.GoString(after)
-		children := view.List(p.path)
-		tree, isTree := view.(stardust.Tree)
-		if isTree {
-			children = tree.ListAfter(p.path, behind)
+		children := p.tree().ListAfter(p.path, C.GoString(after))
+		edits, isBatch := view.(*stardust.Batch)
+		if isBatch {
+			children = edits.ListPage(p.path, C.GoString(after), pageSize(limit))
 		}
 		var structures, names []byte
 		var count C.size_t
@@ -114,9 +111,6 @@ func libstardust_list(handle C.stardust_view, path, after *C.stardust_const_char
 		for r, err := range children {
 			if err != nil {
 				return err
-			}
-			if r.Name <= behind {
-				continue
 			}
 			if flags == 0 {
 				setNode(&n, &r, time.Time{})

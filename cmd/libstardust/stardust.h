@@ -63,7 +63,7 @@ extern "C" {
  * The version of this interface. It grows when functions are added; a library
  * with another major part (the version divided by 1000) is not compatible.
  */
-#define STARDUST_ABI_VERSION 1006
+#define STARDUST_ABI_VERSION 1007
 
 /* Why a call failed: the statuses of docs/reference/objects.md. */
 typedef int32_t stardust_status;
@@ -527,8 +527,10 @@ typedef stardust_result (*stardust_build_fn)(void *context, stardust_batch batch
  * It returns the last conflict when the milliseconds are over, and at once one that
  * another try cannot get past. The milliseconds also end a wait for a holder. With 0 it
  * tries for 30 seconds, and waits without a limit. revision is as for
- * stardust_batch_commit. STARDUST_INVALID_ARGUMENT used_up: a file would be empty, since
- * an earlier call of build has read its stream.
+ * stardust_batch_commit.
+ *
+ * A stream that one call of build has read is used up in the next. For an upload, use
+ * stardust_db_batch_exclusive.
  */
 stardust_result stardust_db_atomically(stardust_db db, stardust_build_fn build, void *context, int64_t milliseconds, int64_t *revision);
 
@@ -546,6 +548,7 @@ stardust_result stardust_batch_backoff(stardust_batch batch, int32_t conflicts, 
  *
  * STARDUST_CANCELED timed_out: the milliseconds are over. With 0 it gives up as any write
  * does, with STARDUST_CONFLICT writes_held, after 30 seconds behind one exclusive batch.
+ * But if that batch and its streams have had no call for 20 seconds, it loses its turn instead.
  *
  * Until the commit or the release, the calling thread's other writes to the database
  * return STARDUST_INVALID_ARGUMENT. As a job it belongs to no thread.
@@ -633,9 +636,12 @@ typedef struct stardust_listing {
  * As stardust_db_list, into a buffer: first the nodes, without times, and then their
  * names, each with a NUL byte. STARDUST_NAMES leaves the nodes out. If the size is greater
  * than length, it writes nothing and still succeeds: call it again with a larger buffer.
- * Each call of a batch reads the whole directory.
+ * A batch reads, and depends on, only the range of names that the call covers.
  */
 stardust_result stardust_list(stardust_view view, const char *path, const char *after, size_t limit, stardust_flags flags, void *buffer, size_t length, stardust_listing *listing);
+
+/* As stardust_db_list, of what a batch sees. Its commit depends only on that page. Since version 1007. */
+stardust_result stardust_batch_list_page(stardust_batch batch, const char *path, const char *after, size_t limit);
 
 /* As stardust_batch_open_file, and gives the node without its time. A missing one is all
  * zeros, with the stream 0. The commit does not check this read: give the edit that
@@ -692,6 +698,11 @@ uint64_t stardust_jobs_wait(uint64_t seen, int64_t milliseconds);
 
 /* Returns 1 while the database writes through another process, and otherwise 0. */
 int stardust_db_is_guest(stardust_db db);
+
+/* Announces that a waiting write will soon be canceled, because its time is over. The turn
+ * of a retry then yields to it, and so does an abandoned one. Returns as stardust_cancel_now
+ * does. Since version 1007. */
+stardust_status stardust_db_hurry(stardust_db db);
 
 /* Announces a close that will follow the program's last writes. From now on, as during
  * stardust_db_close, a holder that does not answer for two seconds is given up, and

@@ -1,4 +1,4 @@
-// Databases and their snapshots.
+// Databases.
 "use strict";
 
 /** @import { KoffiFunction } from "koffi" */
@@ -19,6 +19,7 @@ const { Flag, c } = require("./library");
 const lifetime = require("./lifetime");
 const { follow } = require("./log");
 const { Opened, openAsync, openSync } = require("./opening");
+const { Snapshot } = require("./snapshot");
 const { writeStream } = require("./streams");
 const { Transaction } = require("./transaction");
 const { exclusiveBatch, repeatedly } = require("./tries");
@@ -28,18 +29,6 @@ const { abortable, silentWatch, watched } = require("./watch");
 const { PIECE, Writer } = require("./writer");
 
 const WRITES = ["create", "update", "move", "remove"]; // operations of the objects plugin
-
-/** @implements {api.Snapshot} */
-class Snapshot extends View {
-  /** @param {number} handle */
-  constructor(handle) {
-    super(handle, c.snapshot_release, "snapshot");
-  }
-
-  revision() {
-    return output(c.snapshot_revision, this.live());
-  }
-}
 
 /** @implements {api.Database} */
 class Database extends View {
@@ -175,11 +164,15 @@ class Database extends View {
     });
   }
 
-  /**
-   * @template T
-   * @param {(transaction: api.Transaction) => T | PromiseLike<T>} build
-   * @param {api.RetryOptions} options
-   */
+  /** @type {api.Database["exclusively"]} */
+  async exclusively(build, options = {}) {
+    warnOfOthers(options, "timeout");
+    const { value } = await this.#transact(options, true, async (writer, enter) =>
+      Transaction.run(await exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)), writer, enter, build));
+    return value;
+  }
+
+  /** @type {api.Database["atomically"]} */
   async atomically(build, options = {}) {
     warnOfOthers(options, "timeout");
     const { value } = await this.#transact(options, false, (writer, enter) =>

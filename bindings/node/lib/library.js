@@ -28,8 +28,8 @@ const ProblemFn = type("stardust_problem_fn", "int stardust_problem_fn(void *con
 type("stardust_watch", { progress: koffi.pointer(ProgressFn), problem: koffi.pointer(ProblemFn), context: "void *", cancel: "uint64_t" });
 
 const version = library.func("uint32_t stardust_abi_version()")();
-if (version < 1006 || version >= 2000) {
-  throw new Error(`libstardust has the interface ${version}; this package needs 1006 to 1999`);
+if (version < 1007 || version >= 2000) {
+  throw new Error(`libstardust has the interface ${version}; this package needs 1007 to 1999`);
 }
 
 /**
@@ -111,7 +111,7 @@ for (const declaration of [
   "uint64_t stardust_batch_require_free(uint64_t batch, const char *path)",
   "uint64_t stardust_batch_commit(uint64_t batch, void *revision)",
   "uint64_t stardust_batch_attributes(uint64_t batch, const char *path)",
-  "uint64_t stardust_batch_list(uint64_t batch, const char *path)",
+  "uint64_t stardust_batch_list_page(uint64_t batch, const char *path, const char *after, size_t limit)",
   "uint64_t stardust_batch_open_file(uint64_t batch, const char *path, _Out_ uint64_t *stream)",
   "uint64_t stardust_batch_read_file(uint64_t batch, const char *path, void *buffer, size_t length, void *version)",
   "uint64_t stardust_db_batch_exclusive(uint64_t db, uint64_t cancel, int64_t milliseconds, void *batch)",
@@ -125,6 +125,7 @@ for (const declaration of [
   "uint64_t stardust_stat(uint64_t view, const char *path, uint32_t flags, void *node)",
   "uint64_t stardust_db_bind(uint64_t db, uint64_t cancel, uint32_t flags, _Out_ uint64_t *bound)",
   "uint64_t stardust_db_plugin_call(uint64_t db, const char *plugin, const char *operation, uint64_t request)",
+  "int32_t stardust_db_hurry(uint64_t db)",
   "int32_t stardust_db_leave(uint64_t db)",
   "int stardust_result_poll(_Inout_ uint64_t *result)",
   "uint64_t stardust_jobs_wait(uint64_t seen, int64_t milliseconds)",

@@ -112,9 +112,8 @@ class Reader extends Owner {
   async *list(path = "/", options = {}) {
     const { after, limit } = pageOf(options);
     /** @type {api.Entry[]} */
-    const nodes = await this.atPath(path, (handle) => doneAsync(this.#function("list"), handle, path));
-    const start = Buffer.from(after);
-    yield* entriesOf(nodes.filter((node) => start.compare(Buffer.from(node.name)) < 0).slice(0, limit), path);
+    const nodes = await this.atPath(path, (handle) => doneAsync(this.#function("list_page"), handle, path, after, limit));
+    yield* entriesOf(nodes, path);
   }
 
   /** @type {api.Reader["walk"]} */

@@ -141,7 +141,7 @@ class Committing extends Writable {
     if (!this.#isCommitting || this.writableFinished) return Reflect.apply(super.destroy, this, [error, callback]);
     if (callback) this.once("close", callback);
     this.#lateDestroy ??= { error };
-    this.#writer.abort();
+    this.#writer.abortFor(error);
     return this;
   }
 }

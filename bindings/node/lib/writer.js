@@ -5,6 +5,7 @@
 /** @import * as api from "../stardust" */
 /** @import { Lane } from "./lane" */
 
+const { clearTimeout, setTimeout } = require("node:timers");
 const { bytesOf } = require("./arguments");
 const { done, onPool, output } = require("./calls");
 const { StardustError } = require("./errors");
@@ -15,12 +16,17 @@ const { Flag, c } = require("./library");
 // The library copies the bytes of each job. This size and a lane bound the memory for that.
 const PIECE = 4 << 20;
 
+const LAST_CHANCE = 50; // milliseconds for which a write goes on after its deadline
+
 /** The calls of one write, stream or transaction. It must be closed. */
 class Writer {
   #lane;
   #signal;
   #cancel = new Cancel();
   #aborted = false;
+  #calls = 0; // under way
+  /** @type {NodeJS.Timeout | undefined} */
+  #lastChance;
   /**
    * What an abort calls to end each wait.
    * @type {Set<() => void>}
@@ -43,7 +49,24 @@ class Writer {
       this.#cancel.close();
       throw error;
     }
-    signal?.addEventListener("abort", this.abort);
+    signal?.addEventListener("abort", this.#onSignal);
+  }
+
+  #onSignal = () => this.abortFor(this.#signal?.reason);
+
+  /**
+   * A signal does not tell its deadline beforehand. So when that has come, a turn is asked to yield, and the abort follows.
+   * @param {any} reason a signal's, or an error that has it as its cause
+   */
+  abortFor(reason) {
+    if (this.#lastChance) return;
+    const isDeadline = (reason?.cause ?? reason)?.name === "TimeoutError";
+    if (!isDeadline || this.#calls === 0) {
+      this.abort();
+      return;
+    }
+    c.db_hurry(this.handle);
+    this.#lastChance = setTimeout(this.abort, LAST_CHANCE);
   }
 
   abort = () => {
@@ -72,12 +95,14 @@ class Writer {
    * @param {unknown[]} values
    */
   async callIn(lane, call, ...values) {
-    if (this.#aborted) throw this.#canceled();
+    if (this.#aborted || this.#lastChance) throw this.#canceled();
     const place = lane.enter();
+    this.#calls++;
     try {
       if (place) await this.#unlessAborted(place);
       return await this.#done(call(...values));
     } finally {
+      this.#calls--;
       if (place) place.then(lane.leave); // after an abort it is yet to come
       else lane.leave();
     }
@@ -149,7 +174,8 @@ class Writer {
   }
 
   close() {
-    this.#signal?.removeEventListener("abort", this.abort);
+    this.#signal?.removeEventListener("abort", this.#onSignal);
+    clearTimeout(this.#lastChance);
     c.result_release(c.db_close(this.handle));
     this.#cancel.close();
   }

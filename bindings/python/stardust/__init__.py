@@ -7,7 +7,7 @@
         print(db.listdir("/lists"), db.history("/lists/todo.txt"))
 
 Requests and results are Python values, as the json module has them. Calls that fail raise
-stardust.Error, which is an OSError.
+stardust.Error, which is an OSError. The module stardust.aio is for asyncio.
 """
 
 from ._database import Database

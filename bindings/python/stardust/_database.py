@@ -238,10 +238,8 @@ class Database(Writable):
         wait until it ends, so it meets no conflict from them. Its caller's own writes outside it raise ValueError,
         except put and upload. It raises TimeoutError if it has waited for timeout seconds, or else for write_timeout.
         """
-        if timeout is not None and not exclusive:
-            raise invalid("timeout: only an exclusive transaction waits for its turn")
-        self._writable_beside()
-        return Transaction(self)._begin_in_turn(seconds(timeout, "timeout")) if exclusive else Transaction(self)._begin()
+        transaction = self._new_transaction(exclusive, timeout)
+        return transaction._begin_in_turn(timeout) if exclusive else transaction._begin()
 
     def atomically(self, function: Callable[[Transaction], _T], *, timeout: float | None = None) -> _T:
         """Calls a function with a transaction, commits that, and returns what the function did.
@@ -249,8 +247,7 @@ class Database(Writable):
         If another writer has changed what the transaction read, it waits for its turn and calls the function again.
         So that must have no other effect than its edits. After timeout seconds it raises the last
         conflict. The timeout also ends a wait, as write_timeout does. Without one, it tries for 30 seconds.
-        A stream that one try has read is empty in the next. If a file would then be empty, it raises a
-        ValueError with the code used_up.
+        A stream that one try has read is used up in the next. For an upload, use transaction(exclusive=True), which runs once.
         Inside another transaction of this database it raises ValueError, since it would commit by itself.
         """
         self._writable()
@@ -266,14 +263,14 @@ class Database(Writable):
             raise invalid(_NO_PART)
         return self._publisher()
 
-    def _writable_beside(self) -> int:
+    def _writable_beside(self, stacklevel: int = 3) -> int:
         """Is _writable for the writes that programs for release 0.5 may make in a with statement. atomically would repeat them."""
         self._before_write()
         inside = self._entered()
         if any(one._is_repeated for one in inside):
             raise invalid(_NO_PART)
         if inside:
-            warnings.warn("this write is no part of the open transaction, and stays if that fails", stacklevel=3)
+            warnings.warn("this write is no part of the open transaction, and stays if that fails", stacklevel=stacklevel)
         return self._publisher()
 
     def write_bytes(

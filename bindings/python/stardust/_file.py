@@ -11,6 +11,7 @@ import codecs
 import io
 import re
 import sys
+import time
 from functools import lru_cache
 from types import FrameType
 from typing import IO, Any, Callable, cast
@@ -30,6 +31,7 @@ class Written(io.BufferedIOBase):
     """A binary file that is written. A close that the program asks for stores it."""
 
     raw: Upload
+    _flushed = 0.0
     _wrapper_is_collected = False
     _with: FrameType | None = None  # that is in its with statement
     _handled_before: BaseException | None = None  # the exception that was being handled when it, or its with, began
@@ -46,6 +48,12 @@ class Written(io.BufferedIOBase):
     def discard(self) -> None:
         """Closes the file and stores nothing."""
         self.raw.discard()
+
+    def _keep_turn(self) -> None:
+        """Passes the bytes on each second, since the library takes a turn without any for abandoned."""
+        if self.raw.is_in_turn and time.monotonic() - self._flushed >= 1:
+            self.flush()
+            self._flushed = time.monotonic()
 
     def _give_up(self, failure: type[BaseException]) -> None:
         try:
@@ -97,9 +105,16 @@ class _Writer(Written, io.BufferedWriter):  # type: ignore[misc]
     pass
 
 
+class _TurnWriter(_Writer):
+    def write(self, data: Any) -> int:
+        self._keep_turn()
+        return super().write(data)
+
+
 class _Updater(Written, io.BufferedRandom):  # type: ignore[misc]
     def write(self, data: Any) -> int:
         self.raw._worth_a_warning = True  # the bytes may stay in the buffer
+        self._keep_turn()
         return super().write(data)
 
 
@@ -167,6 +182,7 @@ def open_written(view: Opener, path: Path, mode: str, old: File | None, flags: i
     frame = caller()
     raw.path, raw.opened_at = path, (frame.f_code.co_filename, frame.f_lineno)
     raw.begin(mode, old, expects)
-    file = cast(Written, _Updater(raw, size) if "+" in mode else _Writer(raw, size))
+    writer = _TurnWriter if raw.is_in_turn else _Writer
+    file = cast(Written, _Updater(raw, size) if "+" in mode else writer(raw, size))
     file._handled_before = sys.exc_info()[1]
     return file

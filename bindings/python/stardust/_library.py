@@ -60,6 +60,8 @@ def _prototypes() -> dict[str, list[Any]]:
         "document_release": [status, handle],
         "db_open": [result, text, handle, out],
         "db_bind": [result, handle, handle, flags, out],
+        "jobs_wait": [c_uint64, c_uint64, c_int64],
+        "db_hurry": [status, handle],
         "db_is_guest": [c_int, handle],
         "db_close": [result, handle],
         "db_call": [result, handle, text, text, handle, out],
@@ -194,8 +196,8 @@ def _open_copy(file: str | None, forks: int) -> ctypes.CDLL:
 
 def _functions(library: ctypes.CDLL) -> dict[str, Any]:
     version = library.stardust_abi_version()
-    if not 1006 <= version < 2000:
-        raise ImportError(f"libstardust has the interface {version}; this package needs 1006 to 1999")
+    if not 1007 <= version < 2000:
+        raise ImportError(f"libstardust has the interface {version}; this package needs 1007 to 1999")
     functions = {}
     for name, (returns, *takes) in _prototypes().items():
         function = functions[name] = getattr(library, "stardust_" + name)

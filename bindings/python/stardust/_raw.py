@@ -110,6 +110,7 @@ class Upload(File):
 
     _source: Opener
     opened_at = ("", 0)  # the program's file and line
+    is_in_turn = False  # of an exclusive transaction
     _expects: Conditions = 0, 0
     _old: File | None = None
     _kept = 0  # bytes of the old content that the stream lacks

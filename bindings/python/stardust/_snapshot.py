@@ -102,8 +102,7 @@ class View(Opener):
 
         What is written becomes visible in one commit, with missing directories, when the file
         is closed; if its with statement ends in an exception, nothing changes. A file that is
-        never closed is dropped with a DataDroppedWarning. Only modes with + can seek while
-        writing, and they hold the file in memory.
+        never closed is dropped with a DataDroppedWarning.
 
         A request with a digest, and no mode, opens that payload as a Stream.
         """

@@ -11,17 +11,18 @@ from contextvars import ContextVar
 from ctypes import byref, c_uint64
 from typing import IO, TYPE_CHECKING, Any, Callable, Iterator, Mapping, TypeVar, cast
 
+from . import _pool
 from ._calls import Owner, as_bytes, conditions, done, expected, milliseconds, patch_document, text, tree_path
 from ._errors import Error, invalid
 from ._file import open_file
 from ._library import DIRECTORY, EXCLUSIVE, IF_EXISTS, RECURSIVE, c
-from ._opening import Opening
+from ._opening import Opening, seconds
 from ._raw import File, Opener, Upload
 from ._snapshot import Snapshot, View
 from ._stream import PIECE
 from ._types import Attributes, Bytes, Conditions, Node, Path
 from ._view import own, take_room
-from ._waits import Waits, this_thread
+from ._waits import Waits, blocked_loop, in_turn
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -34,7 +35,7 @@ _T = TypeVar("_T")
 entered: ContextVar[tuple[Transaction, ...]] = ContextVar("entered", default=())
 # The exclusive ones that it has begun, perhaps for another's with statement.
 _begun: ContextVar[tuple[weakref.ref[Transaction], ...]] = ContextVar("begun", default=())
-# The exclusive ones in a with statement, by their threads. A write of one task would block all others of its thread.
+# The exclusive ones in a with statement, each with its task's loop or None. A blocking write stops all tasks of its loop.
 _turns: dict[Transaction, object] = {}
 
 
@@ -51,6 +52,18 @@ class Writable(View):
     def snapshot(self) -> Snapshot:
         raise NotImplementedError
 
+    def _writable_beside(self, stacklevel: int = 3) -> int:
+        raise NotImplementedError
+
+    def _new_transaction(self, exclusive: bool, timeout: float | None) -> Transaction:
+        """Returns one that is yet to begin."""
+        if seconds(timeout, "timeout") is not None and not exclusive:
+            raise invalid("timeout: only an exclusive transaction waits for its turn")
+        self._writable_beside(stacklevel=4)
+        transaction = Transaction(self)
+        transaction._is_exclusive = exclusive
+        return transaction
+
     def _before_write(self) -> None:
         own.writes += 1
         if not _turns and not _begun.get():
@@ -58,14 +71,16 @@ class Writable(View):
         mine = [one for one in entered.get() if one in _turns] + [one for one in _open_ones(_begun.get()) if one not in _turns]
         if any(map(self._waits_for, mine)):
             raise invalid("this write would wait for its caller's exclusive transaction; make it on tx, or after the transaction")
-        if any(self._waits_for(one) for one, thread in _turns.copy().items() if thread is this_thread()):
+        own_loop = blocked_loop()
+        if own_loop and any(self._waits_for(one) for one, loop in _turns.copy().items() if loop is own_loop):
             raise invalid(
                 "this write would block the thread of another task's exclusive transaction, and wait for that; "
-                "await nothing in the transaction, or write in asyncio.to_thread",
+                "use stardust.aio for both",
             )
 
     def _waits_for(self, turn: Transaction) -> bool:
-        return bool(turn._handle) and turn._database._opening.real_path == self._opening.real_path
+        is_in_line = bool(turn._handle) or turn._is_waiting
+        return is_in_line and turn._database._opening.real_path == self._opening.real_path
 
 
 def _open_ones(references: tuple[weakref.ref[Transaction], ...]) -> list[Transaction]:
@@ -87,6 +102,7 @@ class Transaction(Opener):
     revision = 0  # after the commit; 0 if nothing changed
     _is_repeated = False  # after a conflict
     _is_exclusive = False
+    _is_waiting = False  # for its turn
 
     def __init__(self, database: Writable, waits: Waits | None = None) -> None:
         self._database = database
@@ -97,17 +113,26 @@ class Transaction(Opener):
         self._handle = self._waits.handle(c.db_batch, 0)
         return self
 
-    def _begin_in_turn(self, timeout: float | None) -> Self:
-        self._is_exclusive = True
+    @contextmanager
+    def _awaiting_turn(self, timeout: float | None) -> Iterator[int]:
+        """Lends the milliseconds for that wait, which the library ends itself."""
         each, self._waits.timeout = self._waits.timeout, None
         wait = each if timeout is None else timeout
-        limit = 0 if wait is None else max(milliseconds(wait), _SHORTEST_WAIT)
+        self._is_exclusive = self._is_waiting = True
         try:
-            self._handle = self._waits.begin(c.db_batch_exclusive, 0, limit, None, undo=c.batch_release)
+            yield 0 if wait is None else max(milliseconds(wait), _SHORTEST_WAIT)
         except BaseException:  # an interrupt may have lost the handle
             self._waits.cancel()
             raise
+        finally:
+            self._is_waiting = False
         self._waits.timeout = each
+        in_turn.add(self._waits)
+
+    def _begin_in_turn(self, timeout: float | None) -> Self:
+        _pool.find_from_thread()
+        with self._awaiting_turn(timeout) as limit:
+            self._handle = self._waits.begin(c.db_batch_exclusive, 0, limit, None, undo=c.batch_release)
         begun: list[Transaction] = [*_open_ones(_begun.get()), self]
         _begun.set(tuple(weakref.ref(one) for one in begun))
         return self
@@ -122,34 +147,45 @@ class Transaction(Opener):
 
     def _end(self, handle: int) -> None:
         c.batch_release(handle)
+        in_turn.discard(self._waits)
         if not self._is_repeated:
             self._waits.close()
 
     def __enter__(self) -> Self:
         entered.set((*entered.get(), self))
         if self._is_exclusive:
-            _turns[self] = this_thread()
+            _turns[self] = blocked_loop()
         return self
 
-    def __exit__(self, failure: object = None, *_: object) -> None:
+    def _leave(self) -> None:
         entered.set(tuple(one for one in entered.get() if one is not self))
         _turns.pop(self, None)
+
+    def _is_unfinished(self) -> bool:
+        """Reports whether the end of its with statement has edits to commit, or an error to raise."""
+        return bool(self._held[0] or self._failure)
+
+    def __exit__(self, failure: object = None, *_: object) -> None:
+        self._leave()
         try:
-            if failure is None and (self._held[0] or self._failure):
+            if failure is None and self._is_unfinished():
                 self.commit()
         finally:
             self.close()
 
-    def commit(self) -> int:
-        """Commits now, and returns the revision. close() drops the edits instead."""
+    def _before_commit(self) -> None:
         failure, self._failure = self._failure, None
         if failure:
             raise failure
+        if self._is_exclusive:
+            own.writes += 1
+        else:
+            self._database._before_write()
+
+    def commit(self) -> int:
+        """Commits now, and returns the revision. close() drops the edits instead."""
         try:
-            if self._is_exclusive:
-                own.writes += 1
-            else:
-                self._database._before_write()
+            self._before_commit()
             self.revision = self._write(c.batch_commit, None)
         finally:
             self.close()
@@ -220,6 +256,7 @@ class Transaction(Opener):
         stream = c_uint64()
         self._write(c.batch_create_file_if_entity, name, flags, *expects, byref(stream))
         upload = Upload(stream.value, True, self, self._waits)
+        upload.is_in_turn = self._is_exclusive
         self._database._uploads.add(upload)
         return upload
 

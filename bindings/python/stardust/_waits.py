@@ -7,33 +7,53 @@ Python runs signal handlers, and gevent runs other greenlets.
 from __future__ import annotations
 
 import sys
-import threading
 import time
+import weakref
+from contextlib import contextmanager
 from ctypes import byref, c_uint64
-from typing import Any, Callable
+from typing import Any, Callable, Iterator
 
+from . import _pool
 from ._calls import done, new_handle
 from ._errors import CANCELED, Error, timed_out
 from ._library import BACKGROUND, c
 from ._watch import Cancel
 
-_FIRST_STEP, _STEP = 2, 50  # milliseconds; most writes end within the first
+_FIRST_STEP, STEP = 2, 50  # milliseconds; most writes end within the first
 _GREEN_STEP = 0.002  # seconds
 
 Undo = Callable[[Any], object]
 
+# Those of this process's exclusive transactions that have their turns.
+in_turn: weakref.WeakSet[Waits] = weakref.WeakSet()
 
-def this_thread() -> object:
-    """Returns what stands still while a write waits: the calling thread, or under gevent its greenlet."""
-    gevent = sys.modules.get("gevent")
-    return gevent.getcurrent() if gevent else threading.current_thread()
+
+def blocked_loop() -> object:
+    """Returns the loop of asyncio that stands still while this thread waits, or None."""
+    asyncio = sys.modules.get("asyncio")
+    try:
+        return asyncio.get_running_loop() if asyncio else None
+    except (RuntimeError, AttributeError):  # another thread may be importing it
+        return None
+
+
+def drop(result: int, interrupt: BaseException, undo: Undo | None) -> None:
+    """Ends the result of a call that was interrupted. The interrupt, too, must say if the write may have been made."""
+    try:
+        value = done(result)
+    except Error as error:
+        if error.code == "unknown_outcome":
+            interrupt.__cause__ = error
+        return
+    if undo and value:
+        undo(value)
 
 
 def _step(job: c_uint64) -> bool:
     """Waits a little for a job, and reports whether its result has taken its place."""
     gevent = sys.modules.get("gevent")
     if not gevent or sys.is_finalizing() or gevent.getcurrent() is gevent.get_hub():  # the hub cannot sleep
-        return bool(c.result_wait(byref(job), _STEP))
+        return bool(c.result_wait(byref(job), STEP))
     gevent.sleep(_GREEN_STEP)
     return bool(c.result_wait(byref(job), 0))
 
@@ -50,13 +70,19 @@ class Waits:
         self._database = database
         self._cancel = Cancel()
 
+    @contextmanager
+    def bound(self) -> Iterator[int]:
+        """Lends the handle of the database for these calls."""
+        handle = new_handle(c.db_bind, self._database, self._cancel._live(), BACKGROUND)
+        try:
+            yield handle
+        finally:
+            done(c.db_close(handle))
+
     def begin(self, function: Callable[..., int], *arguments: object, undo: Undo | None = None) -> Any:
         """Makes a call whose first argument is the database."""
-        bound = new_handle(c.db_bind, self._database, self._cancel._live(), BACKGROUND)
-        try:
-            return self.call(function, bound, *arguments, undo=undo)
-        finally:
-            done(c.db_close(bound))
+        with self.bound() as handle:
+            return self.call(function, handle, *arguments, undo=undo)
 
     def handle(self, function: Callable[..., int], *arguments: object) -> int:
         """Is begin for a function that gives a handle through its last argument."""
@@ -75,8 +101,11 @@ class Waits:
         except BaseException as interrupt:
             self._give_up(job, interrupt, undo)
             raise
+        return self.value_of(job.value)
+
+    def value_of(self, result: int) -> Any:
         try:
-            return done(job.value)
+            return done(result)
         except Error as error:
             if self.timed_out and error.status == CANCELED:
                 raise timed_out(error) from None
@@ -84,28 +113,34 @@ class Waits:
 
     def _wait(self, job: c_uint64) -> None:
         began = time.monotonic()
-        while not _step(job):
-            if self.timeout is not None and time.monotonic() - began >= self.timeout:
-                self.timed_out = True
-                self.cancel()
+        while not in_turn:
+            if _step(job):
+                return
+            self.mind_timeout(began)
+        with _pool.another_place():
+            while not _step(job):
+                self.mind_timeout(began)
+
+    def mind_timeout(self, began: float) -> None:
+        """Is called after each step of a wait. As the library does before a deadline, it first asks a turn to yield."""
+        if self.timeout is None:
+            return
+        left = began + self.timeout - time.monotonic()
+        if left <= 0:
+            self.timed_out = True
+            self.cancel()
+        elif left <= min(self.timeout / 4, 1) + STEP / 1000:
+            c.db_hurry(self._database)
 
     def cancel(self) -> None:
         """Ends all calls, and the turn that one may have got."""
         self._cancel.now()
 
     def _give_up(self, job: c_uint64, interrupt: BaseException, undo: Undo | None) -> None:
-        """Ends a job. The interrupt, too, must say if the write may have been made."""
         self.cancel()
-        while not c.result_wait(byref(job), _STEP):
+        while not c.result_wait(byref(job), STEP):
             pass
-        try:
-            value = done(job.value)
-        except Error as error:
-            if error.code == "unknown_outcome":
-                interrupt.__cause__ = error
-            return
-        if undo and value:
-            undo(value)
+        drop(job.value, interrupt, undo)
 
     def raise_if_timed_out(self) -> None:
         """A call may succeed just as its timeout passes. That still ends all later calls, which must say why."""

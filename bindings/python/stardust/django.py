@@ -10,7 +10,9 @@ from __future__ import annotations
 import os
 import posixpath
 import re
+import threading
 from contextlib import contextmanager, suppress
+from contextvars import Context
 from datetime import datetime, timezone
 from tempfile import SpooledTemporaryFile
 from types import TracebackType
@@ -104,22 +106,23 @@ class StardustStorage(Storage):  # type: ignore[misc]
         """The open database, for all that a storage does not offer."""
         if "_database" not in self.__dict__:
             # Threads that meet here each open one, and keep the first. A lock could be held at a fork.
-            opened = self._open_database()
+            opened, has_policy = self._open_database()
             if self.__dict__.setdefault("_database", opened) is not opened:
                 opened.close()
+            elif not has_policy:
+                threading.Thread(target=Context().run, args=(opened.set_retention,), kwargs=self._retention).start()
         return cast(Database, self.__dict__["_database"])
 
-    def _open_database(self) -> Database:
+    def _open_database(self) -> tuple[Database, bool]:
+        """Also reports whether the policy is stored."""
         if not self._options.get("read_only"):
             os.makedirs(os.path.dirname(self._file), exist_ok=True)
         database = Database(self._file, **self._options)
         try:
-            if self._retention is not None:
-                database.set_retention(**self._retention)
+            return database, self._retention is None or _store_at_once(database, self._retention)
         except BaseException:
             database.close()
             raise
-        return database
 
     def _place(self, name: Path) -> str:
         """Returns the path in the database of a name, which must not lead out of the location."""
@@ -311,3 +314,17 @@ def _rereadable(content: Any) -> Iterator[Any]:
 def _copy(content: Any, to: IO[bytes]) -> None:
     for chunk in content.chunks():
         to.write(chunk.encode() if isinstance(chunk, str) else chunk)
+
+
+def _store_at_once(database: Database, policy: Mapping[str, Any]) -> bool:
+    """Stores a policy unless that would wait for a turn, which a first read must not. No other thread has the database yet."""
+    usual, database._opening.write_timeout = database._opening.write_timeout, 0.2
+    try:
+        Context().run(database.set_retention, **policy)  # the turn may be the caller's own
+    except Error as error:
+        if error.code not in ("timed_out", "unknown_outcome"):
+            raise
+        return False
+    finally:
+        database._opening.write_timeout = usual
+    return True

@@ -54,6 +54,8 @@ const (
 	Jest            Thing = "jest"               // runs tests of programs for Node.js, by npm
 	Pip             Thing = "pip"                // a Python that has pip
 	PythonData      Thing = "python-data"        // conda-forge's Python with pandas, pyarrow, fsspec, DuckDB, zarr, xarray, gunicorn and pytest, in bin/
+	FastAPI         Thing = "fastapi"            // FastAPI and uvicorn for that Python, by pip, in bin/
+	Express         Thing = "express"            // a web framework for Node.js, by npm
 	Django          Thing = "django"             // Django and Pillow for that Python, by pip, in bin/
 	Tables          Thing = "tables"             // Polars and deltalake for that Python, by pip, in bin/
 	Npm             Thing = "npm"                // packs and installs tarballs
@@ -152,6 +154,8 @@ func entries() []entry {
 		{Jest, "the package for Node.js under Jest", deps + ", with npm", module("tools/jest/node_modules/jest")},
 		{Pip, "the wheel", "apt-get install python3-pip", pip},
 		{PythonData, "the wheel with pandas, pyarrow, fsspec and DuckDB", deps + ", with micromamba", built("_python-data/bin/python")},
+		{FastAPI, "a web service in Python", deps + ", with micromamba", built("_fastapi")},
+		{Express, "a web service in Node.js", deps + ", with npm", module("tools/express/node_modules/express")},
 		{Django, "the storage for Django, and the tutorial of a service", deps + ", with micromamba", built("_django")},
 		{Tables, "Polars and delta-rs behind two sidecars", deps + ", with micromamba", built("_tables")},
 		{Npm, "the tarballs for Node.js", "install Node.js with npm", program("npm")},

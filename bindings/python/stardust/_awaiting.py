@@ -1,0 +1,104 @@
+"""How a task of asyncio waits for the library.
+
+What may wait for a turn or a holder is a job, and one thread notices the end of all jobs. Other calls take a
+thread of a pool. That is not the loop's, which the program may fill with calls that wait for a turn.
+
+A task that is cancelled stops its call, and still waits for its end. So nothing goes on behind its back.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+import time
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
+from contextvars import copy_context
+from ctypes import byref, c_uint64
+from typing import Any, Callable, TypeVar
+
+from ._library import after_fork, c
+from ._waits import STEP, Undo, Waits, drop
+
+_T = TypeVar("_T")
+
+
+class _Workers:
+    """Has the pool, and while there are jobs their thread."""
+
+    def __init__(self) -> None:
+        self.reset()
+
+    def reset(self) -> None:
+        self.pool = ThreadPoolExecutor(thread_name_prefix="stardust")
+        self._lock = threading.Lock()
+        self._jobs: dict[int, Future[int]] = {}
+        self._is_running = False
+
+    def result_of(self, job: int) -> Future[int]:
+        with self._lock:
+            future = self._jobs[job] = Future()
+            self._poll(job)
+            if self._jobs and not self._is_running:
+                threading.Thread(target=self._run, name="stardust", daemon=True).start()
+                self._is_running = True
+        return future
+
+    def _poll(self, job: int) -> None:
+        result = c_uint64(job)
+        if c.result_wait(byref(result), 0):
+            self._jobs.pop(job).set_result(result.value)
+
+    def _run(self) -> None:
+        ended = 0
+        while True:
+            before, ended = ended, c.jobs_wait(ended, 1000)
+            with self._lock:
+                if ended == before and not self._jobs:
+                    self._is_running = False
+                    return
+                for job in list(self._jobs):
+                    self._poll(job)
+
+
+_workers = _Workers()
+after_fork(_workers.reset)
+
+
+async def _outlast(future: asyncio.Future[Any]) -> None:
+    """Waits in a task that has been cancelled, and may be so again."""
+    while not future.done():
+        with suppress(asyncio.CancelledError):
+            await asyncio.wait([future])
+
+
+async def in_thread(function: Callable[..., _T], *arguments: object, undo: Undo | None = None, **keywords: object) -> _T:
+    """Makes a call that waits for no turn. undo gets its value, if the task is cancelled meanwhile."""
+    context = copy_context()
+    future = asyncio.wrap_future(_workers.pool.submit(lambda: context.run(function, *arguments, **keywords)))
+    try:
+        await asyncio.wait([future])
+    except asyncio.CancelledError:
+        await _outlast(future)
+        if not future.exception() and undo:
+            await in_thread(undo, future.result())
+        raise
+    return future.result()
+
+
+async def as_job(waits: Waits, function: Callable[..., int], *arguments: object, undo: Undo | None = None) -> Any:
+    """Is Waits.call for a task."""
+    waits.raise_if_timed_out()
+    began = time.monotonic()
+    future = asyncio.wrap_future(_workers.result_of(function(*arguments)))
+    try:
+        while not future.done():
+            await asyncio.wait([future], timeout=None if waits.timeout is None else STEP / 1000)
+            if not future.done():
+                waits.mind_timeout(began)
+    except asyncio.CancelledError as cancelled:
+        waits.cancel()
+        await _outlast(future)
+        drop(future.result(), cancelled, undo)
+        raise
+    return waits.value_of(future.result())

@@ -1,0 +1,348 @@
+"""Stardust for asyncio.
+
+    async with stardust.aio.connect("shop.stardust", shared=True) as db:
+        async with db.transaction(exclusive=True) as tx:
+            await tx.write_text("/next", "1")
+
+The calls are those of stardust.Database and stardust.Transaction, which describe them. None blocks the loop,
+and waiting for a turn takes no thread. A task that is cancelled frees its turn. Its write is made whole or not at all.
+"""
+
+from __future__ import annotations
+
+import os
+from contextlib import asynccontextmanager
+from itertools import islice
+from typing import Any, AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Generic, Mapping, TypeVar, cast
+
+from . import _database, _pool, _raw, _snapshot, _transaction
+from ._awaiting import as_job, in_thread
+from ._calls import as_bytes, conditions, expected, milliseconds, patch_document, tree_path
+from ._errors import invalid
+from ._library import APPEND, DIRECTORY, EXCLUSIVE, RECURSIVE, SHARED, c
+from ._opening import seconds
+from ._stream import PIECE, Stream
+from ._types import Attributes, Bytes, News, Node, Path, Report, Revision, Stat, Version
+from ._waits import Waits
+
+__all__ = ["Database", "File", "Snapshot", "Transaction", "connect"]
+
+_FLAGS = {"wb": 0, "xb": EXCLUSIVE, "ab": APPEND | SHARED}
+_READ = 256 << 10  # bytes that an iteration yields at a time
+_PAGE = 1000  # nodes that a thread fetches at a time
+
+_Sync = TypeVar("_Sync", _database.Database, _snapshot.Snapshot, _transaction.Transaction)
+
+
+class File:
+    """A binary file that is read, or written from start to end. Iteration yields its bytes in pieces."""
+
+    def __init__(self, stream: Stream) -> None:
+        self._stream = stream
+
+    async def read(self, size: int = -1) -> bytes:
+        return await in_thread(self._stream.read, size)
+
+    async def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        if self._stream.writable():
+            raise invalid("a file of stardust.aio is written from start to end")
+        return await in_thread(self._stream.seek, offset, whence)
+
+    def __aiter__(self) -> File:
+        return self
+
+    async def __anext__(self) -> bytes:
+        piece = await self.read(_READ)
+        if not piece:
+            raise StopAsyncIteration
+        return piece
+
+    async def write(self, data: Bytes) -> int:
+        whole = as_bytes(data)
+        for start in range(0, len(whole), PIECE):
+            piece = whole[start:start + PIECE]
+            await self._call(c.stream_write, piece, len(piece))
+        return len(whole)
+
+    async def _call(self, function: Callable[..., int], *arguments: object) -> Any:
+        handle, waits = self._stream._live(), self._stream._waits
+        if not waits:
+            raise invalid("the file is open for reading")
+        return await as_job(waits, function, handle, *arguments)
+
+
+class _View(Generic[_Sync]):
+    """The reads by path. sync is the blocking object, which has all other calls."""
+
+    def __init__(self, sync: _Sync) -> None:
+        self.sync: _Sync = sync
+
+    async def read_bytes(self, path: Path) -> bytes:
+        return await in_thread(self.sync.read_bytes, path)
+
+    async def read_text(self, path: Path, encoding: str | None = None, errors: str | None = None) -> str:
+        return await in_thread(self.sync.read_text, path, encoding, errors)
+
+    async def read_version(self, path: Path) -> tuple[bytes, int]:
+        return await in_thread(self.sync.read_version, path)
+
+    async def stat(self, path: Path) -> Stat:
+        return await in_thread(self.sync.stat, path)
+
+    async def exists(self, path: Path) -> bool:
+        return await in_thread(self.sync.exists, path)
+
+    async def isfile(self, path: Path) -> bool:
+        return await in_thread(self.sync.isfile, path)
+
+    async def isdir(self, path: Path) -> bool:
+        return await in_thread(self.sync.isdir, path)
+
+    async def attributes(self, path: Path) -> Attributes:
+        return await in_thread(self.sync.attributes, path)
+
+    async def listdir(self, path: Path = "/", *, after: str = "", limit: int | None = None) -> list[str]:
+        return await in_thread(self.sync.listdir, path, after=after, limit=limit)
+
+    async def scandir(self, path: Path = "/", *, after: str = "", limit: int | None = None) -> AsyncIterator[Node]:
+        nodes = self.sync.scandir(path, after=after, limit=limit)
+        while True:
+            page = await in_thread(lambda: list(islice(nodes, _PAGE)))
+            for node in page:
+                yield node
+            if len(page) < _PAGE:
+                return
+
+    async def walk(self, top: Path = "/") -> AsyncIterator[tuple[str, list[str], list[str]]]:
+        steps = self.sync.walk(top)
+        while True:
+            step = await in_thread(lambda: next(steps, None))
+            if not step:
+                return
+            yield step
+
+    @asynccontextmanager
+    async def open(self, path: Path, mode: str = "rb", *, expected_revision: int = 0, expected_entity: int = 0) -> AsyncGenerator[File, None]:
+        """Opens a file with the mode rb, wb, xb or ab. The end of the async with stores it, and an exception drops it."""
+        if mode != "rb":
+            async with self._create(path, mode, expected_revision, expected_entity) as file:
+                yield file
+                await self._store(file)
+            return
+        if expected_revision or expected_entity:
+            raise invalid("expected_revision is for a file that is written")
+        stream = await in_thread(self.sync._open_file, path, undo=Stream.close)
+        try:
+            yield File(stream)
+        finally:
+            await in_thread(stream.close)
+
+    @asynccontextmanager
+    async def _create(self, path: Path, mode: str, revision: int, entity: int) -> AsyncGenerator[File, None]:
+        if mode not in _FLAGS:
+            raise invalid(f"mode {mode!r}: it must be rb, wb, xb or ab; for text, use read_text and write_text")
+        with tree_path(path) as name:
+            upload = await in_thread(self.sync._create_file, name, _FLAGS[mode], conditions(revision, entity), undo=_raw.Upload.discard)
+            upload.path = path
+            try:
+                yield File(upload)
+            finally:
+                await in_thread(upload.discard)
+
+    async def _store(self, file: File) -> Node:
+        await in_thread(self.sync._before_write)
+        return cast(Node, await file._call(c.stream_finish))
+
+    async def _write_file(self, path: Path, data: Bytes, revision: int, entity: int, exclusive: bool) -> Node:
+        async with self._create(path, "xb" if exclusive else "wb", revision, entity) as file:
+            await file.write(data)
+            return cast(Node, await file._call(c.stream_finish))
+
+
+class Snapshot(_View[_snapshot.Snapshot]):
+    """The tree at a revision."""
+
+
+class Transaction(_View[_transaction.Transaction]):
+    """Edits that the end of an async with commits as one revision. An exception or a cancellation drops them all."""
+
+    @property
+    def revision(self) -> int:
+        """After the commit; 0 if nothing changed."""
+        return self.sync.revision
+
+    async def commit(self) -> int:
+        """Commits now, and returns the revision."""
+        try:
+            await in_thread(self.sync._before_commit)
+            self.sync.revision = await as_job(self.sync._waits, c.batch_commit, self.sync._live(), None)
+        finally:
+            await self.close()
+        return self.revision
+
+    async def close(self) -> None:
+        """Drops the edits, unless they are committed."""
+        if self.sync._handle:
+            self.sync._waits.cancel()  # which frees the turn at once
+            await in_thread(self.sync.close)
+
+    async def write_bytes(
+        self, path: Path, data: Bytes, *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+    ) -> None:
+        with self.sync._edit(path):
+            await self._write_file(path, data, expected_revision, expected_entity, exclusive)
+
+    async def write_text(
+        self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+    ) -> None:
+        with self.sync._edit(path):
+            encoded = str.encode(data, encoding or "utf-8", errors or "strict")
+            await self._write_file(path, encoded, expected_revision, expected_entity, exclusive)
+
+    async def write_published(
+        self, path: Path, digest: str | Mapping[str, str], *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+    ) -> None:
+        await in_thread(
+            self.sync.write_published, path, digest, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive,
+        )
+
+    async def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> None:
+        await in_thread(self.sync.mkdir, path, parents=parents, exist_ok=exist_ok)
+
+    async def makedirs(self, path: Path, *, exist_ok: bool = False) -> None:
+        await self.mkdir(path, parents=True, exist_ok=exist_ok)
+
+    async def rename(self, source: Path, target: Path, *, expected_revision: int = 0, exclusive: bool = False) -> None:
+        await in_thread(self.sync.rename, source, target, expected_revision=expected_revision, exclusive=exclusive)
+
+    async def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
+        await in_thread(self.sync._remove, path, 0, expected_revision, expected_entity, missing_ok)
+
+    async def rmdir(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
+        await in_thread(self.sync._remove, path, DIRECTORY, expected_revision, expected_entity, missing_ok)
+
+    async def rmtree(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
+        await in_thread(self.sync._remove, path, DIRECTORY | RECURSIVE, expected_revision, expected_entity, missing_ok)
+
+    async def patch(self, path: Path, patch: Mapping[str, Any] | str, expected_revision: int = 0) -> None:
+        await in_thread(self.sync.patch, path, patch, expected_revision)
+
+    async def require(self, path: Path, revision: int) -> None:
+        await in_thread(self.sync.require, path, revision)
+
+    async def require_free(self, path: Path) -> None:
+        await in_thread(self.sync.require_free, path)
+
+
+class Database(_View[_database.Database]):
+    """An open stardust.Database, for the tasks of any loop."""
+
+    def __init__(self, sync: _database.Database) -> None:
+        if not isinstance(sync, _database.Database):
+            raise TypeError(f"sync must be a stardust.Database, not {type(sync).__name__}; to open a file, use stardust.aio.connect")
+        super().__init__(sync)
+
+    async def close(self) -> None:
+        await in_thread(self.sync.close)
+
+    @asynccontextmanager
+    async def transaction(self, *, exclusive: bool = False, timeout: float | None = None) -> AsyncGenerator[Transaction, None]:
+        """Begins edits that become one revision. It belongs to its task, and to the tasks that this starts meanwhile."""
+        sync = await in_thread(self.sync._new_transaction, exclusive, timeout)
+        transaction = Transaction(sync)
+        sync.__enter__()  # already, since a blocking write on this thread would wait behind it in the line
+        try:
+            if exclusive:
+                await _pool.find()
+                with sync._awaiting_turn(timeout) as limit, sync._waits.bound() as handle:
+                    sync._handle = await as_job(sync._waits, c.db_batch_exclusive, handle, 0, limit, None, undo=c.batch_release)
+            else:
+                await in_thread(sync._begin)
+            yield transaction
+            if sync._is_unfinished():
+                await transaction.commit()
+        finally:
+            sync._leave()
+            await transaction.close()
+
+    async def _at(self, function: Callable[..., int], path: Path, *arguments: object) -> Any:
+        with tree_path(path) as name, self.sync._waits(await in_thread(self.sync._writable)) as waits, waits.bound() as handle:
+            return await as_job(waits, function, handle, name, *arguments)
+
+    async def write_bytes(
+        self, path: Path, data: Bytes, *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+    ) -> Node:
+        whole, expects = as_bytes(data), conditions(expected_revision, expected_entity)
+        if len(whole) > PIECE:
+            return await self._write_file(path, whole, *expects, exclusive)
+        return cast(Node, await self._at(c.db_write_file_if_entity, path, whole, len(whole), EXCLUSIVE if exclusive else 0, *expects))
+
+    async def write_text(
+        self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+    ) -> Node:
+        encoded = str.encode(data, encoding or "utf-8", errors or "strict")
+        return await self.write_bytes(path, encoded, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive)
+
+    async def put(self, data: Bytes | AsyncIterable[bytes]) -> Report:
+        """Publishes bytes, or the pieces of a stream, as one payload without a name. It needs no turn."""
+        upload = await in_thread(self.sync.upload, undo=Stream.close)
+        file = File(upload)
+        try:
+            if isinstance(data, AsyncIterable):
+                async for piece in data:
+                    await file.write(piece)
+            else:
+                await file.write(data)
+            return cast(Report, await file._call(c.stream_finish))
+        finally:
+            await in_thread(upload.close)
+
+    async def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> Node:
+        return cast(Node, await self._at(c.db_make_directory, path, (RECURSIVE if parents else 0) | (0 if exist_ok else EXCLUSIVE)))
+
+    async def makedirs(self, path: Path, *, exist_ok: bool = False) -> Node:
+        return await self.mkdir(path, parents=True, exist_ok=exist_ok)
+
+    async def rename(self, source: Path, target: Path, *, expected_revision: int = 0, exclusive: bool = False) -> Node:
+        with tree_path(target) as name:
+            return cast(Node, await self._at(c.db_move_if, source, name, EXCLUSIVE if exclusive else 0, expected(expected_revision)))
+
+    async def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
+        await self._at(c.db_remove_if_entity, path, 0, *conditions(expected_revision, expected_entity))
+
+    async def rmdir(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
+        await self._at(c.db_remove_if_entity, path, DIRECTORY, *conditions(expected_revision, expected_entity))
+
+    async def rmtree(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
+        await self._at(c.db_remove_if_entity, path, DIRECTORY | RECURSIVE, *conditions(expected_revision, expected_entity))
+
+    async def patch(self, path: Path, patch: Mapping[str, Any] | str, expected_revision: int = 0) -> Attributes:
+        with patch_document(patch) as given:
+            return cast(Attributes, await self._at(c.db_patch_path, path, given, expected(expected_revision)))
+
+    async def history(self, path: Path) -> list[Version]:
+        return await in_thread(self.sync.history, path)
+
+    async def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
+        limit = seconds(timeout, "timeout")
+        wait = -1 if limit is None else milliseconds(limit)
+        database, revision = await in_thread(lambda: (self.sync._live(), self.sync._revision(after)))
+        with tree_path(path) as name, Waits(database, None) as waits, waits.bound() as handle:
+            return cast(News, await as_job(waits, c.db_changes, handle, name, revision, wait, 0))
+
+    @asynccontextmanager
+    async def as_of(self, revision: Revision = "latest") -> AsyncGenerator[Snapshot, None]:
+        with await in_thread(self.sync.as_of, revision, undo=_snapshot.Snapshot.close) as snapshot:
+            yield Snapshot(snapshot)
+
+
+@asynccontextmanager
+async def connect(path: Path, **options: Any) -> AsyncGenerator[Database, None]:
+    """Opens a database for an async with. It takes the keywords of stardust.Database."""
+    database = Database(await in_thread(_database.Database, path, undo=_database.Database.close, **options))
+    try:
+        yield database
+    finally:
+        await database.close()
