@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/rescue"
@@ -80,6 +81,7 @@ type resender struct {
 // resend sends what the replica in a directory has, and then removes it unless it is still of use.
 func (r *resender) resend(ctx context.Context, dir string) error {
 	for attempt := 1; ; attempt++ {
+		began := time.Now() //nolint:forbidigo // how long it takes, whatever the time is
 		s, err := standingOf(ctx, r.store, dir)
 		if provesNothing(err) {
 			return nil
@@ -94,6 +96,7 @@ func (r *resender) resend(ctx context.Context, dir string) error {
 		overtaken := errors.Is(err, ErrDiverged) || errors.Is(err, ErrBehind)
 		switch {
 		case overtaken && attempt < maxRescues:
+			_ = leaseForRetry(ctx, r.store, time.Since(began)) // it may come first without
 			continue
 		case overtaken:
 			return errors.New("other writers came first every time; repair again while they are idle")

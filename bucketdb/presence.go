@@ -32,7 +32,7 @@ type presence struct {
 	// counted is the position of the batches that count this machine, or nil.
 	counted *replica.Position
 
-	claim  int64     // the number of the last batch that was found to be a claim
+	lease  int64     // the number of the last batch that was found to be a lease
 	waited time.Time // when that was
 }
 
@@ -55,20 +55,20 @@ func (p *presence) withholds(r *relation) bool {
 	return p.expires && r.Local.Payload == r.End.Payload && r.Local.Forgets != r.End.Forgets && p.others(r.log.Head()) > 0
 }
 
-// errClaimed fails a push for now.
-var errClaimed = errors.New("another machine is about to add its commits")
+// errLeased fails a push for now.
+var errLeased = errors.New("another machine is about to add its commits")
 
-// yield returns errClaimed while the head asks writers to wait. Otherwise a machine that replays could
+// yield returns errLeased while the head asks writers to wait. Otherwise a machine that replays could
 // never get its commits in beside a busy one.
 func (p *presence) yield(head *batchlog.Batch) error {
 	if p == nil || p.stopping || head == nil || head.Lease() == 0 {
 		return nil
 	}
-	if p.claim != head.Number {
-		p.claim, p.waited = head.Number, p.now()
+	if p.lease != head.Number {
+		p.lease, p.waited = head.Number, p.now()
 	}
 	if p.now().Sub(p.waited).Abs() < head.Lease() {
-		return errClaimed
+		return errLeased
 	}
 	return nil
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
+	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -179,6 +181,22 @@ func untilAlone(reached func() int64, attempt func() error) error {
 			return restarts.GaveUp(err)
 		}
 	}
+}
+
+// leaseForRetry has other writers wait while a job repeats an attempt that took some time, and came too late.
+// The job's push ends the lease.
+func leaseForRetry(ctx context.Context, store objectstore.Store, took time.Duration) error {
+	b, err := bucket.Open(ctx, store)
+	if err != nil {
+		return err
+	}
+	options := new(PushOptions).normalize()
+	log := b.NewWriter(options.Now, options.random)
+	log.Last, err = b.Head(ctx)
+	if err != nil {
+		return err
+	}
+	return lease.NewJob(log, func(context.Context, *batchlog.Batch) error { return nil }).Acquire(ctx, 2*took+time.Second)
 }
 
 // bundles writes bundles, which shorten the log for readers, once its length has passed

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
@@ -235,7 +236,36 @@ func (r *repairer) move(ctx context.Context, s *bucketformat.State, pack *bucket
 		}
 	}
 	b.Retired = slices.SortedFunc(maps.Keys(emptied), bucketformat.Name.Compare)
-	return r.append(ctx, b)
+	if !r.check.Whole {
+		return r.append(ctx, b)
+	}
+	return r.appendMoves(ctx, b)
+}
+
+// appendMoves writes the moves of a batch after whatever others add meanwhile. It returns bucket.ErrTaken if
+// a GC comes in between, which calls for a new check.
+func (r *repairer) appendMoves(ctx context.Context, with *bucketformat.Batch) error {
+	job := lease.NewJob(r.log, func(_ context.Context, l *batchlog.Batch) error {
+		collects := l.Base != with.Base || l.Horizon != with.Horizon || len(l.Moves)+len(l.Retired) > 0
+		if l.Writer != r.log.ID && (collects || l.Abandons) {
+			return bucket.ErrTaken
+		}
+		return nil
+	})
+	for {
+		err := job.Await(ctx)
+		if batchlog.IsExpired(err) {
+			return bucket.ErrTaken
+		}
+		if err != nil {
+			return err
+		}
+		b := r.log.Next()
+		b.Packs, b.Moves, b.Retired = with.Packs, with.Moves, with.Retired
+		if err := job.Commit(ctx, b); !errors.Is(err, bucket.ErrTaken) {
+			return err
+		}
+	}
 }
 
 // rebase lets the file's state stand for a log that cannot be replayed. Lost content comes from the other

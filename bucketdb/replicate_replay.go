@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
-	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
@@ -24,7 +22,7 @@ import (
 // # Steps
 //
 //  1. The commits are replayed into a replica without content, which takes the file's place, and is pushed.
-//  2. If the other machine came first again, a claim asks it to wait, and step 1 is repeated.
+//  2. If the other machine came first again, a lease asks it to wait, and step 1 is repeated.
 //  3. Only then does the new file get the content, from the old one as far as that has it. After a kill,
 //     the next start does that.
 
@@ -102,7 +100,7 @@ func (r *replication) pushOrReplay(ctx context.Context, lost time.Duration) (rep
 			return err
 		}
 		if lost > 0 {
-			r.problem(r.claim(ctx, store, 2*lost))
+			r.problem(leaseForRetry(ctx, store, lost))
 		}
 		options := ReplayOptions{PullOptions: PullOptions{Keep: Keep(lazy.Unfilled), Problem: push.Problem}, Database: r.options.Open}
 		if err := db.Close(); err != nil {
@@ -118,20 +116,6 @@ func (r *replication) pushOrReplay(ctx context.Context, lost time.Duration) (rep
 		r.options.Replayed(report)
 	}
 	return report, err
-}
-
-// claim asks other writers to wait for a time.
-func (r *replication) claim(ctx context.Context, store objectstore.Store, wait time.Duration) error {
-	b, err := bucket.Open(ctx, store)
-	if err != nil {
-		return err
-	}
-	log := r.newWriter(b)
-	log.Last, err = b.Head(ctx)
-	if err != nil {
-		return err
-	}
-	return lease.NewJob(log, func(context.Context, *batchlog.Batch) error { return nil }).Acquire(ctx, wait+time.Second)
 }
 
 // afterReplays fills the file, and removes the old ones, which may have what is erased later. One

@@ -1,6 +1,7 @@
 package bucketdb
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/objectstore"
 )
 
 // All times in these tests are simulated.
@@ -194,5 +196,37 @@ func TestWhatLeadsToAWriteSeesTheLatestState(t *testing.T) {
 		behind.network.down.Store(true)
 		must(t, readInBatch(stardust.Record{Name: "a revision"}))
 		mustHaveCode(t, "an update in an outage", behind.Replica().BeforeUpdate(t.Context()), CodeNotWritten)
+	})
+}
+
+func TestALostPackIsRepairedBesideABusyWriter(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		m := c.start(s3Trip, LiveOptions{})
+		must(t, m.upload(50_000))
+		replica := mustClone(t, c.store)
+		must(t, c.store.Delete(t.Context(), pathsUnder(t, c.store, bucket.PackPrefix)[0]))
+		stop := c.repeat(1, func() error { return m.upload(100) })
+		c.within(10*time.Second, "the repair", func() error { return errOf(Repair(t.Context(), replica, c.network(2*s3Trip), nil)) })
+		stop()
+		mustBeSound(t, c.store)
+	})
+}
+
+func TestLostCommitsComeBackBesideABusyWriter(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		m, cache := c.start(s3Trip, LiveOptions{Every: time.Hour}), Cache{Dir: need.FastDir(t), URL: "memory://"}
+		must(t, m.upload(100))
+		wait(time.Second)
+		restore := backUp(t, c.store)
+		from := func(context.Context, *stardust.DB) (objectstore.Store, error) { return c.store, nil }
+		job, err := OpenReplica(t.Context(), from, ReplicaOptions{Cache: cache, Database: *m.live.options.Database})
+		must(t, err)
+		must(t, errors.Join(write(job.DB, "lost"), job.Close()))
+		restore()
+		wait(time.Second) // a repair tells commits apart by their times
+		defer c.repeat(1, func() error { return m.upload(100) })()
+		wait(time.Second)
+		c.within(30*time.Second, "the repair", func() error { return errOf(cache.Resend(t.Context(), c.network(s3Trip))) })
+		content(t, mustClone(t, c.store), "lost")
 	})
 }

@@ -32,6 +32,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
@@ -110,6 +111,9 @@ type checker struct {
 	objects    map[int64]digest.Digest     // of batches, which bundles must agree with
 
 	mu sync.Mutex // guards Result while packs are read
+
+	// uncollected is a later batch, up to which none is of a GC.
+	uncollected atomic.Int64
 }
 
 // errCollected says that a GC has changed the bucket since the check began.
@@ -176,15 +180,22 @@ func (c *checker) foundBesideGC(ctx context.Context, err error) error {
 	if !errors.Is(err, damage.Err) || c.Head == nil {
 		return c.found(err)
 	}
-	for n := c.LastNumber + 1; ; n++ {
-		l, other := c.Bucket.Log.MustGet(ctx, n)
-		if other != nil {
-			return c.found(err)
-		}
-		if l.Expired != nil || l.Base != c.Head.Base || len(l.Moves) > 0 {
+	from := max(c.LastNumber, c.uncollected.Load())
+	if _, other := c.Bucket.Log.MustGet(ctx, from+1); other != nil {
+		return c.found(err)
+	}
+	head, other := c.Bucket.Log.HeadFrom(ctx, from)
+	if other != nil {
+		return c.found(err)
+	}
+	for l, other := range c.Bucket.Log.Scan(ctx, from+1, head.Number) {
+		movesChunks := other == nil && (l.Base != c.Head.Base || len(l.Moves) > 0)
+		if movesChunks || batchlog.IsExpired(other) {
 			return errCollected
 		}
 	}
+	c.uncollected.Store(head.Number)
+	return c.found(err)
 }
 
 func (c *checker) keys(ctx context.Context) error {
