@@ -198,16 +198,6 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 	}
 }
 
-// erasePurges returns a function that compacts the replica if it may have bytes of what was purged.
-// Other free space is simply used again.
-func erasePurges(ctx context.Context, db *stardust.DB) (erase func()) {
-	return func() {
-		if mustWipe(ctx, db) {
-			_, _ = db.Compact(ctx, nil) // or else the next process does it
-		}
-	}
-}
-
 // isDiskFull reports whether a local disk is full, other than that of a store.
 func isDiskFull(err error) bool {
 	full := status.HasCause(err, stardust.CodeNoSpace) || system.IsFull(err)

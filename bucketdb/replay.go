@@ -215,7 +215,7 @@ func (r *replaying) build(ctx context.Context, old *stardust.DB, common int64, o
 	}
 	if err == nil {
 		err = inheritBookmarks(old.Replica(), db.Replica(), common)
-		erasePurges(ctx, db)() // it was made from both sides, so it has the bytes that either has purged
+		wipe(ctx, db) // it was made from both sides, so it has the bytes that either has purged
 	}
 	return errors.Join(err, db.Close())
 }

@@ -50,7 +50,6 @@ type Replica struct {
 	// These are for a replica in the cache.
 	temporary  bool // so is the cache
 	distrusted bool
-	erase      func()
 }
 
 // OpenReplica opens the database in a bucket as commands do, through a named file or through the

@@ -162,12 +162,11 @@ func (r *Replica) update(ctx context.Context, trusted bool) error {
 			return errors.Join(errUnusable, err, r.closeFile())
 		}
 	}
-	r.erase = erasePurges(context.WithoutCancel(ctx), r.DB)
 	err := r.sync(ctx)
 	if r.live != nil {
 		return nil
 	}
-	r.erase()
+	wipe(context.WithoutCancel(ctx), r.DB)
 	return errors.Join(err, r.closeFile())
 }
 
@@ -177,7 +176,7 @@ func (r *Replica) closeCached() error {
 	cache := &r.options.Cache
 	stamps := false
 	if r.live != nil && r.Held {
-		r.erase()
+		wipe(context.Background(), r.DB)
 	}
 	if r.live != nil && r.Held && !r.temporary { // which is removed below: Windows would not, with its lock open
 		turn, err := cache.lock(context.Background())

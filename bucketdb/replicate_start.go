@@ -96,6 +96,7 @@ func (r *replication) restoreOrUpdate(ctx context.Context, start *Start) error {
 	live := db.Replica().IsLive()
 	blank = blank && !live
 	unfilled := !r.options.Live && (live || keep == lazy.Unfilled)
+	unwiped := !live && mustWipe(ctx, db) // a live file is wiped while it runs
 	behind, err := r.compare(ctx, db, !blank && !unfilled && live == r.options.Live, start)
 	if closed := db.Close(); closed != nil {
 		return cmp.Or(err, closed)
@@ -103,8 +104,13 @@ func (r *replication) restoreOrUpdate(ctx context.Context, start *Start) error {
 	switch {
 	case blank && (behind || r.isTaken() || err != nil && !isOutage(err)):
 		return r.replaceBlank(ctx, err, start)
-	case err != nil, !behind && !unfilled:
+	case err != nil:
 		return err
+	case !behind && !unfilled:
+		if unwiped {
+			r.finishWipe(ctx)
+		}
+		return nil
 	}
 	options := r.pullOptions(keep)
 	if unfilled {
@@ -112,6 +118,19 @@ func (r *replication) restoreOrUpdate(ctx context.Context, start *Start) error {
 	}
 	start.Pulled, err = r.pull(ctx, options)
 	return err
+}
+
+// finishWipe does what an earlier start or an erase has left, unless another process holds the file.
+func (r *replication) finishWipe(ctx context.Context) {
+	if container.HasWriter(r.path) {
+		return
+	}
+	db, err := r.open(false)
+	if err == nil {
+		wipe(ctx, db)
+		err = db.Close()
+	}
+	r.problem(err)
 }
 
 // restore makes the missing file.
@@ -179,12 +198,11 @@ func (r *replication) pull(ctx context.Context, options *PullOptions) (report *R
 	if err != nil {
 		return nil, fmt.Errorf("the file is behind the bucket, and cannot catch up: %w", err)
 	}
-	erase := erasePurges(ctx, db)
 	err = r.inStore(ctx, db, true, func(store objectstore.Store) (err error) {
 		report, err = Pull(ctx, db, store, options)
 		return err
 	})
-	erase()
+	wipe(ctx, db)
 	return report, cmp.Or(err, db.Close())
 }
 

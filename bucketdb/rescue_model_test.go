@@ -414,7 +414,7 @@ func simulateRescues(t *testing.T, seed uint64) {
 func TestTheNewestImportWinsAfterARepairInPieces(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
-	for _, seed := range []uint64{82, 154, 194, 219, 234, 261, 325} {
+	for _, seed := range []uint64{82, 154, 178, 194, 219, 234, 261, 291, 325} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulateRescues(t, seed) })
 	}
 }

@@ -60,6 +60,13 @@ func (r *reclaimer) afterLook(ctx context.Context, forgot bool) error {
 	return nil
 }
 
+// wipe compacts a file if it may have bytes of what was purged. Other free space is simply used again.
+func wipe(ctx context.Context, db *stardust.DB) {
+	if mustWipe(ctx, db) {
+		_, _ = db.Compact(ctx, nil) // or else the next process does it
+	}
+}
+
 // mustWipe reports whether a file may still have bytes of what was purged.
 func mustWipe(ctx context.Context, db *stardust.DB) bool {
 	pending, err := db.Replica().PendingWipe(ctx)

@@ -59,7 +59,8 @@ func (r *rescuer) bringBackup(ctx context.Context, s *state) error {
 	if first.overtaken {
 		root = old
 	}
-	back := &commit.Stamp{Notes: r.notesOf(tree.RunMark{ID: "repair", Command: "repair"})}
+	back := &commit.Stamp{Notes: r.notesOf(tree.RunMark{ID: "repair", Command: "repair", Stepwise: true})} // never finished, so no rule counts it
+	back.Notes[tree.AttributeMessage] = []byte(`"what is newer than the backup that a repair brought back"`)
 	_, err = r.edit(ctx, s.places, goal{root, b.inside(ctx, old, now)}, back, nil)
 	r.cameBack(s, revision)
 	return err
@@ -112,7 +113,10 @@ func (b *backup) stays(ctx context.Context, at string, old, now node) (bool, err
 	latest, errLatest := b.latest.find(at)
 	ours, errOurs := b.after.find(at)
 	err := cmp.Or(errRank, errLatest, errOurs)
-	purgedHere := !now.exists() && b.ofLost.took(&latest.Record) // which is not repeated
+	purgedHere := false
+	if err == nil && !now.exists() && b.ofLost.took(&latest.Record) {
+		purgedHere, err = b.mayHaveHad(at)
+	}
 	if err != nil || purgedHere {
 		return false, err
 	}
@@ -148,6 +152,16 @@ func (b *backup) stays(ctx context.Context, at string, old, now node) (bool, err
 	directories := old.isDirectory() && now.isDirectory()
 	b.noteConflict(at, changed && !directories)
 	return false, err
+}
+
+// mayHaveHad reports whether the backup may lack a path only because of a lost purge, which is not repeated.
+func (b *backup) mayHaveHad(at string) (bool, error) {
+	for b.ofLost.Covers(path.Dir(at)) {
+		at = path.Dir(at)
+	}
+	directory, errFind := b.after.find(path.Dir(at))
+	purge, err := b.lost.LastPurge()
+	return directory.isDirectory() && purge > b.s.revision, cmp.Or(errFind, err)
 }
 
 func (b *backup) noteConflict(at string, isOne bool) {

@@ -99,11 +99,11 @@ func decode(value *stardust.Document, into any) error {
 	return json.Unmarshal(text, into)
 }
 
-// statesOf returns the states after a revision, in order. It calls seen, if that is not nil, with every commit.
-func statesOf(ctx context.Context, db *stardust.DB, after int64, seen func(*state)) (all []*state, _ error) {
+// statesOf returns the states of a database, in order. It calls seen, if that is not nil, with every commit.
+func statesOf(ctx context.Context, db *stardust.DB, seen func(*state)) (all []*state, _ error) {
 	runs := make(map[string]*state)
 	var unshown []*state
-	for t, err := range db.Transactions(after + 1) {
+	for t, err := range db.Transactions(0) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
@@ -146,10 +146,13 @@ func stateAt(states []*state, revision int64) *state {
 }
 
 // findStates lists the lost states. A forgotten import is worth a revision only if it is the newest of a destination.
-func (r *rescuer) findStates(ctx context.Context) (err error) {
-	r.states, err = statesOf(ctx, r.lost, r.common, nil)
+func (r *rescuer) findStates(ctx context.Context) error {
+	all, err := statesOf(ctx, r.lost, nil)
 	newest := make(map[string]*state)
-	for _, s := range r.states {
+	for _, s := range all {
+		if s.revision > r.common {
+			r.states = append(r.states, s)
+		}
 		for _, at := range s.places {
 			if !s.minor && s.replaces(newest[at]) {
 				newest[at] = s
@@ -183,7 +186,7 @@ func (r *rescuer) findHad(ctx context.Context) error {
 		r.reached[run.ID] = max(r.reached[run.ID], run.Commits)
 	}
 	copies := make(map[hadRun]int64)
-	r.theirs, err = statesOf(ctx, r.bucket, 0, func(s *state) {
+	r.theirs, err = statesOf(ctx, r.bucket, func(s *state) {
 		copies[hadRun{s.mark.ID, s.mark.Commits}] = s.revision
 		r.reached[s.mark.ID] = max(r.reached[s.mark.ID], s.mark.Commits)
 	})
@@ -242,7 +245,8 @@ func (r *rescuer) stamp(s *state, t *stardust.Transaction, mark tree.RunMark) *c
 
 // partStamp returns that of the commits which lead up to a state's.
 func (r *rescuer) partStamp(s *state) *commit.Stamp {
-	return &commit.Stamp{Time: s.time, Notes: r.notesOf(tree.RunMark{ID: s.mark.ID, Command: s.mark.Command, Host: s.mark.Host})}
+	mark := tree.RunMark{ID: s.mark.ID, Command: s.mark.Command, Host: s.mark.Host, Stepwise: s.mark.Stepwise}
+	return &commit.Stamp{Time: s.time, Notes: r.notesOf(mark)}
 }
 
 // notesOf returns the notes of a rescue's commit with a mark.
