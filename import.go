@@ -148,7 +148,7 @@ type importFunc func(Tree, *importer.Options, *importer.Guard) (*transfer.Report
 
 // runImport checks the options of an import, and runs it as a task of the database.
 func (v Tree) runImport(ctx context.Context, into int64, o *ImportOptions, fn importFunc) (*TransferReport, error) {
-	if err := cmp.Or(checkMessage(o.Message), v.WithContext(ctx).checkTarget(into, o.DryRun)); err != nil {
+	if err := cmp.Or(checkMessage(o.Message), v.db.beforeDecision(ctx), v.WithContext(ctx).checkTarget(into, o.DryRun)); err != nil {
 		return new(TransferReport), withOp(opImport, err)
 	}
 	ctx, end, err := v.db.task(ctx)

@@ -59,6 +59,9 @@ type Pair struct{ From, To string }
 // CopyAll is [Copy] of several paths, which share commits. No copy may lie within
 // another. The report's Top is the first copy.
 func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs []Pair, options *CopyOptions) (*CopyReport, error) {
+	if err := db.Replica().BeforeDecision(ctx); err != nil {
+		return new(CopyReport), err
+	}
 	var o CopyOptions
 	if options != nil {
 		o = *options

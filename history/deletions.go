@@ -127,6 +127,9 @@ func DeletionOf(db *stardust.DB, tree stardust.Tree, path string) (Deletion, err
 // It returns StatusNotFound, and restores nothing, if a path never existed or was moved away. Its
 // other errors are those of [Copy] with Merge. It is safe for concurrent use.
 func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope Scope) (*CopyReport, error) {
+	if err := db.Replica().BeforeDecision(ctx); err != nil {
+		return new(CopyReport), err
+	}
 	unpin, err := db.PinHistory(ctx)
 	if err != nil {
 		return new(CopyReport), err

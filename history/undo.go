@@ -37,6 +37,9 @@ type UndoOptions struct {
 // CodeForgotten when the revision or the one before it is forgotten, and the errors of a commit.
 // It is safe for concurrent use.
 func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOptions) error {
+	if err := db.Replica().BeforeDecision(ctx); err != nil {
+		return err
+	}
 	var o UndoOptions
 	if options != nil {
 		o = *options

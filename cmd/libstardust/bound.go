@@ -50,6 +50,15 @@ func stardust_db_is_guest(handle C.stardust_db) C.int {
 	return 0
 }
 
+//export stardust_db_catch_up
+func stardust_db_catch_up(handle C.stardust_db) C.stardust_result {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	return d.run(func() C.stardust_result { return fail(d.db.Replica().BeforeUpdate(d.ctx)) })
+}
+
 //export stardust_db_hurry
 func stardust_db_hurry(handle C.stardust_db) C.stardust_status {
 	d, err := openDatabase(handle)

@@ -40,6 +40,7 @@ func TestLibrary(t *testing.T) {
 	beside("Django", l.testDjango)
 	beside("FastAPI", l.testFastAPI)
 	beside("Express", l.testExpress)
+	beside("Behind", l.testPythonBehindAnotherMachine)
 	beside("Tarballs", l.testTarballs)
 }
 

@@ -52,6 +52,9 @@ func stardust_db_as_of_name(handle C.stardust_db, name *C.stardust_const_char, i
 		return fail(isNull("name"))
 	}
 	return newSnapshot(handle, into, func(db *stardust.DB) (s *stardust.Snapshot, err error) {
+		if err := db.Replica().BeforeDecision(context.Background()); err != nil { // another machine may have made what it names
+			return nil, err
+		}
 		err = db.ReadHistory(context.Background(), func() error {
 			revision, err := history.Resolve(db, C.GoString(name), time.Now())
 			if err == nil {

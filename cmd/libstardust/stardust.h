@@ -677,7 +677,7 @@ stardust_result stardust_batch_peek(stardust_batch batch, const char *path, star
  * Documents must stay live until the job has ended. These calls are stardust_db_
  * plugin_call, write_file, make_directory, move, remove (also with _if and _if_entity),
  * patch, patch_path, set_tag, remove_tag, set_retention, remove_retention, forget, erase,
- * compact, changes, and both imports without callbacks; stardust_stream_write, write_at,
+ * compact, changes, catch_up, and both imports without callbacks; stardust_stream_write, write_at,
  * truncate and finish; and a guest's stardust_batch_write_file. So are stardust_batch_commit,
  * stardust_db_batch_exclusive and stardust_retry_next, which then return their revision
  * or batch as a document, and leave their last argument alone.
@@ -698,6 +698,12 @@ uint64_t stardust_jobs_wait(uint64_t seen, int64_t milliseconds);
 
 /* Returns 1 while the database writes through another process, and otherwise 0. */
 int stardust_db_is_guest(stardust_db db);
+
+/* Under replicate --live, fetches what other machines have committed. Call it before you
+ * read a file that you will write back outside a batch, and without a condition. It does
+ * nothing for other databases. STARDUST_IO with not_written, or UNAVAILABLE with
+ * no_holder: the bucket cannot be asked. Since version 1007. */
+stardust_result stardust_db_catch_up(stardust_db db);
 
 /* Announces that a waiting write will soon be canceled, because its time is over. The turn
  * of a retry then yields to it, and so does an abandoned one. Returns as stardust_cancel_now

@@ -236,3 +236,12 @@ func (s *webService) verify() {
 	}
 	s.t.Logf("%d uploads", count)
 }
+
+func (l *library) testPythonBehindAnotherMachine(t *testing.T) {
+	program, url, path := l.installed("bin/stardust"), "file://"+t.TempDir(), filepath.Join(t.TempDir(), "db")
+	cmd := exec.CommandContext(t.Context(), program, "replicate", "--live", "--every", "1h", path, url, "--",
+		need.Program(t, need.PythonData), "-B", "testdata/behind.py", program, url, path)
+	cmd.Env = append(os.Environ(), "PYTHONPATH="+need.Program(t, need.Django)+":../../bindings/python",
+		"STARDUST_LIBRARY="+l.installed("lib/libstardust.so"), "XDG_CACHE_HOME="+t.TempDir())
+	kit.Run(t, cmd)
+}

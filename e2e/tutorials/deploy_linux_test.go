@@ -155,7 +155,7 @@ func (c counting) Write(p []byte) (int, error) {
 	return c.ResponseWriter.Write(p)
 }
 
-// start runs the tutorial's start.sh with --live on an empty disk, and returns once that has served a video.
+// start runs the tutorial's start.sh on an empty disk, and returns once that has served a video.
 // One machine in three runs no gc, whose reads would count as downloads.
 func (f *fleet) start(video int) *machine {
 	m := &machine{dir: f.TempDir(), address: peertest.Address(f)}
@@ -167,10 +167,8 @@ func (f *fleet) start(video int) *machine {
 	if collects {
 		gc = "--gc-every 5s --gc-keep 0 --gc-keep-tombstones 0"
 	}
-	m.cmd = exec.Command("sh", "-c", strings.NewReplacer(
-		"replicate ", "replicate --live ", "http://127.0.0.1:9000", endpoint, "127.0.0.1:8000", m.address+" --pid pid",
-		"--gc-every 1s --gc-keep 0 --gc-keep-tombstones 0", gc,
-	).Replace(string(script)))
+	text := strings.ReplaceAll(string(script), "http://127.0.0.1:9000", endpoint)
+	m.cmd = exec.Command("sh", append([]string{"-c", text, "start.sh", m.address + " --pid pid"}, strings.Fields(gc)...)...)
 	m.cmd.Dir, m.cmd.Env, m.cmd.Stderr = m.dir, f.env, &m.log
 	kit.Must(f, m.cmd.Start())
 	f.Cleanup(func() {

@@ -36,8 +36,8 @@ type Parts struct {
 	Pushes PushList
 	// Consistent says that this process's reads catch up first.
 	Consistent *atomic.Bool
-	// BeforeUpdate is that of the engine.
-	BeforeUpdate func(context.Context) error
+	// BeforeUpdate and BeforeDecision are those of the engine.
+	BeforeUpdate, BeforeDecision func(context.Context) error
 	// Reopen and Fence are the methods of DB.
 	Reopen func() error
 	Fence  func() (refused func() bool)

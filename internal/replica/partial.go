@@ -56,6 +56,9 @@ func (d *DB) BeforeUpdate(ctx context.Context) error {
 	return end(d.parts.BeforeUpdate(ctx))
 }
 
+// BeforeDecision is BeforeUpdate for reads that a commit will check. An outage fails it only in a consistent database.
+func (d *DB) BeforeDecision(ctx context.Context) error { return d.parts.BeforeDecision(ctx) }
+
 // AcceptGuests lets other processes write and fetch through the holder of a live file, until stop is called.
 func (d *DB) AcceptGuests() (stop func(context.Context), err error) { return d.parts.Listen() }
 

@@ -169,6 +169,9 @@ class Database(Writable):
     def _open_to_read(self, path: Path) -> File | SmallFile:
         return open_small(self, path) or self._open_file(path)
 
+    def _catch_up(self) -> None:
+        self._write(self._live(), c.db_catch_up)
+
     def _waits(self, handle: int) -> Waits:
         return Waits(handle, self._opening.write_timeout)
 

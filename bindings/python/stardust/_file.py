@@ -167,8 +167,11 @@ def open_file(
 
 
 def _old(view: Opener, path: Path, mode: str) -> File | None:
+    if mode not in ("rb+", "ab+"):
+        return None
+    view._catch_up()
     try:
-        return view._open_file(path) if mode in ("rb+", "ab+") else None
+        return view._open_file(path)
     except FileNotFoundError:
         if mode == "rb+":
             raise

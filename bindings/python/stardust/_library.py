@@ -61,6 +61,7 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_open": [result, text, handle, out],
         "db_bind": [result, handle, handle, flags, out],
         "jobs_wait": [c_uint64, c_uint64, c_int64],
+        "db_catch_up": [result, handle],
         "db_hurry": [status, handle],
         "db_is_guest": [c_int, handle],
         "db_close": [result, handle],

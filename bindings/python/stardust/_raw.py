@@ -281,6 +281,9 @@ class Opener(Reader):
     def _create_file(self, name: bytes, flags: int, expects: Conditions) -> Upload:
         raise read_only("a snapshot cannot be written to")
 
+    def _catch_up(self) -> None:
+        """Fetches what other machines have committed, before a read that leads to a write."""
+
     def _before_write(self) -> None:
         """Raises if a commit, such as the end of a file, would wait for its caller's exclusive transaction."""
 

@@ -143,6 +143,9 @@ class StardustStorage(Storage):  # type: ignore[misc]
 
     def get_available_name(self, name: str, max_length: int | None = None) -> str:
         chooser: Any = _Overwriting() if self._allow_overwrite else super()
+        if not self._allow_overwrite and self.exists(name):  # another machine may have freed the name
+            with suppress(Error):  # the write reports it
+                self.database._catch_up()
         return cast(str, chooser.get_available_name(name, max_length))
 
     def save(self, name: Path | None, content: Any, max_length: int | None = None) -> str:

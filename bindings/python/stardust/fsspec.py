@@ -159,6 +159,9 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
     def _as_source(self) -> Iterator[StardustFileSystem]:
         """Is _at_one_revision for a copy, which is an edit and so sees those before it."""
         if not self._intrans:
+            if self._has_file():
+                with self._view() as view:
+                    view._catch_up()
             with self._at_one_revision() as fixed:
                 yield fixed
             return
