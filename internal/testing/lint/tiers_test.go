@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// "make ci" runs every test, and "make release-check" those with a mark again. So the one way to belong to no tier
-// is to skip without the long runs' variable, and to lack the mark by which the Makefile finds such tests.
+// "make ci" runs every test, and "make release-check" or "make long" those with a mark again. So the one way to belong
+// to no tier is to skip without the long runs' variable, and to lack the mark by which the Makefile finds such tests.
 func TestEveryTestBelongsToATier(t *testing.T) {
 	function := regexp.MustCompile(`(?ms)^func (\w+)\([^\n]*\{\n.*?^\}`)
 	skipsUnlessLong := regexp.MustCompile(`(?i)if (!long|os\.Getenv\([^)]*long[^)]*\) (== ""|!= "1"))[^\n]*\n\s*t\.Skip`)
