@@ -56,6 +56,10 @@ linters:
     # Close of what was only read, prints to a buffered writer.
     presets: [std-error-handling]
     rules:
+      # Users have such keys, so tests and benchmarks make them too.
+      - path: (_test\.go$|^bench/)
+        linters: [staticcheck]
+        text: age.GenerateX25519Identity is deprecated
       # Programs are where the clock comes in, and measuring needs one.
       - path: ^(bench|cmd|tools|examples|slatedb/slatetest)/|_test\.go$
         linters: [forbidigo]

@@ -149,7 +149,7 @@ func NewCachedSlot(key Key, passphrase, label string, cost Cost, cache *Cache) (
 // that looks like one: anything else may be a secret in the wrong place.
 func ParseRecipient(text string) (age.Recipient, error) {
 	text = strings.TrimSpace(text)
-	r, err := age.ParseX25519Recipient(text)
+	r, err := age.ParseX25519Recipient(text) //nolint:staticcheck // users have such keys
 	switch {
 	case err == nil:
 		return r, nil

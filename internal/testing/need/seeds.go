@@ -78,7 +78,7 @@ func newSeeds(t testing.TB) iter.Seq[uint64] {
 		defer func() {
 			t.Logf("%s ran %d new seeds: %s=%d-%d", t.Name(), seed-first+1, SeedVariable, first, seed)
 		}()
-		began := time.Now()
+		began := time.Now() //nolint:forbidigo // the budget is real time
 		for yield(seed) && !t.Failed() && time.Since(began) < budget {
 			seed++
 		}
