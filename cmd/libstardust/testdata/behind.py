@@ -5,7 +5,6 @@ import sys
 
 from django.conf import settings
 from django.core.files.base import ContentFile
-
 from stardust.django import StardustStorage
 from stardust.fsspec import StardustFileSystem
 
