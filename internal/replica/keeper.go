@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/heap"
 	"github.com/stardustdb/stardust/internal/payload"
@@ -33,9 +35,9 @@ type Keeper struct {
 	mu     sync.Mutex
 	landed map[int64]landed // by row
 	bytes  int64
-	turn   sync.Mutex    // held while what landed is committed
-	came   chan struct{} // holds a token when there is something to do
-	full   chan struct{} // holds one when that cannot wait
+	turn   *semaphore.Weighted // held while what landed is committed
+	came   chan struct{}       // holds a token when there is something to do
+	full   chan struct{}       // holds one when that cannot wait
 
 	stop       chan struct{}
 	work       sync.WaitGroup
@@ -57,8 +59,9 @@ func (d *DB) NewKeeper(confirm Confirm, problem func(error)) *Keeper {
 		return nil
 	}
 	k := &Keeper{db: d, problem: problem, landed: make(map[int64]landed), came: make(chan struct{}, 1), full: make(chan struct{}, 1), stop: make(chan struct{})}
+	k.turn = semaphore.NewWeighted(1)
 	if confirm != nil {
-		k.room = &room{db: d, confirm: confirm, used: make(map[int64]struct{})}
+		k.room = &room{db: d, confirm: confirm, turn: semaphore.NewWeighted(1), used: make(map[int64]struct{})}
 	}
 	k.unregister = d.parts.Payloads.AddFlusher(k)
 	k.work.Go(k.run)
@@ -229,8 +232,10 @@ func (k *Keeper) Flush(ctx context.Context) error {
 	if k == nil {
 		return nil
 	}
-	k.turn.Lock()
-	defer k.turn.Unlock()
+	if err := k.turn.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer k.turn.Release(1)
 	k.adding.Lock()
 	k.mu.Lock()
 	all := make([]landed, 0, len(k.landed))

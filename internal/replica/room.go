@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
@@ -41,11 +42,11 @@ type room struct {
 	mu   sync.Mutex
 	used map[int64]struct{} // rows that were read lately
 
-	turn sync.Mutex // held while room is made; guards what follows
-	most int64      // bytes that the content may take
-	hand int64      // the last row that was looked at
-	left int64      // bytes that could not leave the last time
-	at   Position   // the file's then: a later commit may have put them into the bucket
+	turn *semaphore.Weighted // held while room is made; guards what follows
+	most int64               // bytes that the content may take
+	hand int64               // the last row that was looked at
+	left int64               // bytes that could not leave the last time
+	at   Position            // the file's then: a later commit may have put them into the bucket
 }
 
 func (r *room) touch(row int64) {
@@ -95,8 +96,10 @@ func (r *room) bound(ctx context.Context) (int64, error) {
 
 // trim evicts until the content is within its bound, and ahead more bytes would be too.
 func (r *room) trim(ctx context.Context, ahead int64) error {
-	r.turn.Lock()
-	defer r.turn.Unlock()
+	if err := r.turn.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer r.turn.Release(1)
 	var err error
 	r.most, err = r.bound(ctx)
 	if err != nil || r.most == math.MaxInt64 {
