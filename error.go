@@ -64,7 +64,7 @@ const (
 	// the write waiting for 30 seconds.
 	CodeWritesHeld = status.CodeWritesHeld
 	// CodeNoHolder, with StatusUnavailable: the file belongs to "stardust replicate --live", which does
-	// not run, or has not reached its bucket yet. Nothing was written.
+	// not run, or has not reached its bucket yet. Nothing was done.
 	CodeNoHolder = status.CodeNoHolder
 	// CodeReadOnly: the database was opened read-only, or the view is a
 	// snapshot of the past.
@@ -94,7 +94,7 @@ const (
 	// revisions had (see DB.Forget).
 	CodeForgotten = status.CodeForgotten
 	// CodeNotLocal: the file is a partial replica, and the requested content is only in
-	// its bucket; see package bucketdb.
+	// its bucket, or a read of the latest state cannot reach the bucket; see package bucketdb.
 	CodeNotLocal = status.CodeNotLocal
 	// CodeUnpublished: a digest names no published payload.
 	CodeUnpublished = "not_published"

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -73,6 +74,7 @@ func TestThreeLiveMachinesAreReplacedInTurnAndLoseNothing(t *testing.T) {
 		rounds = 30
 	}
 	f := newFleet(t)
+	f.fillBucket()
 	for i := range f.machines {
 		f.machines[i].Store(f.start(i))
 	}
@@ -118,7 +120,11 @@ func newFleet(t *testing.T) *fleet {
 		}
 	}
 	f.run("cat >>app.py <<'END'\n" + counterView + "END")
+	return f
+}
 
+func (f *fleet) fillBucket() {
+	t := f.T
 	db, tree, err := stardust.OpenTree(filepath.Join(f.home, "first"), nil)
 	kit.Must(t, err)
 	for n := range videos {
@@ -128,7 +134,6 @@ func newFleet(t *testing.T) *fleet {
 	_, err = tree.WriteFile("counter", []byte("0"), nil)
 	kit.Must(t, err, db.Close())
 	f.run("stardust mkdir first /counted && stardust push first " + f.url() + " && rm first")
-	return f
 }
 
 func (f *fleet) url() string {
@@ -169,14 +174,7 @@ func (f *fleet) start(video int) *machine {
 	}
 	text := strings.ReplaceAll(string(script), "http://127.0.0.1:9000", endpoint)
 	m.cmd = exec.Command("sh", append([]string{"-c", text, "start.sh", m.address + " --pid pid"}, strings.Fields(gc)...)...)
-	m.cmd.Dir, m.cmd.Env, m.cmd.Stderr = m.dir, f.env, &m.log
-	kit.Must(f, m.cmd.Start())
-	f.Cleanup(func() {
-		f.end(m, bySIGKILL)
-		if f.Failed() {
-			f.Logf("the machine at %s:\n%s", m.address, &m.log)
-		}
-	})
+	f.launch(m)
 	kit.Eventually(f, "a server", func() bool { return kit.Listens(f.Context(), m.address) })
 	got, err := m.ask("GET", fmt.Sprint("media/video", video), "", nil)
 	kit.Must(f, err)
@@ -186,6 +184,18 @@ func (f *fleet) start(video int) *machine {
 		f.Error("that is too much, or the file is wrong")
 	}
 	return m
+}
+
+// launch starts a machine's command, with some more variables.
+func (f *fleet) launch(m *machine, env ...string) {
+	m.cmd.Dir, m.cmd.Env, m.cmd.Stderr = m.dir, slices.Concat(f.env, env), &m.log
+	kit.Must(f, m.cmd.Start())
+	f.Cleanup(func() {
+		f.end(m, bySIGKILL)
+		if f.Failed() {
+			f.Logf("the machine at %s:\n%s", m.address, &m.log)
+		}
+	})
 }
 
 // The ways in which a machine ends. Any other number means SIGTERM too.
