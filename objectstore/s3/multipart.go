@@ -2,8 +2,10 @@ package s3
 
 import (
 	"context"
+	"crypto/md5"
 	"errors"
 	"fmt"
+	"hash"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -50,7 +52,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 	return aws.ToString(output.UploadId), nil
 }
 
-// UploadPart implements objectstore.MultipartStore.
+// UploadPart implements objectstore.MultipartStore. At every endpoint, it holds a stream as [Store.Put] does.
 func (s *Store) UploadPart(ctx context.Context, path objectstore.Path, id string, number int, body objectstore.Body) (objectstore.Part, error) {
 	part, err := s.uploadPart(ctx, path, id, number, body)
 	if err != nil {
@@ -70,6 +72,16 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 	if chosen {
 		return s.uploadPartVerbatim(ctx, path, id, number, body, verbatim)
 	}
+	var sum hash.Hash
+	if !s.isDirectoryBucket() {
+		sum = md5.New()
+	}
+	summed, err := s.sumAhead(ctx, body, sum)
+	defer summed.release()
+	if err != nil {
+		return objectstore.Part{}, err
+	}
+	body = summed.Body
 	reader, source := wire.NewSource(ctx, body)
 	perCall := s.sending(body)
 	if perCall == nil {
@@ -80,7 +92,7 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 	}
 	output, err := s.client.UploadPart(ctx, &s3.UploadPartInput{
 		Bucket: s.bucket, Key: key(path), UploadId: &id, PartNumber: aws.Int32(int32(number)),
-		Body: reader, ContentLength: aws.Int64(body.Size()),
+		Body: reader, ContentLength: aws.Int64(body.Size()), ContentMD5: summed.sum,
 	}, perCall...)
 	if err != nil {
 		return objectstore.Part{}, source.Cause(err)

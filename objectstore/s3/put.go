@@ -2,10 +2,9 @@ package s3
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
+	"hash"
 	"hash/crc32"
-	"io"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -16,8 +15,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
-// Put implements objectstore.Store in one request. A body made with
-// objectstore.Stream is sent as it is read, without being held.
+// Put implements objectstore.Store in one request. At an endpoint that was given, a body made with
+// objectstore.Stream is first read for its checksum, above 1 MiB into an encrypted temporary file. It is
+// sent as it is read if that file fails, or with AWS_REQUEST_CHECKSUM_CALCULATION=when_required.
 func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	if options == nil {
 		options = &objectstore.PutOptions{}
@@ -37,10 +37,16 @@ func (s *Store) put(ctx context.Context, path objectstore.Path, body objectstore
 	if err := errors.Join(check(ctx, path), body.Validate(), err); err != nil {
 		return nil, err
 	}
-	sum, err := s.checksumAhead(body)
+	var sum hash.Hash
+	if !s.isAmazon() { // there the SDK sends one after the body
+		sum = crc32.NewIEEE()
+	}
+	summed, err := s.sumAhead(ctx, body, sum)
+	defer summed.release()
 	if err != nil {
 		return nil, err
 	}
+	body = summed.Body
 	var output *s3.PutObjectOutput
 	err = s.write(ctx, path, options.Mode, options.UpdateVersion, body.Replayable(), func(match, noneMatch *string) (err error) {
 		reader, source := wire.NewSource(ctx, body)
@@ -48,7 +54,7 @@ func (s *Store) put(ctx context.Context, path objectstore.Path, body objectstore
 			Bucket: s.bucket, Key: key(path), Body: reader, ContentLength: aws.Int64(body.Size()),
 			ContentType: h.contentType, ContentEncoding: h.contentEncoding, ContentDisposition: h.contentDisposition,
 			ContentLanguage: h.contentLanguage, CacheControl: h.cacheControl, Metadata: h.metadata,
-			Tagging: tagging(options.Tags), IfMatch: match, IfNoneMatch: noneMatch, ChecksumCRC32: sum,
+			Tagging: tagging(options.Tags), IfMatch: match, IfNoneMatch: noneMatch, ChecksumCRC32: summed.sum,
 		}, append(s.sending(body), withStorage(options.Extensions))...)
 		return source.Cause(err)
 	})
@@ -56,18 +62,6 @@ func (s *Store) put(ctx context.Context, path objectstore.Path, body objectstore
 		return nil, err
 	}
 	return &objectstore.PutResult{ETag: unquote(output.ETag), Version: aws.ToString(output.VersionId)}, nil
-}
-
-// checksumAhead returns the checksum of a body for its header, where the SDK would send one after
-// the body and the server may not take that, as Ceph does not. Otherwise it returns nil.
-func (s *Store) checksumAhead(body objectstore.Body) (*string, error) {
-	wanted := s.client.Options().RequestChecksumCalculation == aws.RequestChecksumCalculationWhenSupported
-	if !wanted || s.isAmazon() || !s.hasTLS() || !body.Replayable() {
-		return nil, nil
-	}
-	sum := crc32.NewIEEE()
-	_, err := io.Copy(sum, body.Open())
-	return aws.String(base64.StdEncoding.EncodeToString(sum.Sum(nil))), err
 }
 
 // sending returns the options of a request with this body. The SDK reads a body twice, for its
