@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
@@ -41,6 +42,32 @@ func defaultCredential(transport policy.Transporter, secrets *redact.Secrets) (a
 		return nil, fmt.Errorf("%w: %w", objectstore.ErrUnauthenticated, err)
 	}
 	return chain, nil
+}
+
+// sdkRenewalLead is how long before a token's end the SDK asks for the next, within a request.
+const sdkRenewalLead = 5 * time.Minute
+
+// leasedCredential renews tokens in the background. The SDK calls it from one goroutine at a time.
+type leasedCredential struct {
+	inner azcore.TokenCredential
+	lease *wire.Lease[azcore.AccessToken]
+	ends  time.Time // of the token that the SDK has
+}
+
+// GetToken implements azcore.TokenCredential.
+func (c *leasedCredential) GetToken(ctx context.Context, options policy.TokenRequestOptions) (azcore.AccessToken, error) {
+	refused := options.Claims != "" || time.Until(c.ends) > sdkRenewalLead
+	if c.ends.IsZero() || refused {
+		c.lease = wire.NewLease(func(ctx context.Context) (azcore.AccessToken, time.Time, error) {
+			token, err := c.inner.GetToken(ctx, options)
+			options.Claims = "" // they answer one challenge
+			return token, token.ExpiresOn, err
+		})
+	}
+	token, err := c.lease.Get(ctx)
+	c.ends = token.ExpiresOn
+	token.RefreshOn = time.Time{} // or an early question would pass for a refusal
+	return token, err
 }
 
 // notedCredential notes tokens as secrets, and gives errors their kind.

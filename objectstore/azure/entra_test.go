@@ -11,11 +11,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/azure"
@@ -117,4 +119,41 @@ func TestACallWhoseTokenHasExpiredIsSentAgainWithANewOne(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
+}
+
+// slowAuthority takes a minute for each token.
+type slowAuthority struct{ numbered }
+
+func (a *slowAuthority) GetToken(ctx context.Context, options policy.TokenRequestOptions) (azcore.AccessToken, error) {
+	<-time.After(time.Minute)
+	return a.numbered.GetToken(ctx, options)
+}
+
+// lastToken accepts every request.
+type lastToken string
+
+func (l *lastToken) RoundTrip(r *http.Request) (*http.Response, error) {
+	*l = lastToken(r.Header.Get("Authorization"))
+	return &http.Response{StatusCode: http.StatusAccepted, Header: http.Header{}, Body: http.NoBody, Request: r}, nil
+}
+
+func TestATokenIsRenewedInTheBackground(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var sent lastToken
+		store, err := azure.New(azure.Options{
+			Container: "container", Account: "account", Endpoint: "https://localhost",
+			HTTPClient: &http.Client{Transport: &sent}, Credential: new(slowAuthority),
+		})
+		kit.Must(t, err)
+		kit.Must(t, store.Delete(t.Context(), "k"))
+		for minute := range 70 {
+			began := <-time.After(time.Minute)
+			if err := store.Delete(t.Context(), "k"); err != nil || time.Since(began) > 0 {
+				t.Errorf("a call in minute %d took %v: %v", minute, time.Since(began), err)
+			}
+		}
+		if sent != "Bearer 2" {
+			t.Errorf("the last call had %q", sent)
+		}
+	})
 }

@@ -34,6 +34,8 @@ func TestCredentialsAreRenewedBeforeTheyEnd(t *testing.T) {
 			expect := func(after time.Duration, want int) {
 				t.Helper()
 				_ = clock.Sleep(t.Context(), after)
+				_, _ = lease.Get(t.Context()) // it begins a renewal that is due
+				synctest.Wait()
 				if got, err := lease.Get(t.Context()); got != want || err != nil {
 					t.Errorf("of %v: got %d, %v; want %d", lifetime, got, err, want)
 				}
@@ -73,4 +75,26 @@ func TestRefusedCredentialsAreReplacedOnce(t *testing.T) {
 	if err := refuse(4); !errors.Is(err, source.failure) {
 		t.Errorf("without a replacement: %v", err)
 	}
+}
+
+func TestOnlyACallWithoutValidCredentialsWaitsForASlowSource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := &issuer{lifetime: time.Minute}
+		lease := NewLease(func(ctx context.Context) (int, time.Time, error) {
+			if err := clock.Sleep(ctx, 40*time.Second); err != nil {
+				return 0, time.Time{}, err
+			}
+			return source.fetch(ctx)
+		})
+		for _, step := range []struct{ after, waits, want int }{{0, 40, 1}, {30, 0, 1}, {29, 0, 1}, {1, 10, 2}} {
+			_ = clock.Sleep(t.Context(), time.Duration(step.after)*time.Second)
+			request, end := context.WithCancel(t.Context())
+			began := time.Now()
+			got, err := lease.Get(request)
+			end()
+			if err != nil || got != step.want || time.Since(began) != time.Duration(step.waits)*time.Second {
+				t.Errorf("%+v: got %d after %v: %v", step, got, time.Since(began), err)
+			}
+		}
+	})
 }
