@@ -58,15 +58,19 @@ func (b *bench) openUpstream() (*slateUpstream, error) {
 // openSidecar serves the slow bucket through a mirror of the database at root,
 // as the bucket benchBucket, with all defaults.
 func (b *bench) openSidecar(upstream *slateUpstream, root objectstore.Path) (url string, closeAll func() error, err error) {
-	store, err := openS3(b.ctx, upstream.url, slowBucket)
+	return b.serveSidecar(upstream.url, slowBucket, sidecar.Options{
+		Dir: filepath.Join(b.dir, "sidecar-"+string(root)), Database: &slatedb.PolicyOptions{Root: &root},
+	})
+}
+
+// serveSidecar serves a bucket through a sidecar, and waits until that is ready.
+func (b *bench) serveSidecar(endpoint, bucket string, options sidecar.Options) (url string, closeAll func() error, err error) {
+	options.Bucket, options.Credentials = benchBucket, map[string]string{benchAccess: benchSecret}
+	options.Upstream, err = openS3(b.ctx, endpoint, bucket)
 	if err != nil {
 		return "", nil, err
 	}
-	s, err := sidecar.New(b.ctx, sidecar.Options{
-		Upstream: store, Dir: filepath.Join(b.dir, "sidecar-"+string(root)), Bucket: benchBucket,
-		Credentials: map[string]string{benchAccess: benchSecret},
-		Database:    &slatedb.PolicyOptions{Root: &root},
-	})
+	s, err := sidecar.New(b.ctx, options)
 	if err != nil {
 		return "", nil, err
 	}

@@ -1,9 +1,11 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
+	"slices"
 
 	"github.com/stardustdb/stardust/mirror/internal/order"
 	"github.com/stardustdb/stardust/objectstore"
@@ -15,13 +17,18 @@ const maxBulk = 1000
 // Delete implements objectstore.Store. It waits for the path's turn, so that
 // it doesn't overtake an earlier write, and then deletes the remote object and
 // the local copy in parallel. A failure of one does not affect the other; the
-// remote's error is returned before a [Local].
+// remote's error is returned before a [Local]. With Options.MaxCopyDelay it waits only for the remote.
 func (m *Mirror) Delete(ctx context.Context, path objectstore.Path) error {
 	leave, err := m.enter(objectstore.OpDelete, path)
 	if err != nil {
 		return err
 	}
 	defer leave()
+	if m.local.Disk.Trails() {
+		err := m.remote.Delete(ctx, path)
+		m.afterDelete(ctx, path, err)
+		return err
+	}
 	release, err := m.takeTurn(ctx, order.Delete, path)
 	if err != nil {
 		return m.fail(objectstore.OpDelete, path, err)
@@ -30,11 +37,8 @@ func (m *Mirror) Delete(ctx context.Context, path objectstore.Path) error {
 	removed := make(chan error, 1)
 	go func() { removed <- m.discard(path, reason{cause: outdated}).err }()
 	err = m.remote.Delete(ctx, path)
-	m.noteUnsettled(path, err)
 	localErr := <-removed
-	if isGone(err) {
-		m.keeper.deleted(path)
-	}
+	m.afterDelete(ctx, path, err)
 	switch {
 	case err != nil:
 		return err
@@ -42,6 +46,18 @@ func (m *Mirror) Delete(ctx context.Context, path objectstore.Path) error {
 		return m.fail(objectstore.OpDelete, path, localErr)
 	}
 	return nil
+}
+
+// afterDelete follows the remote's delete. If that took no turn, it drops the copy.
+func (m *Mirror) afterDelete(ctx context.Context, path objectstore.Path, err error) {
+	m.noteUnsettled(path, err)
+	if m.local.Disk.Trails() && m.mayHaveCopy(path) {
+		m.dropped.remove(path)
+		m.evictions.supersede(ctx, path, "")
+	}
+	if isGone(err) {
+		m.keeper.deleted(path)
+	}
 }
 
 // DeleteAll implements objectstore.BulkDeleter, in bulk where the remote does.
@@ -95,37 +111,30 @@ func (m *Mirror) deleteTogether(ctx context.Context, paths []objectstore.Path) m
 		return failAll(objectstore.ErrClosed)
 	}
 	defer leave()
-	release, err := m.takeTurn(ctx, order.Delete, paths...)
-	if err != nil {
-		return failAll(err)
-	}
-	defer release()
-	left := map[objectstore.Path]bool{}
-	for _, path := range paths {
-		left[path] = true
-		if err := m.discard(path, reason{cause: outdated}).err; err != nil {
-			errs[path] = m.fail(objectstore.OpDelete, path, err)
+	if !m.local.Disk.Trails() {
+		release, err := m.takeTurn(ctx, order.Delete, paths...)
+		if err != nil {
+			return failAll(err)
 		}
-	}
-	all := func(yield func(objectstore.Path) bool) {
+		defer release()
 		for _, path := range paths {
-			if !yield(path) {
-				return
+			if err := m.discard(path, reason{cause: outdated}).err; err != nil {
+				errs[path] = m.fail(objectstore.OpDelete, path, err)
 			}
 		}
 	}
-	for path, err := range objectstore.DeleteAll(ctx, m.remote, all) {
+	left := map[objectstore.Path]bool{}
+	for _, path := range paths {
+		left[path] = true
+	}
+	for path, err := range objectstore.DeleteAll(ctx, m.remote, slices.Values(paths)) {
 		delete(left, path)
-		m.noteUnsettled(path, err)
-		if err != nil {
-			errs[path] = err
-		} else {
-			m.keeper.deleted(path)
-		}
+		m.afterDelete(ctx, path, err)
+		errs[path] = cmp.Or(err, errs[path])
 	}
 	for path := range left {
-		m.noteUnsettled(path, ctx.Err())
 		errs[path] = m.fail(objectstore.OpDelete, path, errors.New("the remote did not say whether it deleted it"))
+		m.afterDelete(ctx, path, cmp.Or(ctx.Err(), errs[path]))
 	}
 	return errs
 }

@@ -17,8 +17,9 @@ const (
 	evicted  cause = iota // the policy or the scan has let it go
 	outdated              // its object is written or deleted through the mirror, or it is hidden already
 
-	// Others cannot wait for the turn, and only hide the copy from reads.
-	superseded // by a write that took no turn, and that has put the removal in line
+	// Others cannot wait for the turn or the disk, and only hide the copy from reads.
+	superseded // by a write, which sees to the removal
+	displaced  // by another copy, whose reservation does
 	truncated  // as a read without verification has found; the next copy replaces the files
 
 	// These also put the removal in line.
@@ -52,7 +53,7 @@ func (m *Mirror) discard(path objectstore.Path, why reason) (result discarded) {
 	switch why.cause {
 	case evicted, outdated:
 		result.had, result.err = m.local.Remove(path)
-	case superseded:
+	case superseded, displaced:
 		result.had = m.local.Hide(path, why.of)
 	case truncated:
 		result.had = m.local.Forget(path, why.of)
@@ -63,7 +64,7 @@ func (m *Mirror) discard(path objectstore.Path, why reason) (result discarded) {
 		return result
 	}
 	switch why.cause {
-	case evicted:
+	case evicted, displaced:
 		bump(&m.counters.Evictions, 1)
 	case truncated:
 		m.local.Tally.Dropped.Add(1)
@@ -97,6 +98,9 @@ func (m *Mirror) hideAndRemove(path objectstore.Path, why reason) bool {
 		return false
 	}
 	m.evictions.enqueue(path, &eviction{binding: true, guarded: true})
+	if why.cause != unreadable {
+		m.mark(path)
+	}
 	if idle && (why.cause == unreadable || why.cause == overwrittenByOthers && !m.options.StreamMisses) {
 		m.downloads.Launch(path, download.Demand{Background: true, Prefetch: true, Detached: why.cause == overwrittenByOthers})
 	}

@@ -34,6 +34,7 @@ type eviction struct {
 	// ETag is keep.
 	binding bool
 	keep    string
+	begins  func() // runs when its turn begins; may be nil
 	// done is told whether a copy was removed, and why it could not be; may be
 	// nil.
 	done func(removed bool, err error)
@@ -47,13 +48,19 @@ func (v *evictor) evict(path objectstore.Path) {
 	v.enqueue(path, &eviction{})
 }
 
-// supersede queues the removal of a copy and waits for it, unless it has an ETag, which may be empty.
+// supersede hides a copy and queues its removal, unless it has an ETag, which may be empty. An operation
+// may be in line that began before the write. So it either keeps that from installing its copy, or waits.
 func (v *evictor) supersede(ctx context.Context, path objectstore.Path, etag string) {
-	// Reads must not find it while the removal waits for its turn.
-	v.forget(path, etag)
-	// An operation may be in line that began before the write.
 	done := make(chan struct{})
-	v.enqueue(path, &eviction{binding: true, keep: etag, done: func(bool, error) { close(done) }})
+	e := &eviction{binding: true, keep: etag}
+	if v.local.Disk.Trails() {
+		e.begins = v.local.Index.Overtake(path)
+		close(done)
+	} else {
+		e.done = func(bool, error) { close(done) }
+	}
+	v.forget(path, etag)
+	v.enqueue(path, e)
 	select {
 	case <-done:
 	case <-ctx.Done():
@@ -67,7 +74,7 @@ func (v *evictor) enqueue(path objectstore.Path, e *eviction) {
 		kind = order.Delete
 	}
 	e.turn = &order.Turn{
-		Path: path, Kind: kind, Merge: !e.guarded && e.done == nil,
+		Path: path, Kind: kind, Merge: !e.guarded && !e.binding && e.done == nil,
 		Start: func() { v.push(e) },
 		Canceled: func() {
 			bump(&v.stats.EvictionsCanceled, 1)
@@ -118,6 +125,9 @@ func (v *evictor) work() {
 // also evicts.
 func (v *evictor) run(e *eviction, closed bool) {
 	if v.ordering.Begin(e.turn) {
+		if e.begins != nil {
+			e.begins()
+		}
 		var removed bool
 		var err error
 		if !closed || e.binding {
@@ -130,7 +140,8 @@ func (v *evictor) run(e *eviction, closed bool) {
 
 // forget drops from the map a copy with an ETag other than keep.
 func (v *evictor) forget(path objectstore.Path, keep string) {
-	if current := v.local.Index.Get(path); current != nil && !current.IsOf(keep) {
+	// A relabeling may replace the entry meanwhile.
+	for current := v.local.Index.Get(path); current != nil && !current.IsOf(keep); current = v.local.Index.Get(path) {
 		v.discard(path, reason{cause: superseded, of: current})
 	}
 }

@@ -60,5 +60,9 @@ func (h Handle) Stats() Stats { return h.m.stats() }
 // returns another error while another mirror has taken its directory, and else nil. It is cheap.
 func (h Handle) DiskErr() error { return cmp.Or(h.m.local.Disk.Err(), h.m.guard.Err()) }
 
+// DiskIsSlow reports whether copies lag behind their transfers by more than Options.MaxCopyDelay. A caller
+// that can read through should not wait for a Fetch then. It is cheap.
+func (h Handle) DiskIsSlow() bool { return h.m.local.Disk.IsSlow() }
+
 // Warmth says which of the objects of Options.Retention are not local. It is cheap.
 func (h Handle) Warmth() Warmth { return h.m.keeper.warmth() }

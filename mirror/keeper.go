@@ -29,9 +29,10 @@ var keepBackoff = objectstore.Backoff{Init: keepInterval, Max: 30 * time.Second}
 // of a nil keeper do nothing. It may be used concurrently.
 type keeper struct {
 	Retention
-	m      *Mirror
-	window chan struct{} // has an element for each download that the keeper waits for
-	work   sync.WaitGroup
+	m       *Mirror
+	window  chan struct{} // has an element for each download that the keeper waits for
+	scanned chan struct{} // has an element once the scan has listed; nil if the keeper lists by itself
+	work    sync.WaitGroup
 
 	mu      sync.Mutex
 	missing map[objectstore.Path]*absence
@@ -70,10 +71,14 @@ func (a *absence) clear() {
 }
 
 func newKeeper(m *Mirror, retention Retention) *keeper {
-	return &keeper{
+	k := &keeper{
 		Retention: retention, m: m, window: make(chan struct{}, warmWindow),
 		missing: map[objectstore.Path]*absence{}, listed: len(retention.Prefixes) == 0,
 	}
+	if m.options.ScanAcrossFolders && !m.options.WithoutRemoteScan && !k.listed {
+		k.scanned = make(chan struct{}, 1)
+	}
+	return k
 }
 
 // note records that path is missing, if it is kept and not local.
@@ -206,12 +211,19 @@ func (k *keeper) run(ctx context.Context) {
 func (k *keeper) keepListing(ctx context.Context) {
 	o := &k.m.options
 	for failures := 0; ; {
-		err := k.list(ctx)
+		if k.scanned == nil || failures > 0 {
+			k.list(ctx, func(objectstore.ObjectMeta) {})
+		} else {
+			select {
+			case <-k.scanned:
+			case <-ctx.Done():
+			}
+		}
 		if ctx.Err() != nil {
 			return
 		}
 		k.mu.Lock()
-		k.listed, k.listErr = k.listed || err == nil, err
+		err := k.listErr
 		k.mu.Unlock()
 		k.download(ctx)
 		wait := o.RemoteScanInterval
@@ -221,6 +233,9 @@ func (k *keeper) keepListing(ctx context.Context) {
 			failures++
 		case o.WithoutRemoteScan:
 			return
+		case k.scanned != nil:
+			failures = 0
+			continue
 		default:
 			failures = 0
 		}
@@ -230,7 +245,27 @@ func (k *keeper) keepListing(ctx context.Context) {
 	}
 }
 
-func (k *keeper) list(ctx context.Context) (failed error) {
+// listForScan lists the prefixes if the scan shares their listings, and returns the copies that are current.
+func (k *keeper) listForScan(ctx context.Context) map[*local.Entry]bool {
+	if k == nil || k.scanned == nil {
+		return nil
+	}
+	current := map[*local.Entry]bool{}
+	k.list(ctx, func(object objectstore.ObjectMeta) {
+		if e := k.m.local.Index.Get(object.Path); e != nil {
+			current[e] = k.m.noteListed(suspect{path: object.Path, entry: e}, &object)
+		}
+	})
+	select {
+	case k.scanned <- struct{}{}:
+	default:
+	}
+	return current
+}
+
+// list finds the missing objects under the prefixes, and shows every object to see.
+func (k *keeper) list(ctx context.Context, see func(objectstore.ObjectMeta)) {
+	var failed error
 	retry := k.m.retry.AtMost(download.DetachedRetries)
 	for _, prefix := range k.Prefixes {
 		for object, err := range k.m.list(ctx, retry, objectstore.ListOptions{Prefix: prefix}) {
@@ -238,11 +273,14 @@ func (k *keeper) list(ctx context.Context) (failed error) {
 				failed = err
 				break
 			}
+			see(object)
 			k.m.Compare(ctx, object) // a stale copy is a missing one
 			k.update(object.Path, func(a *absence) { a.listed, a.size = true, object.Size })
 		}
 	}
-	return failed
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.listed, k.listErr = k.listed || failed == nil, failed
 }
 
 // download begins the downloads that are due.

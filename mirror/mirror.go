@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +44,7 @@ type Mirror struct {
 	drafts    *draft.Table
 	reads     readCounts
 	dropped   pathSet // see discard
+	marker    marker
 	forms     etagForms
 	startup   local.StartupResult
 	uploads   uploads
@@ -173,12 +175,21 @@ func (m *Mirror) enter(op string, path objectstore.Path) (leave func(), err erro
 	return m.gate.leave, nil
 }
 
+// errBusy says that a turn has not come within Options.MaxCopyDelay. The caller goes on without it.
+var errBusy = errors.New("the path is busy")
+
 // takeTurn waits for the turn of a write or delete on every path, all taken at this moment. The
-// caller calls the function returned to end them.
+// caller calls the function returned to end them. The error is errBusy, or that of ctx.
 func (m *Mirror) takeTurn(ctx context.Context, kind order.Kind, paths ...objectstore.Path) (release func(), err error) {
-	turns, err := m.ordering.Await(ctx, kind, paths...)
+	waiting := ctx
+	if m.local.Disk.Trails() {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, m.options.MaxCopyDelay)
+		defer cancel()
+	}
+	turns, err := m.ordering.Await(waiting, kind, paths...)
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(ctx.Err(), errBusy)
 	}
 	return func() {
 		for _, t := range turns {
@@ -206,13 +217,16 @@ func (m *Mirror) Close() error {
 	m.gate.close()
 	m.background.Wait()
 	m.drafts.Close()
+	m.local.Disk.AwaitBackground()
 	m.local.Leftovers.LastTry()
 	m.sweep()
 	m.evictions.close()
 	m.warnOfLeftovers()
+	m.unmark(true)
 	m.uploads.close()
 	err := m.saveIndex()
 	m.local.Files.Close()
+	m.local.Disk.AwaitBackground()
 	// A late rename must not meet the directory's next mirror.
 	if e := m.local.Disk.Last(m.lock.Close); e != nil {
 		err = errors.Join(err, local.Fail("release LOCK", "", e))

@@ -31,7 +31,7 @@ type miss struct {
 	draft   *draft.Draft
 }
 
-// getMiss answers a miss from the object's draft if that offers the first byte, and otherwise by a
+// getMiss answers a miss from the object's draft if that offers its bytes, and otherwise by a
 // GET. Every error is one that the remote gave.
 func (m *Mirror) getMiss(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if options.Version != "" {
@@ -39,8 +39,8 @@ func (m *Mirror) getMiss(ctx context.Context, path objectstore.Path, options *ob
 	}
 	x := miss{m: m, path: path, options: options}
 	lead := false
-	if options.Range == nil && options.IfNoneMatch == "" && options.IfModifiedSince.IsZero() {
-		x.draft, lead = m.drafts.Join(ctx, path, draft.FirstByte)
+	if isWhole(options) {
+		x.draft, lead = m.drafts.Join(ctx, path, draft.AllBytes)
 	} else {
 		x.draft = m.drafts.Acquire(path)
 	}
@@ -60,17 +60,24 @@ func (m *Mirror) getMiss(ctx context.Context, path objectstore.Path, options *ob
 	return x.fromRemote(ctx)
 }
 
+// isWhole reports whether the answer to a read will have the whole object.
+func isWhole(options *objectstore.GetOptions) bool {
+	return options.Range == nil && options.IfNoneMatch == "" && options.IfModifiedSince.IsZero()
+}
+
 // fromDraft answers from the draft. It returns nil and no error when that is of no help.
 //
 // A client that reads in ranges gets those that the draft lacks from the remote, and must not get
 // the others from an older version. So the remote is asked for the version first, unless one
-// running GET will bring the whole object.
+// running GET will bring the whole object, or the version is known.
 func (x *miss) fromDraft(ctx context.Context) (*objectstore.GetResult, error) {
 	offered, fresh := x.draft.Offers(x.options)
 	if !offered {
 		return nil, nil
 	}
-	if x.options.Range != nil || !fresh {
+	_, confirmed := objectstore.ExtensionOf[Confirmed](x.options.Extensions)
+	named := x.options.Range == nil && fresh
+	if !named && !confirmed && !x.m.isImmutable(x.path) {
 		_, err := x.m.witness.Get(ctx, x.path, &objectstore.GetOptions{Head: true, Extensions: x.options.Extensions})
 		if err != nil {
 			return nil, err

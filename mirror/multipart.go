@@ -138,6 +138,14 @@ func (m *Mirror) completeParts(
 	// The object is created here, so the write takes its turn only now: an upload that
 	// nobody completes must not hold up its path.
 	turn, err := m.beginWrite(ctx, path)
+	if errors.Is(err, errBusy) {
+		result, err := complete(ctx)
+		m.afterOvertaking(ctx, path, result, err)
+		if err == nil {
+			p.discard()
+		}
+		return result, err
+	}
 	if err != nil {
 		return nil, m.fail(op, path, err)
 	}
@@ -154,7 +162,7 @@ func (m *Mirror) completeParts(
 	}
 	result, err := complete(ctx)
 	if err != nil {
-		m.afterFailedWrite(ctx, path, objectstore.Overwrite, err)
+		m.afterFailedWrite(ctx, turn, objectstore.Overwrite, err)
 		return nil, m.fail(op, path, err)
 	}
 	turn.hold(p.discard)
@@ -166,8 +174,13 @@ func (m *Mirror) completeParts(
 
 // finishParts makes the copy of an upload that the remote has completed. p may be nil.
 func (m *Mirror) finishParts(ctx context.Context, turn *writeTurn, p *parts, chosen []objectstore.Part, result *objectstore.PutResult, addsMetadata bool) error {
-	if !p.has(chosen) {
-		return m.downloadWritten(ctx, turn.path)
+	fetch := func(ctx context.Context) error { return m.downloadWritten(ctx, turn.path) }
+	switch {
+	case p.has(chosen):
+	case m.options.StreamMisses:
+		return turn.finish(ctx, fetch)
+	default:
+		return fetch(ctx)
 	}
 	md := local.Metadata{Attributes: p.attributes}
 	// Only some remotes keep the metadata that a completion adds.
@@ -176,7 +189,7 @@ func (m *Mirror) finishParts(ctx context.Context, turn *writeTurn, p *parts, cho
 	return turn.finish(ctx, func(ctx context.Context) error {
 		w, _ := p.assemble(ctx, chosen) // without KeepUploads, it has succeeded before
 		if w == nil {
-			return m.downloadWritten(ctx, turn.path)
+			return fetch(ctx)
 		}
 		md.Size, md.Sums = w.size, w.sums
 		return m.finishWrite(ctx, turn.path, w.s, md, nil)

@@ -82,9 +82,15 @@ func (m *Mirror) recover(ctx context.Context) (*local.Recovery, error) {
 		_, _, changes := m.local.Index.Totals()
 		m.savedIndex.Store(changes)
 	}
+	trust := local.Unconfirmed
+	if len(r.Markers) > 0 {
+		trust = local.Suspect
+	}
 	if m.options.ConfirmRecovered {
 		for _, x := range m.local.Index.All() {
-			m.local.Index.SetTrust(x.Entry, local.Unconfirmed)
+			if m.confirms(x.Path) {
+				m.local.Index.SetTrust(x.Entry, trust)
+			}
 		}
 	}
 	m.startup = r.Result
@@ -113,6 +119,12 @@ func (m *Mirror) run(rest *local.Recovery) {
 	}
 	if m.options.StreamMisses || m.options.Verify {
 		m.background.Go(func() { m.drafts.Expire(ctx) })
+	}
+	if m.options.ConfirmRecovered && len(rest.Markers) > 0 {
+		m.background.Go(func() { m.clearMarkers(ctx, rest.Markers) })
+	}
+	if m.options.ConfirmRecovered && m.local.Disk.Trails() {
+		m.background.Go(func() { m.keepUnmarking(ctx) })
 	}
 	if m.options.RecreateDir {
 		m.background.Go(func() { m.watchDir(ctx) })

@@ -110,14 +110,23 @@ type Options struct {
 	// MaxCopyDelay is how long a write or a miss waits for its copy; zero means as long as the disk
 	// answers. It needs DiskTimeout, with which a copy follows its transfer through a queue. If that stays
 	// full for so long, the copy is given up and downloaded later. If the copy is not installed so long
-	// after the remote has a write, the write returns, and reads miss until it is.
+	// after the remote has a write, the write returns, and reads miss until it is. No call waits for a removal.
+	// A delete takes no turn on its path, and a write whose turn has not come by then goes on without a copy.
 	MaxCopyDelay time.Duration
 	// ConfirmRecovered has the remote confirm each copy that Open has found, since the last mirror may have
 	// ended before it could remove a stale one. The scan does that, or else the first [ReadThrough]
 	// with a HEAD. If the remote does not answer that within two seconds, the copy is read. The same goes for a
 	// copy that is installed after its write has returned. And for 15 minutes after a write whose outcome is
-	// unknown, each ReadThrough of its path needs the remote's answer.
+	// unknown, each ReadThrough of its path needs the remote's answer. With MaxCopyDelay, so does the first
+	// read of each copy if the last mirror ended before its disk had caught up.
 	ConfirmRecovered bool
+	// Immutable reports whether a path never gets other bytes. ConfirmRecovered does not apply to such a
+	// path, and a range of its partial copy needs no HEAD. It is called concurrently, and must be cheap.
+	// nil means that any object may change.
+	Immutable func(objectstore.Path) bool
+	// ScanAcrossFolders has the scan list all folders together, which takes about one call for each 1,000
+	// objects, and no more than one for each copy. The periodic scan also shares the listings of Retention.
+	ScanAcrossFolders bool
 	// DescribeWrites makes a HEAD after each mirrored write, so that the copy has the remote's time and
 	// attributes. Without it, a copy may have the time at which its write returned.
 	DescribeWrites bool

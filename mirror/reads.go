@@ -147,7 +147,8 @@ func (m *Mirror) getDownloaded(ctx context.Context, path objectstore.Path, optio
 // none. When the local disk fails, it answers from the remote: a cache that
 // can't keep an object is slower, not broken.
 func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	if !m.confirmBeforeRead(ctx, path) {
+	_, confirmed := objectstore.ExtensionOf[Confirmed](options.Extensions)
+	if !confirmed && !m.confirmBeforeRead(ctx, path) {
 		return m.witness.Get(ctx, path, options)
 	}
 	for try := range maxReadTries {

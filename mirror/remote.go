@@ -9,6 +9,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
+// needsOffset is the extension of a list that would rather fail than begin at the start of its prefix.
+type needsOffset struct{}
+
 // list lists the remote, and resumes where it left off after a transient error. A remote that
 // refuses offsets, as S3's directory buckets do, may list in any order. It is listed from its
 // start each time, so an object may be yielded again.
@@ -30,7 +33,9 @@ func (m *Mirror) list(ctx context.Context, retry *source.Retrier, options object
 				m.refusesOffsets.CompareAndSwap(false, whole)
 				return
 			}
-			if rest.Offset != "" && (errors.Is(err, objectstore.ErrUnsupported) || errors.Is(err, objectstore.ErrInvalidOption)) {
+			_, needed := objectstore.ExtensionOf[needsOffset](options.Extensions)
+			refused := errors.Is(err, objectstore.ErrUnsupported) || errors.Is(err, objectstore.ErrInvalidOption)
+			if rest.Offset != "" && refused && !needed {
 				whole = true
 				continue
 			}

@@ -218,9 +218,15 @@ func TestPeriodicScansGoOnPastARefetchThatAlwaysFails(t *testing.T) {
 		time.Sleep(mirror.DefaultRemoteScanInterval)
 		e.wantAbsent("z/deleted-later")
 		e.wantAbsent("a/bad") // it is known to be stale
+		if stats := e.h.Stats(); stats.ScanFailures != 0 || stats.BusyPaths != 1 {
+			t.Errorf("want only the one refetch at work: %+v", stats)
+		}
 		e.remote.setHook(nil)
 		time.Sleep(mirror.DefaultRemoteScanInterval)
 		e.wantLocal("a/bad", "new")
+		if stats := e.h.Stats(); stats.BusyPaths != 0 {
+			t.Errorf("%+v", stats)
+		}
 	})
 }
 

@@ -16,6 +16,7 @@ type reservation struct {
 	mu       sync.Mutex
 	bytes    int64
 	released bool
+	waited   bool // for removals, which it does only once
 }
 
 // GrowTo makes the reservation at least so many bytes, and reports whether the policy allows that.
@@ -24,16 +25,47 @@ func (r *reservation) GrowTo(bytes int64) bool {
 	if !ok {
 		return true
 	}
-	reserve := func() bool {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if bytes > r.bytes && (r.released || !limiter.Reserve(bytes-r.bytes, r.m.evictNow)) {
-			return false
-		}
-		r.bytes = max(r.bytes, bytes)
+	return r.reserve(limiter, bytes) || r.m.drafts.RetireIdle() && r.reserve(limiter, bytes)
+}
+
+// reserve asks the limiter, which may evict the copies of paths that have no operation.
+func (r *reservation) reserve(limiter Limiter, bytes int64) bool {
+	wait := func() {}
+	defer func() { wait() }() // without the lock
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if bytes <= r.bytes {
 		return true
 	}
-	return reserve() || r.m.drafts.RetireIdle() && reserve()
+	m, hidden := r.m, map[objectstore.Path]func(){} // with what ends each turn
+	granted := !r.released && limiter.Reserve(bytes-r.bytes, func(path objectstore.Path) bool {
+		release, ok := m.ordering.TryTurn(path)
+		if !ok {
+			return false
+		}
+		if m.local.Disk.Trails() {
+			hidden[path] = release
+			return m.discard(path, reason{cause: displaced}).had
+		}
+		defer release()
+		return m.discard(path, reason{cause: evicted}).err == nil
+	})
+	if granted {
+		r.bytes = bytes
+	}
+	if len(hidden) > 0 {
+		removed := m.local.Disk.Background(func() {
+			for path, release := range hidden {
+				m.discard(path, reason{cause: outdated})
+				release()
+			}
+		})
+		if !r.waited { // the disk may be no larger than the limit
+			wait = removed
+		}
+		r.waited = true
+	}
+	return granted
 }
 
 // Release gives the bytes back, once the file is removed or has become a copy.
@@ -44,16 +76,6 @@ func (r *reservation) Release() {
 		r.m.policy.(Limiter).Release(r.bytes)
 	}
 	r.bytes, r.released = 0, true
-}
-
-// evictNow removes the copy of a path that has no operation, and reports whether it is gone.
-func (m *Mirror) evictNow(path objectstore.Path) bool {
-	release, ok := m.ordering.TryTurn(path)
-	if !ok {
-		return false
-	}
-	defer release()
-	return m.discard(path, reason{cause: evicted}).err == nil
 }
 
 // noteOutcome records how the making of a copy of size bytes has ended. If it did not fit, the path

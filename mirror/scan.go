@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	"unicode/utf8"
 
 	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/mirror/internal/local"
@@ -21,7 +20,8 @@ import (
 // scanner finds local copies of objects that others have deleted remotely (RFC
 // 0034, Remote Scan) or that were overwritten there.
 //
-// It lists each folder that has copies. A copy that the listing does not confirm is judged alone, by a
+// It lists each folder that has copies, or with Options.ScanAcrossFolders all of them together.
+// A copy that the listing does not confirm is judged alone, by a
 // HEAD, and is hidden from reads at once if it is stale. Removals and downloads follow, and no judgment
 // waits for them.
 type scanner struct {
@@ -44,7 +44,8 @@ func (s *scanner) loop(ctx context.Context, interval time.Duration) {
 		if s.m.keeper != nil {
 			s.m.local.ForgetVanished()
 		}
-		if result, err := s.scan(ctx, retry, false); err != nil && ctx.Err() == nil {
+		result, err := s.scan(ctx, retry, s.m.keeper.listForScan(ctx), false)
+		if err != nil && ctx.Err() == nil {
 			s.m.logger.Warn("remote scan partly failed", "failed_prefixes", result.Failed, "error", err)
 		}
 		if s.m.options.Clock.Sleep(ctx, interval) != nil {
@@ -62,7 +63,7 @@ func (m *Mirror) Scan(ctx context.Context) (ScanResult, error) {
 		return ScanResult{}, err
 	}
 	defer leave()
-	return m.scanner.scan(ctx, m.retry, true)
+	return m.scanner.scan(ctx, m.retry, nil, true)
 }
 
 func (s *scanner) lastResult() ScanResult {
@@ -85,27 +86,27 @@ type findings struct {
 	refetches []*download.Flight
 }
 
-// scan makes one scan. awaitRefetches has it end only with the downloads that it has begun.
-func (s *scanner) scan(ctx context.Context, retry *source.Retrier, awaitRefetches bool) (ScanResult, error) {
+// scan makes one scan, of all copies but those that were just listed.
+// awaitRefetches has it end only with the downloads that it has begun.
+func (s *scanner) scan(ctx context.Context, retry *source.Retrier, listed map[*local.Entry]bool, awaitRefetches bool) (ScanResult, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.retry = retry
 	m := s.m
 	result := ScanResult{Started: m.options.Clock.Now()}
-	groups, count, err := s.snapshot(ctx)
-	result.Local = count
+	suspects, err := s.snapshot(ctx)
+	result.Local = len(suspects)
+	suspects = slices.DeleteFunc(suspects, func(x suspect) bool { return listed[x.entry] })
+	slices.SortFunc(suspects, func(a, b suspect) int { return strings.Compare(string(a.path), string(b.path)) })
+	// A path may have files under both its plain and its hashed name, but is listed once.
+	suspects = slices.CompactFunc(suspects, func(a, b suspect) bool { return a.path == b.path })
 	var errs error
 	if err != nil {
 		errs = m.fail("scan", "", local.Fail("list the directory", "", err))
 	}
 	var found findings
-	for _, parent := range slices.Sorted(maps.Keys(groups)) {
-		if ctx.Err() != nil {
-			errs = errors.Join(errs, m.fail("scan", "", ctx.Err()))
-			break
-		}
+	judgeAll := func(doubted []suspect, err error) {
 		result.Prefixes++
-		doubted, err := s.compare(ctx, parent, groups[parent])
 		for _, x := range doubted {
 			err = cmp.Or(err, s.judge(ctx, x, &found))
 		}
@@ -113,6 +114,22 @@ func (s *scanner) scan(ctx context.Context, retry *source.Retrier, awaitRefetche
 			result.Failed++
 			errs = errors.Join(errs, err)
 		}
+	}
+	if m.options.ScanAcrossFolders && !m.refusesOffsets.Load() && len(suspects) > 0 {
+		var doubted []suspect
+		doubted, suspects = s.compareAcrossFolders(ctx, suspects)
+		judgeAll(doubted, nil)
+	}
+	groups := map[string][]suspect{}
+	for _, x := range suspects {
+		groups[x.path.Parent()] = append(groups[x.path.Parent()], x)
+	}
+	for _, parent := range slices.Sorted(maps.Keys(groups)) {
+		if ctx.Err() != nil {
+			errs = errors.Join(errs, m.fail("scan", "", ctx.Err()))
+			break
+		}
+		judgeAll(s.compareFolder(ctx, parent, groups[parent]))
 	}
 	result.Removed, result.Refetched = s.remove(found.removals), len(found.refetches)
 	if awaitRefetches {
@@ -150,25 +167,23 @@ func countFailures(ctx context.Context, flights []*download.Flight) (failed int,
 	return failed, nil
 }
 
-// snapshot returns the local files by the parent of their object's path. It
+// snapshot returns the local files. It
 // reads the directory, not the map, and it comes before every LIST: files are
 // installed only after they exist remotely, so one that appears later is never
 // taken for a deleted one.
-func (s *scanner) snapshot(ctx context.Context) (groups map[string][]suspect, count int, err error) {
+func (s *scanner) snapshot(ctx context.Context) (suspects []suspect, err error) {
 	d := s.m.local
 	seen := map[local.FileName]bool{}
 	nameless := map[local.FileName]bool{}
-	groups = map[string][]suspect{}
 	add := func(path objectstore.Path) {
-		count++
-		groups[path.Parent()] = append(groups[path.Parent()], suspect{path: path, entry: d.Index.Get(path)})
+		suspects = append(suspects, suspect{path: path, entry: d.Index.Get(path)})
 	}
 	for file, err := range d.FS.List(d.Dir) {
 		if err == nil {
 			err = ctx.Err()
 		}
 		if err != nil {
-			return nil, count, err
+			return nil, err
 		}
 		kind, name, _ := local.Classify(file.Name)
 		if !file.Regular || kind != local.ObjectFile && kind != local.MetaFile || seen[name] {
@@ -193,7 +208,7 @@ func (s *scanner) snapshot(ctx context.Context) (groups map[string][]suspect, co
 			}
 		}
 	}
-	return groups, count, nil
+	return suspects, nil
 }
 
 // readPath returns the path in a .meta file, for names that don't tell it. A
@@ -209,87 +224,6 @@ func (s *scanner) readPath(ctx context.Context, name local.FileName) (objectstor
 		return "", false
 	}
 	return path, true
-}
-
-// scanLeap is how many non-local objects a scan lists between two local ones before it
-// begins a new list at the second: about a page.
-const scanLeap = 1000
-
-// compare returns the suspects under a parent that the remote does not list as they are, also beside
-// an error. It lists from the first local name to the last and holds no more than a page. Not every
-// store lists in byte order, so a suspect that the list passes over may still exist. Where listing is
-// not allowed, all are returned.
-func (s *scanner) compare(ctx context.Context, parent string, suspects []suspect) (doubted []suspect, err error) {
-	prefix := ""
-	if parent != "" {
-		prefix = parent + "/"
-	}
-	slices.SortFunc(suspects, func(a, b suspect) int { return strings.Compare(string(a.path), string(b.path)) })
-	// A path may have files under both its plain and its hashed name, but is listed once.
-	suspects = slices.CompactFunc(suspects, func(a, b suspect) bool { return a.path == b.path })
-	note := func(x suspect, listed *objectstore.ObjectMeta) {
-		x.listedOther = listed != nil && x.differsFrom(listed)
-		trust := local.Trusted
-		switch {
-		case x.listedOther:
-			trust = local.Suspect
-		case listed == nil:
-			trust = local.Unconfirmed
-		}
-		s.m.local.Index.SetTrust(x.entry, trust) // reads need not wait for the scan to get there
-		if trust != local.Trusted {
-			doubted = append(doubted, x)
-		}
-	}
-	for len(suspects) > 0 && err == nil {
-		suspects, err = s.listFrom(ctx, prefix, suspects, note)
-	}
-	if errors.Is(err, objectstore.ErrPermissionDenied) {
-		return append(doubted, suspects...), nil
-	}
-	return doubted, err
-}
-
-// listFrom makes one list that begins at the first suspect, and notes those that it passes. It
-// returns the others.
-func (s *scanner) listFrom(ctx context.Context, prefix string, suspects []suspect, note func(suspect, *objectstore.ObjectMeta)) ([]suspect, error) {
-	options := objectstore.ListOptions{Prefix: prefix, Offset: justBefore(suspects[0].path)}
-	next, others := 0, 0
-	for object, err := range s.m.list(ctx, s.retry, options) {
-		if err != nil {
-			return suspects[next:], err
-		}
-		others++
-		for ; next < len(suspects) && suspects[next].path < object.Path; next++ {
-			others = 0
-			note(suspects[next], nil)
-		}
-		if next < len(suspects) && suspects[next].path == object.Path {
-			others = 0
-			note(suspects[next], new(object))
-			next++
-		}
-		if next == len(suspects) || others >= scanLeap && next > 0 && justBefore(suspects[next].path) > string(object.Path) {
-			return suspects[next:], nil
-		}
-	}
-	for _, x := range suspects[next:] {
-		note(x, nil)
-	}
-	return nil, nil
-}
-
-// justBefore returns a string that sorts before a path, with few paths between.
-func justBefore(path objectstore.Path) string {
-	_, size := utf8.DecodeLastRuneInString(string(path))
-	stem := string(path[:len(path)-size])
-	if size == 1 {
-		switch c := path[len(path)-1]; {
-		case '0' < c && c <= '9', 'A' < c && c <= 'Z', 'a' < c && c <= 'z':
-			return stem + string(rune(c-1))
-		}
-	}
-	return stem
 }
 
 // differsFrom reports whether the copy is of another version.

@@ -24,7 +24,8 @@ import (
 // A read on the route ReadThrough first asks the remote about a copy that is not trusted (local.Trust):
 //
 //   - A copy is unconfirmed if the scan's listing lacks it, and with Options.ConfirmRecovered from Open on.
-//   - It is suspect if that listing has another version, or while a failed write may still be applied.
+//   - It is suspect if that listing has another version, while a failed write may still be applied, or if
+//     Open has found a marker (marker.go).
 
 const (
 	// confirmations is how many HEADs are made at a time for one listing.
@@ -34,6 +35,15 @@ const (
 	confirmTimeout = 2 * time.Second
 	confirmPause   = 10 * time.Second
 )
+
+func (m *Mirror) isImmutable(path objectstore.Path) bool {
+	return m.options.Immutable != nil && m.options.Immutable(path)
+}
+
+// confirms reports whether Options.ConfirmRecovered applies to a path.
+func (m *Mirror) confirms(path objectstore.Path) bool {
+	return m.options.ConfirmRecovered && !m.isImmutable(path)
+}
 
 // witness is the remote as reads call it: it compares each answer with what is local.
 type witness struct {

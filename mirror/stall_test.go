@@ -110,8 +110,9 @@ func TestFewCallsAreStuckInAFrozenDisk(t *testing.T) {
 			for i := range 200 {
 				writers.Go(func() { e.write(objectstore.Path(fmt.Sprint(round, "/", i)), "data") })
 			}
-			e.within(diskTimeout, writers.Wait)
+			e.within(diskTimeout/4, writers.Wait)
 		}
+		time.Sleep(2 * diskTimeout)
 		if n := stuck.Load(); n == 0 || n > 64 || !errors.Is(e.h.DiskErr(), mirror.ErrDiskStalled) {
 			t.Errorf("%d calls are stuck: %v", n, e.h.DiskErr())
 		}

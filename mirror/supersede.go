@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/retry"
@@ -49,14 +50,14 @@ func isRefusal(err error) bool {
 }
 
 // isUnsettled reports whether reads must allow for a write that ended with err to be applied later.
-func (m *Mirror) isUnsettled(err error) bool {
+func (m *Mirror) isUnsettled(path objectstore.Path, err error) bool {
 	pending := objectstore.MayTakeEffect(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, retry.ErrAmbiguous)
-	return m.options.ConfirmRecovered && pending && !isRefusal(err)
+	return m.confirms(path) && pending && !isRefusal(err)
 }
 
 // noteUnsettled follows every write or delete of path that may have failed.
 func (m *Mirror) noteUnsettled(path objectstore.Path, err error) {
-	if m.isUnsettled(err) {
+	if m.isUnsettled(path, err) {
 		m.local.Index.Unsettle(path, m.options.Clock.Now().Add(settleTime))
 	}
 }
@@ -93,10 +94,11 @@ func (m *Mirror) hasOlderAttributes(ctx context.Context, path objectstore.Path, 
 }
 
 // afterFailedWrite drops the local copy of path after a remote write of it that
-// failed, unless the copy is known to be right. The path's turn is held.
-func (m *Mirror) afterFailedWrite(ctx context.Context, path objectstore.Path, mode objectstore.PutMode, err error) {
+// failed, unless the copy is known to be right.
+func (m *Mirror) afterFailedWrite(ctx context.Context, turn *writeTurn, mode objectstore.PutMode, err error) {
+	path := turn.path
 	e := m.local.Index.Get(path)
-	if mode == objectstore.Create && m.isUnsettled(err) {
+	if mode == objectstore.Create && m.isUnsettled(path, err) {
 		m.local.Index.SetTrust(e, local.Unconfirmed) // it replaces nothing, unless another client has deleted the object
 		return
 	}
@@ -105,7 +107,7 @@ func (m *Mirror) afterFailedWrite(ctx context.Context, path objectstore.Path, mo
 		return
 	}
 	m.logger.Warn("dropping local copy after failed write", "path", path, "error", err)
-	m.discard(path, reason{cause: outdated})
+	turn.dropCopy(ctx)
 }
 
 // supersede makes sure that no local copy of path stays that a remote write has
@@ -122,6 +124,16 @@ func (m *Mirror) supersede(ctx context.Context, path objectstore.Path, result *o
 		m.logger.Warn("dropping local copy of overwritten object", "path", path, "error", err)
 	}
 	m.evictions.supersede(ctx, path, etag)
+}
+
+// afterOvertaking follows a mirrored write whose turn did not come. Its copy is downloaded.
+func (m *Mirror) afterOvertaking(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) {
+	m.dropped.add(path)
+	m.supersede(ctx, path, result, err)
+	m.keeper.note(path)
+	if err == nil {
+		m.downloads.Launch(path, download.Demand{Background: true, Detached: true})
+	}
 }
 
 // Invalidate tells the mirror of a request that went past it, may have changed the object at path,
@@ -149,7 +161,13 @@ func (m *Mirror) Deleted(ctx context.Context, path objectstore.Path) {
 // has a copy, or an operation that may bring one.
 func (m *Mirror) mayHaveCopy(path objectstore.Path) bool {
 	m.drafts.Retire(path)
-	return !m.ordering.Settled(path, func() bool { return !m.local.Contains(path) })
+	m.mark(path)
+	return !m.hasNothingOf(path)
+}
+
+// hasNothingOf reports whether a path has neither a copy nor an operation.
+func (m *Mirror) hasNothingOf(path objectstore.Path) bool {
+	return m.ordering.Settled(path, func() bool { return !m.local.Contains(path) })
 }
 
 // remoteUpload is an upload to the remote only.

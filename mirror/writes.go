@@ -70,6 +70,11 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
 	turn, err := m.beginWrite(ctx, path)
+	if errors.Is(err, errBusy) {
+		result, err := m.remote.Put(ctx, path, body, options)
+		m.afterOvertaking(ctx, path, result, err)
+		return result, err
+	}
 	if err != nil {
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
@@ -77,7 +82,7 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 	room := reservation{m: m}
 	turn.hold(room.Release)
 	if !room.GrowTo(body.Size()) {
-		return m.putWithoutCopy(ctx, path, body, options)
+		return m.putWithoutCopy(ctx, turn, body, options)
 	}
 	s, err := m.local.Stage(ctx, path)
 	if err != nil && !local.IsFailure(err) {
@@ -93,7 +98,7 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 		return err
 	})
 	if err != nil {
-		m.afterFailedWrite(ctx, path, options.Mode, err)
+		m.afterFailedWrite(ctx, turn, options.Mode, err)
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
 	md := local.Metadata{Size: body.Size(), Attributes: options.Attributes.Clone(), Sums: tee.sums}
@@ -107,14 +112,14 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 	return result, nil
 }
 
-// putWithoutCopy writes an object that the policy has no room for. The path's turn is held.
-func (m *Mirror) putWithoutCopy(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
-	result, err := m.remote.Put(ctx, path, body, options)
+// putWithoutCopy writes an object that the policy has no room for.
+func (m *Mirror) putWithoutCopy(ctx context.Context, turn *writeTurn, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
+	result, err := m.remote.Put(ctx, turn.path, body, options)
 	if err != nil {
-		m.afterFailedWrite(ctx, path, options.Mode, err)
-		return nil, m.fail(objectstore.OpPut, path, err)
+		m.afterFailedWrite(ctx, turn, options.Mode, err)
+		return nil, m.fail(objectstore.OpPut, turn.path, err)
 	}
-	m.discard(path, reason{cause: outdated})
+	turn.dropCopy(ctx)
 	return result, nil
 }
 
@@ -138,7 +143,11 @@ func (m *Mirror) finishWrite(ctx context.Context, path objectstore.Path, s *loca
 		failed = s.Flush(ctx)
 	}
 	if failed == nil {
+		s.OfWrite = true
 		_, failed = s.Install(ctx, md)
+	}
+	if errors.Is(failed, local.ErrRevoked) {
+		return nil // a later write has overtaken it
 	}
 	m.noteOutcome(path, md.Size, failed)
 	if failed != nil {

@@ -22,6 +22,7 @@ type writeTurn struct {
 
 // beginWrite waits for the turn of a write. The caller ends it.
 func (m *Mirror) beginWrite(ctx context.Context, path objectstore.Path) (*writeTurn, error) {
+	m.mark(path)
 	release, err := m.takeTurn(ctx, order.Write, path)
 	if err != nil {
 		return nil, err
@@ -88,10 +89,17 @@ func (t *writeTurn) finish(ctx context.Context, install func(context.Context) er
 	}
 }
 
+// dropCopy is finish for a write that leaves no copy.
+func (t *writeTurn) dropCopy(ctx context.Context) {
+	_ = t.finish(ctx, func(context.Context) error { // a failure is logged, and tried again
+		return t.m.discard(t.path, reason{cause: outdated}).err
+	})
+}
+
 // noteTrailed follows the work on a copy whose write has returned. The path's turn is held.
 func (m *Mirror) noteTrailed(ctx context.Context, path objectstore.Path, err error) {
 	// An answer that showed a newer version meanwhile has found no copy to drop.
-	if m.options.ConfirmRecovered {
+	if m.confirms(path) {
 		m.local.Index.SetTrust(m.local.Index.Get(path), local.Unconfirmed)
 	}
 	if err != nil && ctx.Err() == nil {

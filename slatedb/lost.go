@@ -7,10 +7,14 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
+
+// diskPoll is how often a manifest that waits for its SSTs looks whether the disk is slow.
+const diskPoll = 50 * time.Millisecond
 
 // lostSSTs are the SSTs that a manifest references and that could not be
 // downloaded, see PolicyOptions.TolerateLostSSTs and PassThrough. The zero value is empty. It may
@@ -93,10 +97,20 @@ func (l *lostSSTs) fetch(ctx context.Context, handle mirror.Handle, paths []obje
 	return failed
 }
 
-// awaitOnce downloads the paths, waits for them until each has arrived or failed or ctx ends,
+// awaitOnce downloads the paths, waits for them until each has arrived or failed, the disk is slow or ctx ends,
 // and notes those that are not local then. Those that were noted before are left to the mirror.
 func (l *lostSSTs) awaitOnce(ctx context.Context, handle mirror.Handle, paths []objectstore.Path) {
 	paths = slices.DeleteFunc(paths, l.has)
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	watching.Go(func() {
+		for ctx.Err() == nil && !handle.DiskIsSlow() {
+			_ = mirror.SystemClock{}.Sleep(ctx, diskPoll) // the loop sees the end of ctx
+		}
+		cancel()
+	})
 	if handle.Fetch(paths...).Wait(ctx) == nil {
 		return
 	}

@@ -83,7 +83,7 @@ type PolicyOptions struct {
 	//   - Manifests and compactions objects of other roots, and those uploaded in parts,
 	//     go to the store unobserved. An SST may be updated.
 	//   - A manifest that cannot be decoded or processed is answered all the same.
-	//   - A manifest waits for its SSTs no longer than ManifestWait, and for none twice.
+	//   - A manifest waits for its SSTs no longer than ManifestWait, for none twice, and not for a slow disk.
 	//     Reads of those that are not local by then read through.
 	//
 	// It is meant for a mirror with StreamMisses, DetachDownloads and [Policy.Retention],

@@ -19,7 +19,7 @@
 #   - SlateDB for Python, by pip, into bin/_slatedb/
 #   - Django, Pillow and gevent for conda-forge's Python, by pip, into bin/_django/, and two older Djangos beside it
 #   - FastAPI and uvicorn for the same Python, by pip, into bin/_fastapi/
-#   - Polars and deltalake for the same Python, by pip, into bin/_tables/
+#   - Polars, deltalake, pyiceberg and pylance for the same Python, by pip, into bin/_tables/
 #
 # With the argument "release" it installs what tools/release.sh needs instead: nfpm, and conda-forge's C compilers,
 # auditwheel, twine and root certificates. With "pythons" it installs the oldest and the newest Python for the wheel.
@@ -245,7 +245,7 @@ servers &
 (conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda minio minio-server=2025.01.20.14.49.07; conda rclone rclone=1.73.3; conda ruff ruff=0.16.9; conda actionlint actionlint=1.7.12; conda golangci-lint "golangci-lint=$linter"
 	environment _python-data python=3.13 pip pandas=3.0.6 pyarrow=25.0.0 fsspec=2026.9.0 python-duckdb=1.5.1 pytest=9.1.1 zarr=3.4.1 xarray=2026.9.0 gunicorn=25.3.0
 	wheels _fastapi fastapi==0.170.1 starlette==1.11.2 anyio==4.17.0 uvicorn==0.58.0
-	wheels _tables polars==2.2.0 deltalake==1.7.0
+	wheels _tables polars==2.2.0 deltalake==1.7.0 pyiceberg==0.12.0 sqlalchemy==2.1.10 pylance==15.0.0 pyarrow==25.0.0
 	wheels _django django==6.1.4 asgiref==3.14.0 sqlparse==0.6.1 pillow==13.0.0 gevent==26.9.0
 	wheels _django-4.2 --no-deps django==4.2.30; wheels _django-5.2 --no-deps django==5.2.20) &
 for folder in e2e/slatedb e2e/page client/typescript tools/s3conformance/js tools/azurite tools/lint tools/jest tools/express bindings/node; do

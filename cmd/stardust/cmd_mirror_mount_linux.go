@@ -84,7 +84,7 @@ func (f *mirrorMountFlags) run(ctx context.Context, e *env, dir string) error {
 	}
 	options := mirror.Options{
 		RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0, Verify: !f.unchecked, Logger: e.ServiceLogger(),
-		StreamMisses: true, DetachDownloads: true, RecreateDir: true, Retention: retentionOf(policy),
+		StreamMisses: true, DetachDownloads: true, RecreateDir: true, ScanAcrossFolders: true, Retention: retentionOf(policy),
 		DiskTimeout: sidecar.DefaultDiskTimeout, MaxCopyDelay: sidecar.DefaultCopyDelay, ConfirmRecovered: f.policy.name != "slatedb",
 	}
 	return f.openWith(ctx, e, policy, options, func(m *mirror.Mirror) error {

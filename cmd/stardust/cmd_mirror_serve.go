@@ -9,8 +9,10 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"time"
 
+	"github.com/bmatcuk/doublestar/v4"
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
@@ -37,6 +39,7 @@ type serveFlags struct {
 	readOnly   bool
 	writeOnce  bool
 	consistent bool
+	immutable  []string
 	strict     bool // --no-outage-fallback
 	region     string
 	certFile   string
@@ -59,8 +62,9 @@ here instead of at the bucket. With --policy slatedb the program is a SlateDB in
 language, and every read of a compacted SST is local.
 
 Give one of two modes. With --consistent, the bucket confirms every read, so none is
-stale; SlateDB's SSTs need no confirming. With --write-once, you promise that no other
-client changes objects, and copies answer by themselves.
+stale; SlateDB's SSTs need no confirming, nor do keys that match --immutable. With
+--write-once, you promise that no other client changes objects, and copies answer by
+themselves.
 
 Clients sign with the endpoint's own keys: the access key is --access-key or
 $` + envAccessKey + `, the secret key $` + envSecretKey + `. If neither is set,
@@ -81,8 +85,8 @@ active requests and exits.`,
 			if err := f.policy.check(cmd); err != nil {
 				return err
 			}
-			if f.consistent && f.writeOnce {
-				return ui.Usagef("--consistent and --write-once exclude each other: give --consistent if other clients change objects")
+			if err := f.checkMode(); err != nil {
+				return err
 			}
 			if f.requests < 0 {
 				return ui.Usagef("--max-requests %d: it cannot be negative", f.requests)
@@ -105,6 +109,7 @@ active requests and exits.`,
 	flags.BoolVar(&f.anonymous, "anonymous", false, "also serve unsigned requests; only on loopback addresses")
 	flags.BoolVar(&f.readOnly, "read-only", false, "refuse every request that would change the bucket")
 	flags.BoolVar(&f.consistent, "consistent", false, "have the bucket confirm every read, so that none is stale; reads fail in an outage")
+	flags.StringArrayVar(&f.immutable, "immutable", nil, "with --consistent: keys that match this glob never get other content, and need no confirming; may be repeated")
 	flags.BoolVar(&f.writeOnce, "write-once", false, "no other client overwrites or deletes objects: copies also answer HEADs and conditional GETs")
 	flags.BoolVar(&f.strict, "no-outage-fallback", false, "without a mode: in an outage, fail HEADs and conditional GETs instead of answering from a copy")
 	flags.StringVar(&f.region, "region", "us-east-1", "region for S3 signatures")
@@ -175,6 +180,23 @@ func serveMirror(ctx context.Context, e *env, f *serveFlags) (err error) {
 	return s3.NewServer(s, serverOptions).Serve(ctx, listener)
 }
 
+// checkMode refuses modes that contradict each other, and patterns that are none.
+func (f *serveFlags) checkMode() error {
+	if f.consistent && f.writeOnce {
+		return ui.Usagef("--consistent and --write-once exclude each other: give --consistent if other clients change objects")
+	}
+	for i, glob := range f.immutable {
+		if !f.consistent {
+			return ui.Usagef("--immutable needs --consistent")
+		}
+		if glob == "" || strings.Contains(glob, "://") || !doublestar.ValidatePattern(glob) {
+			return ui.Usagef("--immutable %q: must be a glob of keys below the upstream URL, such as 'blobs/**'", glob)
+		}
+		f.immutable[i] = keyPattern(glob)
+	}
+	return nil
+}
+
 // checkExposure refuses an address that other machines reach unless what they send is
 // encrypted and signed. It checks the listener's actual address, since a host name can
 // resolve to any address.
@@ -196,7 +218,7 @@ func (f *serveFlags) options(e *env, store objectstore.Store, credentials map[st
 		Upstream: store, Dir: f.dir, Bucket: f.bucket,
 		Credentials: credentials, Anonymous: f.anonymous, Region: f.region, CORSOrigins: f.origins,
 		WithoutVerification: f.unchecked, ReadOnly: f.readOnly,
-		Consistent: f.consistent, WriteOnce: f.writeOnce, WithoutOutageFallback: f.strict,
+		Consistent: f.consistent, Immutable: f.immutable, WriteOnce: f.writeOnce, WithoutOutageFallback: f.strict,
 		Mirror: mirror.Options{
 			Identity: f.identity, DownloadConcurrency: f.downloads, RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0,
 		},

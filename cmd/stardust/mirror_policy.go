@@ -47,9 +47,7 @@ func (p *policyFlags) check(cmd *cobra.Command) error {
 	// The paths of objects have no slash in front.
 	p.prefix = fromTop(p.prefix)
 	for i, glob := range p.rules {
-		if p.rules[i] = fromTop(glob); p.rules[i] == "" || strings.HasSuffix(glob, "/") {
-			p.rules[i] += "**"
-		}
+		p.rules[i] = keyPattern(glob)
 	}
 	switch p.name {
 	case "slatedb", "all":
@@ -69,6 +67,15 @@ func (p *policyFlags) check(cmd *cobra.Command) error {
 
 // fromTop removes the / or ./ that a path may begin with.
 func fromTop(path string) string { return strings.TrimLeft(strings.TrimPrefix(path, "./"), "/") }
+
+// keyPattern returns a glob as it matches keys. A folder stands for all that is in it.
+func keyPattern(glob string) string {
+	pattern := fromTop(glob)
+	if pattern == "" || strings.HasSuffix(glob, "/") {
+		return pattern + "**"
+	}
+	return pattern
+}
 
 // slateOptions returns what the flags say of the SlateDB.
 func (p *policyFlags) slateOptions() (*slatedb.PolicyOptions, error) {

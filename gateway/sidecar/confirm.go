@@ -14,14 +14,16 @@ import (
 	"github.com/stardustdb/stardust/slatedb"
 )
 
-// A read is confirmed by a HEAD in the bucket, and only its bytes come from the copy.
+// A read is confirmed by a HEAD in the bucket, and only its bytes come from the copy. Each read makes
+// its own: one that is under way may be older than a write, and waiting for the next would double the time.
+// A read whose bytes are not here needs only its GET.
 //
 // With Options.Consistent that holds for every read, and with Options.WriteOnce for none. By default
 // it holds for questions: HEADs and conditional GETs. Clients decide by those to skip an upload, to
 // delete what they have moved, or to join ranges. In an outage (outage.go) the copy answers them all
 // the same, unless Options.WithoutOutageFallback is set.
 //
-// In every mode, SlateDB's compacted SSTs need no confirming, and its boundary files come from the
+// In every mode, immutable objects need no confirming, and SlateDB's boundary files come from the
 // bucket: a writer learns by them that it is fenced.
 
 const (
@@ -46,14 +48,21 @@ func (c *fallback) read(ctx context.Context, path objectstore.Path, options *obj
 	if slatedb.IsBoundary(path) {
 		return c.upstream.Get(ctx, path, options)
 	}
-	if c.isWrittenOnce(path) || !c.consistent && !isQuestion(options) && !isNumbered(path) {
+	asks := c.consistent || isQuestion(options) || isNumbered(path)
+	if !asks || c.writeOnce || c.immutable(path) {
 		return c.readMirror(ctx, path, options)
+	}
+	result, err := c.GetMissing(ctx, path, options)
+	if result != nil || err != nil {
+		return result, err
 	}
 	now, err := c.confirm(ctx, path, options)
 	switch {
 	case errors.Is(err, errOutage):
 		return c.readUnconfirmed(ctx, path, options)
 	case err != nil && (options.Head || objectstore.IsTransient(err)):
+		return nil, err
+	case errors.Is(err, objectstore.ErrNotFound) && options.Version == "":
 		return nil, err
 	case err != nil:
 		return c.upstream.Get(ctx, path, options) // the refusal of a HEAD has no body, and so no code
@@ -67,7 +76,7 @@ func (c *fallback) read(ctx context.Context, path objectstore.Path, options *obj
 		return nil, withValidators(err, now)
 	}
 	if options.Head {
-		return new(*now), nil // other reads share it
+		return now, nil
 	}
 	return c.readConfirmed(ctx, path, options, now)
 }
@@ -77,7 +86,8 @@ func (c *fallback) readConfirmed(ctx context.Context, path objectstore.Path, opt
 	if now.Meta.ETag == "" {
 		return c.upstream.Get(ctx, path, options) // nothing shows that the copy is of that version
 	}
-	pinned := &objectstore.GetOptions{Range: options.Range, Version: options.Version, IfMatch: now.Meta.ETag, Extensions: options.Extensions}
+	pinned := &objectstore.GetOptions{Range: options.Range, Version: options.Version, IfMatch: now.Meta.ETag}
+	pinned.Extensions = objectstore.WithExtension(options.Extensions, mirror.Confirmed{})
 	result, err := c.readMirror(ctx, path, pinned)
 	if errors.Is(err, objectstore.ErrPrecondition) {
 		return c.upstream.Get(ctx, path, options) // it has changed again
@@ -111,12 +121,6 @@ func isNumbered(path objectstore.Path) bool {
 	return ok && name.Kind != slatedb.KindCompacted
 }
 
-// isWrittenOnce reports whether a path never gets other bytes. A compacted SST's name is a ULID.
-func (c *fallback) isWrittenOnce(path objectstore.Path) bool {
-	name, ok := slatedb.ParseName(path)
-	return c.writeOnce || ok && name.Kind == slatedb.KindCompacted
-}
-
 // confirm returns the bucket's answer to a HEAD. It returns nil where the mirror is to answer: it
 // has no bytes and will ask by itself. It returns errOutage if the bucket is down.
 func (c *fallback) confirm(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
@@ -132,8 +136,7 @@ func (c *fallback) confirm(ctx context.Context, path objectstore.Path, options *
 			}
 		}
 	})
-	key := roundKey{path, options.Version, objectstore.RequesterPays(ctx)}
-	now, err := c.rounds.share(asking, key, func() (*objectstore.GetResult, error) { return c.ask(asking, path, options) })
+	now, err := c.ask(asking, path, options)
 	if errors.Is(err, errOutage) || errors.Is(err, context.Canceled) && errors.Is(context.Cause(asking), errOutage) {
 		c.metrics.unconfirmed.Inc()
 		c.logger.Warn("the upstream does not answer, so a copy does; if another client has changed the object, a move or a sync "+

@@ -44,18 +44,25 @@ func (s *scene) startConsistent(link *late) {
 	link.gets.Store(0)
 }
 
-func TestConcurrentReadsShareAHeadAndMoveNoContent(t *testing.T) {
+func TestConcurrentReadsTakeOneRoundTripAndMoveNoContent(t *testing.T) {
 	inScene(t, func(s *scene) {
 		link := &late{head: 100 * time.Millisecond}
 		s.startConsistent(link)
 		var readers sync.WaitGroup
 		for range 50 {
-			readers.Go(func() { s.read("k") })
+			pass(time.Millisecond)
+			readers.Go(func() {
+				began := time.Now()
+				s.read("k")
+				if time.Since(began) != link.head {
+					s.Errorf("a read took %v", time.Since(began))
+				}
+			})
 		}
 		readers.Wait()
 		s.read(s.ssts[0])
-		if link.heads.Load() != 2 || link.gets.Load() != 0 {
-			s.Errorf("%d HEADs and %d GETs, want the first reader's HEAD and one for the others", link.heads.Load(), link.gets.Load())
+		if link.heads.Load() != 50 || link.gets.Load() != 0 {
+			s.Errorf("%d HEADs and %d GETs, want a HEAD for each reader", link.heads.Load(), link.gets.Load())
 		}
 	})
 }
@@ -67,7 +74,7 @@ func TestAReadDoesNotShareAHeadThatBeganBeforeIt(t *testing.T) {
 			s.wantStatus(http.StatusOK, request{method: http.MethodPut, key: "k", body: []byte("new")})
 		},
 	} {
-		for _, delay := range []time.Duration{roundPatience / 2, 4 * roundPatience} {
+		for _, delay := range []time.Duration{100 * time.Millisecond, time.Second} {
 			t.Run(fmt.Sprint(name, delay), func(t *testing.T) {
 				inScene(t, func(s *scene) {
 					s.startConsistent(&late{head: delay})
@@ -81,20 +88,6 @@ func TestAReadDoesNotShareAHeadThatBeganBeforeIt(t *testing.T) {
 			})
 		}
 	}
-}
-
-func TestReadsOutlastTheOneThatMadeTheirHead(t *testing.T) {
-	inScene(t, func(s *scene) {
-		s.startConsistent(&late{head: 2 * silenceTimeout})
-		hasty := &caller{client: s.client, impatient: true}
-		var readers sync.WaitGroup
-		for range 2 { // the second opens the round that the patient reader joins
-			readers.Go(func() { hasty.call(http.MethodGet, "/mirror/k", nil, nil) })
-			synctest.Wait()
-		}
-		s.read("k")
-		readers.Wait()
-	})
 }
 
 func TestAConsistentReadHasTheNewAttributesOfTheSameBytes(t *testing.T) {

@@ -19,6 +19,7 @@ func TestARunningMirrorIsMaintainedByThoseWhoHaveItsToken(t *testing.T) {
 	if err := put(t, client, "k", []byte("bytes")); err != nil {
 		t.Fatal(err)
 	}
+	awaitDisk(t, s)
 	stop := ServeControl(t.Context(), s.Mirror(), o.Dir, slog.New(slog.DiscardHandler))
 	m, err := DialControl(o.Dir)
 	if err != nil {

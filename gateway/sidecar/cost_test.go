@@ -12,14 +12,16 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
 // metered is a sidecar before a bucket whose calls are recorded.
 type metered struct {
 	*party
-	mu    sync.Mutex
-	calls []*http.Request
+	sidecar *Sidecar
+	mu      sync.Mutex
+	calls   []*http.Request
 }
 
 func newMetered(t *testing.T, change func(*Options)) *metered {
@@ -42,7 +44,7 @@ func newMetered(t *testing.T, change func(*Options)) *metered {
 	change(&options)
 	s, _, endpoint := serve(t, options)
 	<-s.Ready()
-	m.party = sidecarParty(t, endpoint)
+	m.party, m.sidecar = sidecarParty(t, endpoint), s
 	m.take()
 	return m
 }
@@ -53,6 +55,16 @@ func (m *metered) take() []*http.Request {
 	calls := m.calls
 	m.calls = nil
 	return calls
+}
+
+// awaitCopy waits for the copy of "k". One that has trailed needs a HEAD, which is not recorded.
+func (m *metered) awaitCopy() {
+	awaitDisk(m.t, m.sidecar)
+	before := m.take()
+	_, _ = objectstore.Head(m.t.Context(), m.sidecar.mirror, "k")
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.calls = before
 }
 
 // wantCalls checks the methods of the bucket's calls since the last look.
@@ -71,6 +83,7 @@ func TestHarmlessHeadersDoNotCostTheCopy(t *testing.T) {
 	m := newMetered(t, func(*Options) {})
 	payer := []string{"X-Amz-Request-Payer", "requester"}
 	m.must("PUT", "k", "", "bytes", payer...)
+	m.awaitCopy()
 	m.must("HEAD", "k", "", "", payer...)
 	m.do("GET", "absent", "", "", payer...)
 	for _, r := range m.take() {
@@ -94,6 +107,7 @@ func TestAQuestionCostsOneCall(t *testing.T) {
 	m := newMetered(t, func(*Options) {})
 	for key, call := range map[string]string{"k": "HEAD", boundary: "GET"} {
 		etag := m.must("PUT", key, "", "bytes").header.Get("Etag")
+		m.awaitCopy()
 		m.take()
 		got := m.do("GET", key, "", "", "If-None-Match", etag)
 		if got.status != http.StatusNotModified || got.header.Get("Etag") != etag || got.header.Get("Last-Modified") == "" {
@@ -114,6 +128,7 @@ func TestAnUploadWithChecksumsMakesACopy(t *testing.T) {
 		done := m.must("POST", "k", upload, fmt.Sprintf(
 			"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>%s</ETag><Checksum%s>%s</Checksum%[2]s></Part></CompleteMultipartUpload>",
 			part.Get("Etag"), algorithm, part.Get("X-Amz-Checksum-"+algorithm)))
+		m.awaitCopy()
 		got := m.must("GET", "k", "", "", "X-Amz-Checksum-Mode", "ENABLED")
 		sum := done.text("Checksum" + algorithm)
 		if got.body != body || sum == "" || got.header.Get("X-Amz-Checksum-"+algorithm) != sum {
@@ -133,7 +148,9 @@ func TestAChangeOfTagsOrMetadataKeepsTheBytes(t *testing.T) {
 	})
 	client := sidecarParty(t, endpoint)
 	for query, headers := range map[string][]string{"tagging": nil, "legal-hold": nil, "": {"X-Amz-Copy-Source", "mirror/k"}} {
+		awaitDisk(t, fake.sidecar)
 		client.must("PUT", "k", "", "bytes")
+		awaitDisk(t, fake.sidecar)
 		client.must("PUT", "k", query, "", headers...)
 		got := client.must("GET", "k", "", "")
 		sent := fake.take()

@@ -26,13 +26,13 @@ type fallback struct {
 	identity   string // of the directory
 	writeOnce  bool   // Options.WriteOnce
 	consistent bool   // Options.Consistent
+	immutable  func(objectstore.Path) bool
 	clock      mirror.Clock
 	metrics    *metrics
 	logger     *slog.Logger
 
 	outage      *outage // nil if no copy answers in one
 	unconfirmed *unconfirmed
-	rounds      rounds
 }
 
 var _ objectstore.MultipartStore = (*fallback)(nil)

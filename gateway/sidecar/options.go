@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/bmatcuk/doublestar/v4"
+
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -41,9 +43,12 @@ type Options struct {
 	// ReadOnly refuses every request that would change something, signed or not.
 	ReadOnly bool
 	// Consistent has every read confirmed by a request to the upstream that began after the read arrived.
-	// Concurrent reads share that request, and in an outage they get the upstream's error. SlateDB's
-	// compacted SSTs, which never change, are not confirmed. It excludes WriteOnce.
+	// In an outage, reads get the upstream's error. Immutable objects are not confirmed. It excludes WriteOnce.
 	Consistent bool
+	// Immutable are patterns, as in [mirror.Rule].Glob, of the keys that never get other bytes. SlateDB's
+	// compacted SSTs are always among those. If another client deletes such an object, its copy is read
+	// until the next scan. It needs Consistent.
+	Immutable []string
 	// WriteOnce says that no other client overwrites or deletes an object that is mirrored. A copy
 	// then answers HEADs and conditional GETs too, which otherwise ask the upstream. So without
 	// Database it turns Mirror.DescribeWrites on.
@@ -74,9 +79,9 @@ type Options struct {
 	// WithoutVerification serves local bytes unchecked. By default every
 	// local read checks its blocks, and goes on in the upstream if they are damaged.
 	WithoutVerification bool
-	// Mirror are the mirror's other options; Verify is ignored, and KeepUploads, StreamMisses,
-	// DetachDownloads, RecreateDir and StorePieceSums are always on, as is ConfirmRecovered without
-	// Database. A DiskTimeout of zero is [DefaultDiskTimeout] here, a MaxCopyDelay of zero is
+	// Mirror are the mirror's other options; Verify and Immutable are ignored. KeepUploads, StreamMisses,
+	// DetachDownloads, RecreateDir, StorePieceSums, ConfirmRecovered and ScanAcrossFolders are always
+	// on. A DiskTimeout of zero is [DefaultDiskTimeout] here, a MaxCopyDelay of zero is
 	// [DefaultCopyDelay], and a nil Inspector is that of SlateDB's SSTs.
 	Mirror mirror.Options
 	// MaxConcurrentRequests bounds the requests served at a time; zero means
@@ -125,12 +130,29 @@ func (o *Options) check() error {
 		return errors.New("sidecar: exactly one of Database and Policy must be set")
 	case o.Consistent && o.WriteOnce:
 		return errors.New("sidecar: Consistent and WriteOnce exclude each other")
+	case len(o.Immutable) > 0 && !o.Consistent:
+		return errors.New("sidecar: Immutable needs Consistent")
 	case o.UpstreamCalls < 0 || o.UpstreamBytesPerSecond < 0:
 		return errors.New("sidecar: UpstreamCalls and UpstreamBytesPerSecond cannot be negative")
 	case len(o.Credentials) == 0 && !o.Anonymous:
 		return errors.New("sidecar: no credentials; set some, or allow anonymous requests")
 	}
+	for _, pattern := range o.Immutable {
+		if !doublestar.ValidatePattern(pattern) {
+			return fmt.Errorf("sidecar: the pattern %q of Immutable is malformed", pattern)
+		}
+	}
 	return nil
+}
+
+// isImmutable reports whether a path never gets other bytes. A compacted SST's name is a ULID, and
+// SlateDB uses its other names again.
+func (o *Options) isImmutable(path objectstore.Path) bool {
+	name, ok := slatedb.ParseName(path)
+	if ok {
+		return name.Kind == slatedb.KindCompacted
+	}
+	return slices.ContainsFunc(o.Immutable, func(pattern string) bool { return doublestar.MatchUnvalidated(pattern, string(path)) })
 }
 
 // AnswersInOutages reports whether a copy that others may have made stale answers HEADs and conditional
@@ -166,7 +188,7 @@ func (o *Options) mirror(database *slatedb.Policy) *mirror.Options {
 	if options.DiskTimeout > 0 {
 		options.MaxCopyDelay = cmp.Or(options.MaxCopyDelay, DefaultCopyDelay)
 	}
-	options.ConfirmRecovered = database == nil // SSTs never change
+	options.ConfirmRecovered, options.ScanAcrossFolders, options.Immutable = true, true, o.isImmutable
 	options.DescribeWrites = options.DescribeWrites || o.WriteOnce && database == nil
 	if options.Inspector == nil {
 		options.Inspector = slatedb.Inspector{}

@@ -73,8 +73,9 @@ func (s *scene) start() {
 	if s.Sidecar, err = New(s.Context(), s.given); err != nil {
 		s.Fatal(err)
 	}
+	started := s.Sidecar
 	s.Cleanup(func() {
-		if err := s.Close(context.Background()); err != nil {
+		if err := started.Close(context.Background()); err != nil {
 			s.Error(err)
 		}
 	})

@@ -69,7 +69,7 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 		front := &fallback{
 			Mirror: m, upstream: options.Upstream, identity: cmp.Or(options.Mirror.Identity, options.Upstream.String()),
 			writeOnce: options.WriteOnce, consistent: options.Consistent, clock: options.clock(), metrics: metrics, logger: options.Logger,
-			outage: s.outage, unconfirmed: newUnconfirmed(options.clock()),
+			immutable: options.isImmutable, outage: s.outage, unconfirmed: newUnconfirmed(options.clock()),
 		}
 		s.endpoint, err = s3.NewHandler(front, options.endpoint(front, func(o s3.Observation) {
 			metrics.observe(o)

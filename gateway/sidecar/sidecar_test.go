@@ -15,12 +15,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -118,13 +118,9 @@ func options(t *testing.T, u *upstream) Options {
 	}
 }
 
-// serve starts a sidecar and returns it with a client and its URL. It runs in real time, so it
-// waits for its disk: a busy machine must not cost a test its copies.
+// serve starts a sidecar and returns it with a client and its URL.
 func serve(t *testing.T, o Options) (*Sidecar, *awss3.Client, string) {
 	t.Helper()
-	if o.Mirror.DiskTimeout == 0 {
-		o.Mirror.DiskTimeout, o.Mirror.MaxCopyDelay = time.Minute, time.Minute
-	}
 	s, err := New(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
@@ -142,6 +138,12 @@ func serve(t *testing.T, o Options) (*Sidecar, *awss3.Client, string) {
 		Retryer:     aws.NopRetryer{},
 	})
 	return s, client, server.URL
+}
+
+// awaitDisk waits until the disk has caught up with the requests. On a busy machine, their copies trail.
+func awaitDisk(t *testing.T, s *Sidecar) {
+	t.Helper()
+	kit.Eventually(t, "no path is busy", func() bool { return s.Status().BusyPaths == 0 })
 }
 
 func get(t *testing.T, client *awss3.Client, key string) ([]byte, error) {
@@ -338,6 +340,7 @@ func TestStatusAndMetricsHoldTheSameNumbers(t *testing.T) {
 		if _, err := get(t, client, "db/manifest/00000000000000000018.manifest"); err != nil {
 			t.Fatal(err)
 		}
+		awaitDisk(t, s)
 	}
 	_, text := page(t, url+"/status.json")
 	var status map[string]any

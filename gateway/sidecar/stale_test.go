@@ -40,6 +40,8 @@ func withStaleCopyOf(t *testing.T, store objectstore.Store, overS3 bool, now str
 	s.outage.after = 0 // these tests run in real time
 	client := sidecarParty(t, endpoint)
 	client.must("PUT", "from", "", "old")
+	awaitDisk(t, s)
+	client.must("HEAD", "from", "", "") // a copy that has trailed is confirmed once
 	err := store.Delete(t.Context(), "from")
 	if err == nil && now != "" {
 		_, err = store.Put(t.Context(), "from", objectstore.Bytes([]byte(now)), nil)

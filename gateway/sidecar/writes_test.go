@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -48,9 +49,7 @@ func TestAWriteWhoseLocalPartFailsIsAcknowledgedAndReadable(t *testing.T) {
 	if got, err := get(t, client, path); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("reading it: %d bytes, %v", len(got), err)
 	}
-	if !s.Mirror().Handle().Contains(objectstore.Path(path)) {
-		t.Error("the read did not make it local")
-	}
+	kit.Eventually(t, "the read makes it local", func() bool { return s.Mirror().Handle().Contains(objectstore.Path(path)) })
 }
 
 // SlateDB writes its large SSTs in parts.
@@ -80,9 +79,10 @@ func TestALargeWriteSucceedsWhateverBecomesOfTheLocalDisk(t *testing.T) {
 			if got, err := get(t, client, key); err != nil || !bytes.Equal(got, want) {
 				t.Errorf("reading it while the disk is full: %d bytes, %v", len(got), err)
 			}
-			if left, err := filepath.Glob(filepath.Join(o.Dir, "*.obj.[0-9]*")); err != nil || len(left) > 0 {
-				t.Errorf("left on the full disk: %v, %v", left, err)
-			}
+			kit.Eventually(t, "nothing is left on the full disk", func() bool {
+				left, err := filepath.Glob(filepath.Join(o.Dir, "*.obj.[0-9]*"))
+				return err == nil && len(left) == 0
+			})
 		})
 	}
 }
@@ -120,7 +120,7 @@ func putParts(t *testing.T, client *awss3.Client, key string, parts [][]byte) er
 
 func TestAnObjectWhoseCopyIsDamagedCanBeWrittenOverItself(t *testing.T) {
 	o := mirroring(t, memory.New(nil), &mirror.KeepAll{})
-	_, client, _ := serve(t, o)
+	s, client, _ := serve(t, o)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	bucket, data := aws.String("mirror"), bytes.Repeat([]byte("bytes"), 10_000)
@@ -139,6 +139,7 @@ func TestAnObjectWhoseCopyIsDamagedCanBeWrittenOverItself(t *testing.T) {
 		if err := put(t, client, key, data); err != nil {
 			t.Fatal(err)
 		}
+		awaitDisk(t, s)
 		damageLocal(t, o.Dir, key+".obj")
 		if err := rewrite(&key); err != nil {
 			t.Fatalf("%s: %v", key, err)

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"runtime/pprof"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,8 @@ const (
 	maxSteps = 100_000
 	// maxAdvances is how often the clock may move before all must be quiet.
 	maxAdvances = 3000
+	// timeSlice is how long Go lets a goroutine run before another.
+	timeSlice = 10 * time.Millisecond
 )
 
 // Run simulates one seed. t is only needed for testing/synctest: a property
@@ -25,7 +28,7 @@ const (
 // It runs goroutines on one processor meanwhile, so that those that a step
 // wakes go on in the order in which they were woken. With the race detector
 // that order is random, and a seed may not fail again; a goroutine that the
-// operating system stops for 10 ms may be overtaken, too.
+// operating system stops for 10 ms may be overtaken, too. See [Result].Certain.
 func Run(t *testing.T, options Options) Result {
 	if options.Hang <= 0 {
 		options.Hang = time.Minute
@@ -40,6 +43,7 @@ func Run(t *testing.T, options Options) Result {
 	var s *simulation
 	synctest.Test(t, func(*testing.T) {
 		s = newSimulation(options)
+		s.preempted = s.config.big
 		if !s.config.big {
 			// A collection would change the order of goroutines.
 			defer debug.SetGCPercent(debug.SetGCPercent(-1))
@@ -82,6 +86,7 @@ func (s *simulation) run() {
 func (s *simulation) wait() bool {
 	for {
 		synctest.Wait()
+		s.timeStep()
 		s.sched.settle()
 		s.result.Steps++
 		if s.result.Steps > maxSteps {
@@ -115,6 +120,20 @@ func (s *simulation) wait() bool {
 			return true
 		}
 	}
+}
+
+// timeStep notes whether the last step was short enough not to be preempted.
+func (s *simulation) timeStep() {
+	var now syscall.Timeval
+	_ = syscall.Gettimeofday(&now) // the real time, which package time hides here
+	if s.stepBegan != 0 && time.Duration(now.Nano()-s.stepBegan) >= timeSlice {
+		s.preempted = true
+	}
+	if !s.preempted {
+		s.result.Certain = len(s.sched.trace)
+	}
+	s.stepBegan = now.Nano()
+	runtime.Gosched() // goroutines that wake each other share a time slice, and this begins a new one
 }
 
 // work has the clients do what is left, among faults and events.

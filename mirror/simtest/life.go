@@ -16,6 +16,9 @@ import (
 // simulation is one run of a seed. Only the driver, which is the goroutine
 // that makes it, touches what mu does not guard, while all others wait.
 type simulation struct {
+	stepBegan int64 // in nanoseconds of real time
+	preempted bool  // a goroutine may have been
+
 	options Options
 	config  config
 	result  Result

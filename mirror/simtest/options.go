@@ -28,6 +28,8 @@ type Result struct {
 	Failure string
 	// Trace has a line for everything that happened, in order.
 	Trace []string
+	// Certain is how many of its first lines the seed alone has decided. After them, Go may have preempted a goroutine.
+	Certain int
 	// Operations of clients, Steps of the scheduler, Crashes and Restarts.
 	Operations, Steps, Crashes, Restarts int
 	// Faults that were injected.

@@ -70,7 +70,7 @@ func report(t *testing.T, r simtest.Result) {
 	t.Helper()
 	t.Errorf("seed %d: %s", r.Seed, r.Failure)
 	if again := simtest.Run(t, simtest.Options{Seed: r.Seed}); again.Failure != r.Failure {
-		t.Logf("a second run ended with %q", again.Failure)
+		t.Logf("a second run ended with %q; only %d lines of the first are certain", again.Failure, r.Certain)
 	}
 	for n := 1; n < r.Operations; n++ {
 		if short := simtest.Run(t, simtest.Options{Seed: r.Seed, Operations: n}); short.Failure != "" {
@@ -89,28 +89,35 @@ func report(t *testing.T, r simtest.Result) {
 
 // A seed decides everything: two runs have the same trace, line for line.
 func TestASeedReproducesItsTrace(t *testing.T) {
-	need.BeforeRelease(t) // beside other work, Go preempts a goroutine that the system has kept waiting
 	need.NoRace(t)
 	if raced {
 		t.Skip("the race detector orders goroutines at random")
 	}
 	count := uint64(300)
-	disturbed := uint64(0)
+	if testing.Short() {
+		count = 50
+	}
+	compared, lines := 0, 0
 	for seed := range count {
 		first := simtest.Run(t, simtest.Options{Seed: seed})
 		second := simtest.Run(t, simtest.Options{Seed: seed})
-		if slices.Equal(first.Trace, second.Trace) {
-			continue
-		}
-		// On a busy machine one goroutine may stall long enough for another to overtake it.
-		// One of the two runs should still have the usual trace.
-		disturbed++
-		third := simtest.Run(t, simtest.Options{Seed: seed})
-		if !slices.Equal(third.Trace, first.Trace) && !slices.Equal(third.Trace, second.Trace) || disturbed > 1+count/500 {
+		certain := min(first.Certain, second.Certain)
+		compared, lines = compared+certain, lines+len(first.Trace)
+		if !slices.Equal(first.Trace[:certain], second.Trace[:certain]) {
 			t.Fatalf("seed %d: %s", seed, difference(first.Trace, second.Trace))
 		}
+		// A preemption seldom changes the rest.
+		for again, tries := first, 0; !slices.Equal(again.Trace, second.Trace); tries++ {
+			if tries == 3 {
+				t.Fatalf("seed %d never repeats: %s", seed, difference(first.Trace, second.Trace))
+			}
+			again, second = second, simtest.Run(t, simtest.Options{Seed: seed})
+		}
 	}
-	t.Logf("%d seeds, %d of them disturbed", count, disturbed)
+	t.Logf("%d of %d lines were certain", compared, lines)
+	if compared == 0 {
+		t.Error("every step was too slow to be compared")
+	}
 }
 
 // difference describes the first line in which two traces differ.

@@ -57,7 +57,7 @@ const (
 	FastAPI         Thing = "fastapi"            // FastAPI and uvicorn for that Python, by pip, in bin/
 	Express         Thing = "express"            // a web framework for Node.js, by npm
 	Django          Thing = "django"             // Django and Pillow for that Python, by pip, in bin/
-	Tables          Thing = "tables"             // Polars and deltalake for that Python, by pip, in bin/
+	Tables          Thing = "tables"             // Polars, deltalake, pyiceberg and pylance for that Python, by pip, in bin/
 	Npm             Thing = "npm"                // packs and installs tarballs
 	Nfpm            Thing = "nfpm"               // makes the .deb and the .rpm, built into bin/
 	Umoci           Thing = "umoci"              // unpacks the OCI image
@@ -157,7 +157,7 @@ func entries() []entry {
 		{FastAPI, "a web service in Python", deps + ", with micromamba", built("_fastapi")},
 		{Express, "a web service in Node.js", deps + ", with npm", module("tools/express/node_modules/express")},
 		{Django, "the storage for Django, and the tutorial of a service", deps + ", with micromamba", built("_django")},
-		{Tables, "Polars and delta-rs behind two sidecars", deps + ", with micromamba", built("_tables")},
+		{Tables, "Delta, Iceberg and Lance tables behind sidecars", deps + ", with micromamba", built("_tables")},
 		{Npm, "the tarballs for Node.js", "install Node.js with npm", program("npm")},
 		{Nfpm, "the .deb and the .rpm", deps, built("nfpm")},
 		{Umoci, "the image of a release", "apt-get install umoci", program("umoci")},

@@ -104,7 +104,9 @@ func (d *Queue) attempt(ctx context.Context, f *Flight, ranged bool, retries *in
 	defer d.Drafts.Release(target)
 	defer target.SetDownloading(false)
 	defer target.Retire()
+	f.target.Store(target)
 	err = d.newTransfer(f, target, ranged).run(ctx, &front)
+	f.endAttempt()
 	front.close()
 	switch {
 	case err == nil:

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/stardustdb/stardust/mirror/internal/draft"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/internal/order"
 	"github.com/stardustdb/stardust/objectstore"
@@ -49,7 +50,8 @@ type Flight struct {
 	detached bool
 	failure  error // what the last retry was for
 
-	slotted                 bool // it runs in one of the queue's slots; set before it begins
+	slotted                 bool                        // it runs in one of the queue's slots; set before it begins
+	target                  atomic.Pointer[draft.Draft] // of the attempt that runs; else nil
 	size, received, retries atomic.Int64
 }
 
@@ -149,6 +151,16 @@ func (f *Flight) askAgain() bool {
 		f.state = flightEnded
 	}
 	return again
+}
+
+// endAttempt stops a flight that has gone on only for the readers of its draft.
+func (f *Flight) endAttempt() {
+	f.target.Store(nil)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.state == flightLeft {
+		f.cancel()
+	}
 }
 
 // retrying counts a retry after err.

@@ -249,7 +249,14 @@ func (d *Queue) run(f *Flight) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	release := func() { d.Lines.Finish(f.turn) }
-	if !f.begin(cancel, d.Dir.Index.Get(f.path)) {
+	stop := func() {
+		// Readers of a version that is gone have only this GET. Nobody waits for its turn meanwhile.
+		target := f.target.Load()
+		if target == nil || !d.Dir.Disk.Trails() || !target.IsRetired() || !target.IsRead() {
+			cancel()
+		}
+	}
+	if !f.begin(stop, d.Dir.Index.Get(f.path)) {
 		f.end(f.entry, f.err, release)
 		return
 	}

@@ -1,10 +1,12 @@
 package draft
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/md5"
 	"errors"
+	"time"
 
 	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/mirror/internal/stall"
@@ -46,6 +48,7 @@ func (f *Feed) Copy(ctx context.Context, to int64, pace Pace) error {
 			return err
 		}
 		if err := f.write(p, pace); err != nil {
+			f.unwritten = bytes.Clone(p)
 			return err
 		}
 		if err != nil {
@@ -113,7 +116,7 @@ func (f *Feed) write(p []byte, pace Pace) error {
 		data := p[gaps[i].From-piece.From : gaps[i].To-piece.From]
 		shares[i] = d.content.sums.Shares(data, gaps[i].From)
 		err = d.store(data, gaps[i].From)
-		for errors.Is(err, stall.ErrStalled) && pace.Outwait != nil && pace.Outwait() {
+		for errors.Is(err, stall.ErrStalled) && !errors.Is(err, stall.ErrNotCreated) && pace.Outwait != nil && pace.Outwait() {
 			err = d.store(data, gaps[i].From) // the late write has the same bytes
 		}
 	}
@@ -124,7 +127,9 @@ func (f *Feed) write(p []byte, pace Pace) error {
 	f.sums.skipped = f.sums.skipped || len(gaps) != 1 || gaps[0] != piece
 	lagging := d.IsRead() && d.files.staged.CheckPace() != nil
 	d.change(func() {
-		d.lagging = lagging
+		if len(gaps) > 0 { // or the draft may be complete, and its installation late
+			d.lagging = lagging
+		}
 		for i, gap := range gaps {
 			d.content.present.add(gap)
 			d.content.sums.Add(shares[i], gap.From)
@@ -135,13 +140,21 @@ func (f *Feed) write(p []byte, pace Pace) error {
 	return nil
 }
 
+// readerPoll is how often a feed that waits for the disk looks whether a reader has come.
+const readerPoll = 50 * time.Millisecond
+
 // store writes to the draft's file. Only for readers does it run ahead of the disk, which takes memory.
 func (d *Draft) store(p []byte, at int64) error {
 	err := d.files.staged.Write(p, at)
-	if err != nil || d.IsRead() {
-		return err
+	for err == nil && !d.IsRead() {
+		ctx, cancel := context.WithTimeout(context.Background(), readerPoll)
+		err := d.files.staged.Flush(ctx)
+		cancel()
+		if !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
 	}
-	return d.files.staged.Flush(context.Background())
+	return err
 }
 
 // claim returns the parts of a piece that the feed is to write, and reserves room for them.

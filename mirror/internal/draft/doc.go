@@ -21,8 +21,9 @@
 //	installing  installed   the readers that are left have a file to finish in
 //	installing  failed      there are none, or they have no file
 //
-// Only an open draft gets new readers and feeds. Readers wait while it is installing, and go on in
-// the remote once it has failed. In any state a draft can also be retired: it leaves the table and
+// Only an open draft gets new readers and feeds. Readers wait while it is installing, unless the disk
+// lags, and go on in the remote once it has failed.
+// In any state a draft can also be retired: it leaves the table and
 // will not be installed, but its readers finish. Its last user frees its files.
 //
 // # Invariants

@@ -26,7 +26,15 @@ func (d *Draft) Allocate() error {
 	if !d.files.room.GrowTo(object.Size) {
 		return ErrNotKept
 	}
-	return d.files.staged.Allocate(object.Size)
+	allocated := make(chan error, 1)
+	wait := d.table.Dir.Disk.Background(func() { allocated <- d.files.staged.Allocate(object.Size) })
+	wait()
+	select {
+	case err := <-allocated:
+		return err
+	default:
+		return nil // readers may be waiting, and the writes meet a full disk too
+	}
 }
 
 // Adopt makes a feed of the GET with whose answer the draft was begun. The caller ends it.

@@ -3,6 +3,7 @@ package draft
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -19,7 +20,7 @@ const (
 	blank      state = iota // nobody has described the object
 	staging                 // the file is being created
 	open                    // it is read and written
-	installing              // it is being renamed, and cannot be read
+	installing              // it is being renamed, and only its spare can be read
 	installed               // or that has failed; only its readers are left
 	failed                  // it is of no use
 )
@@ -120,6 +121,9 @@ func (d *Draft) await(ctx context.Context, limit time.Duration, condition func()
 // usable reports whether the draft takes new users. d.mu is held.
 func (d *Draft) usable() bool { return d.state == open && !d.retired }
 
+// willBeInstalledSoon reports whether the draft is being installed, and that is worth waiting for. d.mu is held.
+func (d *Draft) willBeInstalledSoon() bool { return d.state == installing && !d.lagging }
+
 // complete reports whether all bytes are present. d.mu is held.
 func (d *Draft) complete() bool { return d.content.present.skip(0) == d.object.Meta.Size }
 
@@ -217,6 +221,11 @@ func (d *Draft) Retire() {
 // Fail gives the draft up. Its readers go on in the remote.
 func (d *Draft) Fail(err error) {
 	d.change(func() {
+		for _, f := range d.feeds {
+			if !f.isOwned() || !sparesBytes(err) {
+				f.stop()
+			}
+		}
 		if d.state >= installing {
 			return
 		}
@@ -227,11 +236,13 @@ func (d *Draft) Fail(err error) {
 		if d.state != staging {
 			d.enter(failed)
 		}
-		for _, f := range d.feeds {
-			f.stop()
-		}
 	})
 	d.Retire()
+}
+
+// sparesBytes reports whether a draft's failure casts no doubt on the bytes that have come.
+func sparesBytes(failure error) bool {
+	return local.IsFailure(failure) || errors.Is(failure, ErrNotKept)
 }
 
 // Spoil gives the draft up because its bytes may be wrong.
@@ -251,7 +262,21 @@ func (d *Draft) IsRead() bool {
 	return d.holds(func() bool { return len(d.readers) > 0 })
 }
 
-// Answered ends the wait for the GET that Join had its caller make with ctx.
+// IsAsked reports whether a GET of the whole object awaits its answer.
+func (d *Draft) IsAsked() bool { return d.holds(func() bool { return !d.askedAt.IsZero() }) }
+
+// Lead has others wait for the caller's GET of the whole object, and reports false if there is one already.
+func (d *Draft) Lead() (lead bool) {
+	d.change(func() {
+		lead = d.askedAt.IsZero()
+		if lead {
+			d.askedAt = d.table.Clock.Now()
+		}
+	})
+	return lead
+}
+
+// Answered ends the wait for the GET that Join or Lead had its caller make with ctx.
 func (d *Draft) Answered(ctx context.Context) {
 	if ctx.Err() == nil && d.holds(func() bool { return d.state == blank }) {
 		d.Retire()

@@ -32,11 +32,15 @@ type Feed struct {
 	answered bool // the remote has answered its GET
 	// silent says that a follower has waited for it in vain, so that no other does.
 	silent  bool
-	hurried int // downloads that follow it
+	hurried int     // downloads that follow it
+	owner   *Reader // whose remaining bytes its GET brings; may be nil
+	// reclaimed says that the owner wants to go on with the GET alone.
+	reclaimed bool
 
 	// Only its goroutine uses these.
-	get  source.Get
-	sums feedSums
+	get       source.Get
+	sums      feedSums
+	unwritten []byte // what has come, and the file has refused
 }
 
 // addFeed announces a GET of some bytes, which may be open already. The caller ends the feed. d.mu is held.
@@ -75,6 +79,9 @@ func (f *Feed) StandsAt(at int64) bool { return f != nil && f.get.IsOpen() && f.
 func (f *Feed) IsWhole() bool { return f != nil && f.get.Whole }
 
 func (f *Feed) ofRead() bool { return f.cancel != nil }
+
+// isOwned reports whether the feed's owner still follows it. d.mu is held.
+func (f *Feed) isOwned() bool { return f.owner != nil && f.owner.feed == f }
 
 // broke records the error with which the feed's GET has ended early.
 func (f *Feed) broke(ctx context.Context, err error, disowned bool) error {

@@ -59,8 +59,14 @@ func (d *Draft) Install(ctx context.Context) (*local.Entry, error) {
 		d.Retire()
 		return nil, err
 	}
+	// If the copy is installed slowly or not at all, this lets the readers finish all the same.
+	var spare vfs.File
+	if d.IsRead() {
+		spare, _ = d.table.Dir.FS.Open(d.files.staged.Temp) // without it they go on in the remote
+	}
 	var md local.Metadata
 	d.change(func() {
+		d.files.spare = spare
 		if !d.usable() {
 			err = cmp.Or(d.failure, source.ErrReplaced)
 			return
@@ -71,11 +77,6 @@ func (d *Draft) Install(ctx context.Context) (*local.Entry, error) {
 	})
 	if err != nil {
 		return nil, err
-	}
-	// If the copy cannot be installed, this lets the readers finish all the same.
-	var spare vfs.File
-	if d.IsRead() {
-		spare, _ = d.table.Dir.FS.Open(d.files.staged.Temp) // without it they go on in the remote
 	}
 	e, err := d.files.staged.Install(ctx, md)
 	if errors.Is(err, local.ErrRevoked) {
@@ -89,7 +90,7 @@ func (d *Draft) Install(ctx context.Context) (*local.Entry, error) {
 		opened, unopened = d.table.Dir.Open(ctx, d.path, e)
 	}
 	d.change(func() {
-		d.files.copy, d.files.spare = opened, spare
+		d.files.copy = opened
 		if opened == nil && (spare == nil || err == nil) {
 			d.failure = cmp.Or(err, unopened)
 			d.enter(failed)

@@ -12,9 +12,17 @@ import (
 // A read gets a Reader in one of three ways: the draft offers its bytes (Read), it brings a GET of
 // its own (ReadAnswer), or it has lost its copy (Resume).
 
-// offers reports whether the first of some bytes is present or about to come. d.mu is held.
+// offers reports whether some bytes are present, or one feed is about to bring all the rest. A read that
+// needed another GET later would fail if the object were replaced by then. d.mu is held.
 func (d *Draft) offers(bytes Span) bool {
-	return d.usable() && (d.complete() || d.content.present.skip(bytes.From) > bytes.From || d.feedNear(bytes.From, leadOf(bytes), anyFeed) != nil)
+	return d.usable() && (d.content.present.skip(bytes.From) >= bytes.To || d.feedOfRest(bytes) != nil)
+}
+
+// feedOfRest returns that feed, or nil. d.mu is held.
+func (d *Draft) feedOfRest(bytes Span) *Feed {
+	return d.feedNear(d.content.present.skip(bytes.From), leadOf(bytes), func(f *Feed) bool {
+		return !d.lagging && d.content.present.skip(f.bytes.To) >= bytes.To
+	})
 }
 
 // offered returns the bytes that a read asks for, and whether the draft offers them. d.mu is held.
@@ -24,7 +32,7 @@ func (d *Draft) offered(options *objectstore.GetOptions) (Span, bool) {
 	return bytes, err == nil && d.offers(bytes) && options.Check(d.object.Meta) == nil
 }
 
-// Offers reports whether the first byte of a read is present or about to come. fresh says that one
+// Offers reports whether the bytes of a read are present or about to come. fresh says that one
 // running GET brings the whole object, so that the remote has just named the version.
 func (d *Draft) Offers(options *objectstore.GetOptions) (offered, fresh bool) {
 	d.mu.Lock()
@@ -43,7 +51,7 @@ func (d *Draft) Read(ctx context.Context, options *objectstore.GetOptions) (resu
 			return
 		}
 		r = d.newReader(ctx, bytes, options.Extensions)
-		r.follow(d.feedNear(d.content.present.skip(bytes.From), leadOf(bytes), anyFeed))
+		r.follow(d.feedOfRest(bytes))
 		result = &objectstore.GetResult{
 			Meta: d.object.Meta, Attributes: d.object.Attributes.Clone(), Headers: d.object.Headers, Start: bytes.From, End: bytes.To,
 		}
@@ -122,6 +130,6 @@ func (t *Table) Resume(ctx context.Context, object *objectstore.GetResult, stall
 			r.resumed, r.remote.Stall = true, stall
 		}
 	})
-	d.await(ctx, 0, func() bool { return d.state != installing })
+	d.await(ctx, 0, func() bool { return !d.willBeInstalledSoon() })
 	return r
 }

@@ -32,17 +32,19 @@ type Reader struct {
 	resumed bool
 
 	// The mutex of the draft guards these.
-	at   int64
-	feed *Feed // the one that it follows; may be nil
-	own  *Feed // the last one that it started; may be nil
+	at     int64
+	feed   *Feed      // the one that it follows; may be nil
+	own    *Feed      // the last one that it started; may be nil
+	handed source.Get // the GET of that, once it has it back
 
 	// busy has an element while the fields below are in use, which may last for a remote call.
-	busy   chan struct{}
-	resets int // of the draft when its file was first read; -1 before
-	remote source.Reader
-	left   bool // the draft is released
-	lost   bool // because it could not be used
-	closed bool
+	busy     chan struct{}
+	resets   int // of the draft when its file was first read; -1 before
+	remote   source.Reader
+	left     bool // the draft is released
+	lost     bool // because it could not be used
+	closed   bool
+	replaced bool // the remote no longer has the version
 }
 
 // newReader returns a reader of some bytes of the draft, which is open. It is a user of the draft
@@ -93,17 +95,17 @@ func (r *Reader) read(p []byte) (int, error) {
 		if r.left {
 			return r.readRemote(p)
 		}
-		if !d.await(r.ctx, 0, func() bool { return d.state != installing }) || r.ctx.Err() != nil {
+		if !d.await(r.ctx, 0, func() bool { return !d.willBeInstalledSoon() }) || r.ctx.Err() != nil {
 			return 0, r.ctx.Err()
 		}
 		d.mu.Lock()
-		state, resets, present := d.state, d.content.resets, d.content.present.skip(r.at)-r.at
+		state, resets, present := d.state, d.content.resets, r.available()
 		d.mu.Unlock()
 		switch {
 		case r.resets >= 0 && resets != r.resets:
 			return 0, r.broken(ErrTakenBack)
-		case state == failed:
-			r.giveUpDraft()
+		case present == 0 && state != open:
+			r.goOnAlone()
 		case present == 0:
 			r.awaitBytes()
 		default:
@@ -114,6 +116,19 @@ func (r *Reader) read(p []byte) (int, error) {
 		}
 	}
 	return 0, nil
+}
+
+// available returns how many of the next bytes can be read from a file. The owner of a feed reads a failed
+// draft up to where its GET stands. d.mu is held.
+func (r *Reader) available() int64 {
+	d := r.d
+	owns := r.feed != nil && r.feed.owner == r
+	switch {
+	case d.state == failed && (!owns || !sparesBytes(d.failure)), d.state == installing && d.files.spare == nil:
+		return 0
+	default:
+		return d.content.present.skip(r.at) - r.at
+	}
 }
 
 // readFile fills p from the draft as it was found, and reports whether that worked.
@@ -130,7 +145,7 @@ func (r *Reader) readFile(p []byte, state state, resets int) bool {
 		return true
 	}
 	var file io.ReaderAt = d.files.staged.W
-	if state == installed {
+	if state == installing || state == installed {
 		file = d.files.spare
 	}
 	err := d.readChecked(file, p, r.at)
@@ -150,14 +165,14 @@ func (r *Reader) readFile(p []byte, state state, resets int) bool {
 }
 
 // awaitBytes waits for a feed to get further towards the next byte. If there is none, it starts
-// one, or gives up the draft where that would be of no use.
+// one, or goes on alone where that would be of no use.
 func (r *Reader) awaitBytes() {
 	d := r.d
 	var f *Feed
 	var own, arrived bool
 	d.change(func() {
 		arrived = d.state != open || d.content.present.skip(r.at) > r.at
-		if !arrived && !d.lagging {
+		if !arrived && !d.lagging && !r.replaced && !r.handed.IsOpen() {
 			f = r.chooseFeed()
 			own = f == r.own
 		}
@@ -165,7 +180,7 @@ func (r *Reader) awaitBytes() {
 	switch {
 	case arrived:
 	case f == nil:
-		r.giveUpDraft()
+		r.goOnAlone()
 	default:
 		f.awaitProgress(r.ctx, r.at, own)
 	}
@@ -207,6 +222,7 @@ func (r *Reader) readRemote(p []byte) (int, error) {
 // giveUpDraft makes the reader go on in the remote.
 func (r *Reader) giveUpDraft() {
 	r.leave()
+	r.remote.SkipTo(r.at)
 	r.d.mu.Lock()
 	defer r.d.mu.Unlock()
 	r.lost = r.d.retired
@@ -228,6 +244,9 @@ func (r *Reader) leave() {
 		d.readers = slices.DeleteFunc(d.readers, func(other *Reader) bool { return other == r })
 		r.follow(nil)
 	})
+	if r.handed.IsOpen() {
+		r.remote.Adopt(r.handed)
+	}
 	d.table.Release(d)
 }
 

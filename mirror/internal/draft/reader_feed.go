@@ -3,13 +3,15 @@ package draft
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/internal/source"
 )
 
 // The GET of a read's feed takes the place of the read's own, so it needs no slot for a download. It
-// has a goroutine, and outlives that read if others follow it.
+// has a goroutine, and outlives that read if others follow it. If the disk lags or fails, the reader gets
+// its GET back: a new one would fail if the object has been replaced.
 
 // resumeWindow is how many bytes around damage one GET brings for all who read there.
 const resumeWindow = 2 * MinFeed
@@ -69,11 +71,14 @@ func (r *Reader) runFeed(ctx context.Context, cancel context.CancelFunc, bytes S
 	f.cancel = cancel
 	r.follow(f)
 	r.own = f
+	if !r.resumed && bytes.To == r.bytes.To {
+		f.owner = r
+	}
 	d.table.share(d)
 	d.table.feeding.Go(func() {
 		defer d.table.Release(d)
 		defer f.End()
-		defer cancel()
+		defer func() { f.cancel() }()
 		if f.run(ctx, version, bytes) && !r.resumed {
 			f.finishDraft(ctx)
 		}
@@ -88,7 +93,14 @@ func (f *Feed) run(ctx context.Context, version source.Version, bytes Span) bool
 		return false
 	}
 	err := f.Copy(ctx, bytes.To, Pace{Received: d.table.Received, Wait: func() error {
-		d.await(ctx, 0, f.demanded)
+		var unwanted bool
+		d.await(ctx, 0, func() bool {
+			unwanted = f.reclaimed || d.state == failed
+			return unwanted || f.demanded()
+		})
+		if unwanted {
+			return context.Canceled
+		}
 		return ctx.Err()
 	}})
 	broken, isBroken := errors.AsType[*BrokenError](err)
@@ -98,7 +110,70 @@ func (f *Feed) run(ctx context.Context, version source.Version, bytes Span) bool
 	case local.IsFailure(err):
 		d.table.Ended(d.path, version.Object.Size, err)
 	}
+	if err != nil && !isBroken {
+		f.handBack(ctx)
+	}
 	return err == nil
+}
+
+// handBack gives the GET, whose context is ctx, to the feed's owner.
+func (f *Feed) handBack(ctx context.Context) {
+	f.d.change(func() {
+		if f.isOwned() && ctx.Err() == nil {
+			f.get.Unread(f.unwritten)
+			f.owner.handed, f.get = f.get, source.Get{}
+			context.AfterFunc(f.owner.ctx, f.cancel)
+			f.cancel = func() {}
+		}
+	})
+}
+
+// goOnAlone takes the next step of a reader whose draft lags or has failed. It gets its own GET back, or
+// makes a new one. If the remote no longer has the version, it follows any feed that still brings that.
+func (r *Reader) goOnAlone() {
+	d := r.d
+	var f *Feed
+	var arrived, reclaims bool
+	d.change(func() {
+		arrived = r.available() > 0
+		f = r.lastResort()
+		reclaims = f != nil && f.owner == r && (d.state == failed || !r.shares(f))
+		if reclaims {
+			f.reclaimed = true
+		}
+	})
+	switch {
+	case arrived:
+	case f == nil:
+		r.giveUpDraft()
+	case reclaims, r.replaced:
+		d.await(r.ctx, 0, func() bool { return !f.brings(r.at) || r.available() > 0 })
+	default:
+		r.replaced = errors.Is(r.remote.Open(r.ctx, r.at), source.ErrReplaced)
+		if !r.replaced {
+			r.giveUpDraft()
+		}
+	}
+}
+
+// lastResort has the reader follow a feed that brings its next byte, however far or silent. It returns
+// nil if there is none, or the reader has its GET back. d.mu is held.
+func (r *Reader) lastResort() *Feed {
+	for _, f := range append([]*Feed{r.feed}, r.d.feeds...) {
+		if f == nil || !f.brings(r.at) || r.handed.IsOpen() {
+			continue
+		}
+		if r.d.state == open || f.owner == r {
+			r.follow(f)
+			return f
+		}
+	}
+	return nil
+}
+
+// shares reports whether another reader follows a feed. d.mu is held.
+func (r *Reader) shares(f *Feed) bool {
+	return slices.ContainsFunc(r.d.readers, func(other *Reader) bool { return other != r && other.feed == f })
 }
 
 // finishDraft has the draft installed if the feed has completed it. A feed that has brought every

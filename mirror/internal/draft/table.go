@@ -129,14 +129,14 @@ type Need uint8
 
 // The needs.
 const (
-	FirstByte Need = iota // the first byte is present or about to come
-	Begun                 // the draft is open
-	OwnGet                // nothing does
+	AllBytes Need = iota // all bytes are present or about to come
+	Begun                // the draft is open
+	OwnGet               // nothing does
 )
 
 // meets reports whether the draft has what a caller needs. d.mu is held.
 func (d *Draft) meets(need Need) bool {
-	return need == FirstByte && d.offers(Span{0, d.object.Meta.Size}) || need == Begun && d.usable()
+	return need == AllBytes && d.offers(Span{0, d.object.Meta.Size}) || need == Begun && d.usable()
 }
 
 // Join is Acquire for a caller that wants the whole object. It first waits for the answer to another
@@ -154,7 +154,7 @@ func (t *Table) Join(ctx context.Context, path objectstore.Path, need Need) (d *
 			case retired:
 			case !d.askedAt.IsZero():
 				limit = d.askedAt.Add(answerTimeout).Sub(now)
-			case d.state == installing:
+			case d.willBeInstalledSoon():
 				limit = answerTimeout
 			case !d.meets(need):
 				d.askedAt, lead = now, true
@@ -164,7 +164,7 @@ func (t *Table) Join(ctx context.Context, path objectstore.Path, need Need) (d *
 			t.Release(d)
 			return t.Acquire(path), false
 		}
-		if limit <= 0 || !d.await(ctx, limit, func() bool { return d.retired || d.askedAt.IsZero() && d.state != installing }) {
+		if limit <= 0 || !d.await(ctx, limit, func() bool { return d.retired || d.askedAt.IsZero() && !d.willBeInstalledSoon() }) {
 			return d, lead
 		}
 	}

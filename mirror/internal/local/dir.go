@@ -41,8 +41,8 @@ type Dir struct {
 	Room      Room
 
 	Counter atomic.Uint64 // of temporary files
-	// swap is held for reading while a copy's files are opened and for writing while
-	// they are replaced: an open file always matches its entry.
+	// swap is held for reading while a copy's files are opened and for writing while those of a
+	// copy in the map are replaced, so that its readers never miss. A hidden copy is replaced without it.
 	swap sync.RWMutex
 }
 
@@ -121,20 +121,22 @@ func (d *Dir) OpenAnew(ctx context.Context, path objectstore.Path, e *Entry) (*O
 	}
 	name := d.Layout.Name(path, e.hashed)
 	f, err := d.Files.open(ctx, e, d.Join(name.object()))
-	if err != nil || f.table == nil {
-		return f, err
+	if err != nil {
+		return nil, err
 	}
 	sumsFile := ""
 	if d.KeepsSums && e.Size > BlockSize {
 		sumsFile = d.Join(name.sums())
 	}
-	f.table.fill(sumsFile, func() ([]uint32, error) { return d.Blocks(context.WithoutCancel(ctx), path, e) })
-	if errors.Is(f.table.err, stall.ErrStalled) {
-		_ = d.Files.Discard(f) // it was not read
-		return nil, f.table.err
+	if f.table != nil {
+		f.table.fill(sumsFile, func() ([]uint32, error) { return d.Blocks(context.WithoutCancel(ctx), path, e) })
+		if errors.Is(f.table.err, stall.ErrStalled) {
+			_ = d.Files.Discard(f) // it was not read
+			return nil, f.table.err
+		}
 	}
-	if f.table.sums == nil && e.Size > 0 && d.Index.Get(path) != e {
-		return nil, d.Files.Discard(f) // evicted, and its .meta with it
+	if d.Index.Get(path) != e {
+		return nil, d.Files.Discard(f) // the files may be those of the next copy
 	}
 	return f, nil
 }
@@ -196,12 +198,13 @@ func (d *Dir) ForgetVanished() {
 // lost track of them. The caller holds the path's turn. It reports whether
 // there was a copy.
 func (d *Dir) Remove(path objectstore.Path) (bool, error) {
+	visible := d.Contains(path)
 	had, err := d.removeFiles(path)
 	d.Leftovers.set(path, err != nil)
 	if had && err == nil {
 		d.Room.freed()
 	}
-	return had, err
+	return had && visible, err
 }
 
 func (d *Dir) removeFiles(path objectstore.Path) (bool, error) {
@@ -218,6 +221,7 @@ func (d *Dir) removeFiles(path objectstore.Path) (bool, error) {
 	hidden := d.Index.takeHidden(path)
 	if hidden != nil {
 		defer d.Layout.release(path, hidden.hashed)
+		return true, d.unlink(path, d.Layout.Name(path, hidden.hashed))
 	}
 	// The plain name may be a twin's: it is this path's only if no other
 	// claims it.

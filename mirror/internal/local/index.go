@@ -103,6 +103,7 @@ type Index struct {
 	hidden map[objectstore.Path]*Entry
 	// unsettled are the paths of writes that may still be applied, and until when.
 	unsettled map[objectstore.Path]time.Time
+	overtaken map[objectstore.Path]int // see Overtake
 	// common are attributes that several entries share: most objects of a store
 	// have the same Content-Type.
 	common map[attributesKey]*objectstore.Attributes
@@ -115,7 +116,7 @@ type attributesKey struct{ contentType, encoding, disposition, language, cache s
 
 func newIndex() *Index {
 	return &Index{
-		entries: map[objectstore.Path]*Entry{}, unsettled: map[objectstore.Path]time.Time{},
+		entries: map[objectstore.Path]*Entry{}, unsettled: map[objectstore.Path]time.Time{}, overtaken: map[objectstore.Path]int{},
 		common: map[attributesKey]*objectstore.Attributes{}, hidden: map[objectstore.Path]*Entry{},
 	}
 }
@@ -128,10 +129,35 @@ func (x *Index) Get(path objectstore.Path) *Entry {
 	return e
 }
 
-// put makes e the entry of path and returns the one before, which may be hidden, or nil.
-func (x *Index) put(path objectstore.Path, e *Entry) *Entry {
+// Overtake keeps writes of a path from installing their copies, until end is called.
+func (x *Index) Overtake(path objectstore.Path) (end func()) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.overtaken[path]++
+	return func() {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.overtaken[path]--
+		if x.overtaken[path] == 0 {
+			delete(x.overtaken, path)
+		}
+	}
+}
+
+// install is put for a staged copy. It reports false if that is revoked or overtaken.
+func (x *Index) install(s *Staged, e *Entry) (old *Entry, ok bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	overtaken := s.OfWrite && x.overtaken[s.Path] > 0
+	if overtaken || s.revoked.Load() {
+		return nil, false
+	}
+	return x.put(s.Path, e), true
+}
+
+// put makes e the entry of path and returns the one before, which may be hidden, or nil. x.mu is held,
+// unless nobody else has the index yet.
+func (x *Index) put(path objectstore.Path, e *Entry) *Entry {
 	e.Attributes = x.share(e.Attributes)
 	old := x.entries[path]
 	if old != nil {

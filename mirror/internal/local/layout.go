@@ -18,6 +18,9 @@ import (
 // layout).
 const LockName = "LOCK"
 
+// MarkerPrefix begins the name of an empty file which says that the directory may have stale copies.
+const MarkerPrefix = "STALE."
+
 // The other names in the cache root. Only this file knows them.
 const (
 	indexName     = "INDEX"

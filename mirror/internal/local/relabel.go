@@ -14,30 +14,33 @@ func MetadataOf(object *objectstore.GetResult) Metadata {
 	}
 }
 
-// Relabel gives the copy old other metadata of the same bytes. The caller holds the path's turn.
-// After an error the copy is as it was.
-func (d *Dir) Relabel(ctx context.Context, path objectstore.Path, old *Entry, md Metadata) error {
-	blocks, err := d.Blocks(ctx, path, old)
+// Relabel gives the copy old other metadata of the same bytes, in memory. It returns the new entry, or
+// nil if old is gone. The caller holds the path's turn until it has called SaveLabels.
+func (d *Dir) Relabel(path objectstore.Path, old *Entry, md Metadata) *Entry {
+	e := newEntry(md)
+	// Once the .meta file is replaced, the startup index does not match it, and a start reads the file.
+	e.hashed, e.dataTime, e.metaTime, e.metaSize = old.hashed, old.dataTime, old.metaTime, old.metaSize
+	if !d.Index.replace(path, old, e) {
+		return nil
+	}
+	d.Files.retire(old)
+	return e
+}
+
+// SaveLabels replaces the .meta file of a copy that was relabeled. The error is a Local.
+func (d *Dir) SaveLabels(ctx context.Context, path objectstore.Path, e *Entry, md Metadata) (err error) {
+	md.Blocks, err = d.Blocks(ctx, path, e)
 	if err != nil {
 		return Fail("read the .meta file", path, err)
 	}
-	md.Blocks = blocks
-	name := d.Layout.Name(path, old.hashed)
-	temp, info, err := d.writeMeta(ctx, path, name, md)
+	name := d.Layout.Name(path, e.hashed)
+	temp, _, err := d.writeMeta(ctx, path, name, md)
 	if err != nil {
 		return err
 	}
-	e := newEntry(md)
-	e.hashed, e.dataTime = old.hashed, old.dataTime
-	e.metaTime, e.metaSize = info.ModTime.UnixNano(), uint32(info.Size)
-	d.swap.Lock()
-	defer d.swap.Unlock()
-	if err := d.FS.Rename(temp, d.Join(name.Meta())); err != nil {
+	err = d.FS.Rename(temp, d.Join(name.Meta()))
+	if err != nil {
 		d.CleanTemp(path, temp)
-		return Fail("rename the .meta file into place", path, err)
 	}
-	if d.Index.replace(path, old, e) {
-		d.Files.retire(old)
-	}
-	return nil
+	return Fail("rename the .meta file into place", path, err)
 }

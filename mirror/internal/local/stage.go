@@ -27,7 +27,8 @@ type Staged struct {
 	done   bool
 	// scratch says that it has given up its name, and will not be installed.
 	scratch bool
-	// revoked is guarded by Dir.swap for publish, and may be set by many at once.
+	// OfWrite says that the bytes are those of a write, which another may overtake; see [Index.Overtake].
+	OfWrite bool
 	revoked atomic.Bool
 }
 
@@ -36,11 +37,7 @@ var ErrRevoked = errors.New("the copy was revoked before it was installed")
 
 // Revoke keeps the copy from being installed. When it returns, the copy either is in the map or
 // never will be. It may be called at any time, from any goroutine.
-func (s *Staged) Revoke() {
-	s.d.swap.RLock()
-	defer s.d.swap.RUnlock()
-	s.revoked.Store(true)
-}
+func (s *Staged) Revoke() { s.revoked.Store(true) }
 
 // Stage begins a local copy of path. The error is a Local, or wraps
 // objectstore.ErrInvalidPath.
@@ -128,8 +125,10 @@ func (s *Staged) Discard() {
 		return
 	}
 	s.done = true
-	_ = s.W.Close()
-	s.d.CleanTemp(s.Path, s.Temp)
+	s.d.Disk.Background(func() {
+		_ = s.W.Close()
+		s.d.CleanTemp(s.Path, s.Temp)
+	})
 	s.Unclaim()
 }
 
@@ -161,9 +160,6 @@ func (s *Staged) Install(ctx context.Context, md Metadata) (*Entry, error) {
 	d.writeSums(ctx, s.Path, s.Name, md.Sums, md.Blocks)
 	e.metaTime, e.metaSize = metaInfo.ModTime.UnixNano(), uint32(metaInfo.Size)
 	err = s.publish(metaTemp, e)
-	if errors.Is(err, ErrRevoked) {
-		d.CleanTemp(s.Path, metaTemp)
-	}
 	if err != nil {
 		d.removeSums(s.Name)
 		return nil, err
@@ -179,9 +175,12 @@ func (s *Staged) Install(ctx context.Context, md Metadata) (*Entry, error) {
 // Startup drops a .meta file that is alone.
 func (s *Staged) publish(metaTemp string, e *Entry) error {
 	d := s.d
-	d.swap.Lock()
-	defer d.swap.Unlock()
+	if d.Contains(s.Path) {
+		d.swap.Lock()
+		defer d.swap.Unlock()
+	}
 	if s.revoked.Load() {
+		d.CleanTemp(s.Path, metaTemp)
 		return ErrRevoked
 	}
 	if err := s.removeEarlier(); err != nil {
@@ -199,7 +198,13 @@ func (s *Staged) publish(metaTemp string, e *Entry) error {
 	}
 	s.done = true
 	d.Leftovers.set(s.Path, false)
-	if old := d.Index.put(s.Path, e); old != nil {
+	old, ok := d.Index.install(s, e)
+	if !ok {
+		s.removeHalves()
+		s.Unclaim()
+		return ErrRevoked
+	}
+	if old != nil {
 		d.Files.retire(old)
 		if old.hashed != e.hashed {
 			_ = d.unlink(s.Path, d.Layout.Name(s.Path, old.hashed))
@@ -268,7 +273,7 @@ func (d *Dir) writeFile(ctx context.Context, name string, data []byte) (info vfs
 
 // CleanTemp removes a temporary file. If that fails, it is removed at the next startup.
 func (d *Dir) CleanTemp(path objectstore.Path, name string) {
-	if err := d.FS.Remove(name); err != nil {
+	if err := d.FS.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		d.Tally.Errors.Add(1)
 		d.logger.Warn("cannot remove temporary file", "path", path, "file", name, "error", err)
 	}

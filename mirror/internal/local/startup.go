@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/stardustdb/stardust/objectstore"
@@ -41,10 +42,11 @@ type pair struct {
 // Recovery reconciles the directory and the map at startup (RFC 0034, Startup, steps 4
 // to 6).
 type Recovery struct {
-	d      *Dir
-	pairs  map[FileName]pair
-	temps  []string // of temporary files
-	Result StartupResult
+	d       *Dir
+	pairs   map[FileName]pair
+	temps   []string // of temporary files
+	Result  StartupResult
+	Markers []string // the files whose names begin with MarkerPrefix
 }
 
 // Recover reads the directory. A few temporary files are removed; finish removes
@@ -94,6 +96,9 @@ func (r *Recovery) list(ctx context.Context, known func(fileState) bool) error {
 		}
 		kind, name, counter := Classify(file.Name)
 		unfinishedIndex = unfinishedIndex || file.Regular && file.Name == indexTempName
+		if file.Regular && strings.HasPrefix(file.Name, MarkerPrefix) {
+			r.Markers = append(r.Markers, file.Name)
+		}
 		if file.Regular {
 			sums.note(kind, name, file.Size)
 		}

@@ -97,6 +97,20 @@ func (s *Get) finish() error {
 	return nil
 }
 
+// Unread puts back the bytes that were read last, also if the body has ended with them.
+func (s *Get) Unread(p []byte) {
+	rest := s.body
+	if rest == nil {
+		rest = io.NopCloser(bytes.NewReader(nil))
+		s.call = Watch(context.Background(), 0)
+	}
+	s.At -= int64(len(p))
+	s.body = struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(bytes.NewReader(p), rest), rest}
+}
+
 // IsOpen reports whether there is a body to read.
 func (s *Get) IsOpen() bool { return s.body != nil }
 

@@ -50,12 +50,30 @@ type Reader struct {
 	get   Get
 }
 
+// Open makes a GET from an offset on. The error is that of [Version.OpenRange].
+func (r *Reader) Open(ctx context.Context, at int64) error {
+	r.get.Close()
+	return r.OpenRange(ctx, &r.get, at, r.End)
+}
+
+// Adopt takes a GET of the version that ends where the read does.
+func (r *Reader) Adopt(get Get) {
+	r.get.Close()
+	r.get = get
+}
+
+// SkipTo drops the bytes that the open GET brings before an offset.
+func (r *Reader) SkipTo(at int64) {
+	if r.get.IsOpen() && r.get.At < at {
+		_, _ = io.CopyN(io.Discard, &r.get, at-r.get.At) // after an error, Read makes another GET
+	}
+}
+
 // Read reads at an offset, from the GET that is open if that stands there. After an error the
 // next read makes another GET. The bytes with which a GET fails its checksum are not returned.
 func (r *Reader) Read(ctx context.Context, p []byte, at int64) (int, error) {
 	if !r.get.IsOpen() || r.get.At != at {
-		r.get.Close()
-		err := r.OpenRange(ctx, &r.get, at, r.End)
+		err := r.Open(ctx, at)
 		if errors.Is(err, ErrReplaced) {
 			// To the caller it is a connection that broke: another Get finds the new version.
 			return 0, objectstore.Transient(fmt.Errorf("%w: %w", err, cmp.Or(r.Cause, io.ErrUnexpectedEOF)), 0)

@@ -9,7 +9,7 @@
 //
 // A disk that is merely slow must not set the pace of a transfer either. So a [Writer] queues its bytes,
 // and the disk follows. A transfer leaves its copy if that queue stays full ([Writer.IsBehind]), or if
-// the rest of the work takes long ([FS.Trail]).
+// the rest of the work takes long ([FS.Trail]). Work that no answer depends on runs in the [FS.Background].
 //
 // # Invariants
 //

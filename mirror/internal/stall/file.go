@@ -59,10 +59,11 @@ func (f *file) read(p []byte, off int64) (int, error) {
 // Close implements io.Closer. It is a change, since the last close of a removed file frees its space.
 // But it is not put off: files are opened and closed without end while only changes are stalled.
 func (f *file) Close() error {
-	once := sync.OnceValue(f.inner.Close)
-	if f.fs.changes.run(f.fs.limit, func() { _ = once() }, nil) {
-		return once()
-	}
-	go func() { _ = once() }() // it was only read
+	once := sync.OnceFunc(func() { _ = f.inner.Close() }) // it was only read
+	f.fs.Background(func() {
+		if !f.fs.changes.run(f.fs.limit, once, nil) {
+			go once()
+		}
+	})
 	return nil
 }

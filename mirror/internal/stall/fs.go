@@ -2,6 +2,7 @@ package stall
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"iter"
 	"log/slog"
@@ -22,9 +23,12 @@ type FS struct {
 	vfs.FS
 	limit, patience time.Duration
 	reads, changes  *lane
-	buffers         sync.Pool    // of *[bufferSize]byte
-	queued          atomic.Int64 // buffers in the queues of all writers
-	overdue         atomic.Int64 // copies that have trailed for longer than patience
+	buffers         sync.Pool                 // of *[bufferSize]byte
+	queued          atomic.Int64              // buffers in the queues of all writers
+	overdue         atomic.Int64              // copies that have trailed for longer than patience
+	working         sync.Map                  // has a channel for each work in the background, which is closed at its end
+	excess          atomic.Int64              // a time.Duration; see noteWrite
+	slowAt          atomic.Pointer[time.Time] // when that last reached the patience
 }
 
 // New returns a file system that waits for each call of inner for at most limit. A transfer waits for
@@ -34,34 +38,6 @@ func New(inner vfs.FS, limit, patience time.Duration, logger *slog.Logger) *FS {
 	f.buffers.New = func() any { return new([bufferSize]byte) }
 	return f
 }
-
-// Trail times the work that a copy needs after its transfer. It calls leave once the transfer should
-// stop waiting for that: when the patience is over, or at once while another copy is overdue. The caller
-// calls end after the work; leave does not run after that. f may be nil.
-func (f *FS) Trail(leave func()) (end func()) {
-	if f == nil || f.patience == 0 {
-		return func() {}
-	}
-	leave = sync.OnceFunc(leave)
-	if f.overdue.Load() > 0 {
-		leave()
-	}
-	left := make(chan struct{})
-	timer := time.AfterFunc(f.patience, func() {
-		f.overdue.Add(1)
-		leave()
-		close(left)
-	})
-	return func() {
-		if !timer.Stop() {
-			<-left
-			f.overdue.Add(-1)
-		}
-	}
-}
-
-// IsCrowded reports whether so many copies are overdue that no other should begin. f may be nil.
-func (f *FS) IsCrowded() bool { return f != nil && f.overdue.Load() >= maxCalls }
 
 // AwaitPutOff waits a few times the limit for the calls that were put off, and reports whether they
 // were made. f may be nil.
@@ -115,8 +91,30 @@ func (f *FS) Open(name string) (vfs.File, error) {
 	return &file{fs: f, name: name, inner: opened}, nil
 }
 
-// Create implements vfs.FS.
+// Create implements vfs.FS. If that takes long, the Writer queues bytes for a file that is yet to be made.
 func (f *FS) Create(name string) (vfs.Writer, error) {
+	// A disk that cannot be read is not worth a second wait.
+	if f.Err() != nil {
+		return nil, stalled("create", name)
+	}
+	w := &Writer{file: file{fs: f, name: name}, moved: make(chan struct{}), created: make(chan struct{})}
+	wait := f.Background(func() {
+		w.w, w.createErr = f.create(name)
+		w.inner = w.w
+		close(w.created)
+	})
+	wait()
+	select {
+	case <-w.created:
+		if w.createErr != nil {
+			return nil, w.createErr
+		}
+	default:
+	}
+	return w, nil
+}
+
+func (f *FS) create(name string) (vfs.Writer, error) {
 	var made vfs.Writer
 	var err error
 	undo := func() {
@@ -124,14 +122,10 @@ func (f *FS) Create(name string) (vfs.Writer, error) {
 			_ = errors.Join(made.Close(), f.FS.Remove(name)) // the next startup tries again
 		}
 	}
-	// A disk that cannot be read is not worth a second wait.
-	if f.reads.isStalled() || !f.changes.run(f.limit, func() { made, err = f.FS.Create(name) }, undo) {
-		return nil, stalled("create", name)
+	if !f.changes.run(f.limit, func() { made, err = f.FS.Create(name) }, undo) {
+		return nil, fmt.Errorf("create %s: %w", name, ErrNotCreated)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return &Writer{file: file{fs: f, name: name, inner: made}, w: made, moved: make(chan struct{})}, nil
+	return made, err
 }
 
 // Rename implements vfs.FS. After ErrStalled it may still happen.

@@ -15,6 +15,9 @@ var ErrStalled = errors.New("the disk does not answer")
 // ErrBehind says that a copy is given up because the disk is slower than its transfer. It matches ErrStalled.
 var ErrBehind = fmt.Errorf("%w fast enough", ErrStalled)
 
+// ErrNotCreated is the ErrStalled of a file whose creation was late. No later write to it succeeds.
+var ErrNotCreated = fmt.Errorf("%w to a new file", ErrStalled)
+
 const (
 	// ticks is in how many steps a limit is counted. A process that was suspended has missed only one,
 	// so it does not take that for a stall.

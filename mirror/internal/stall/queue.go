@@ -31,7 +31,9 @@ func (p *piece) end() int64 { return p.off + int64(len(p.data)) }
 // later call returns their errors, Finish at the latest. Reads see what is queued.
 type Writer struct {
 	file
-	w vfs.Writer
+	created   chan struct{} // closed when file.inner and the next two are set
+	w         vfs.Writer
+	createErr error
 
 	mu       sync.Mutex
 	queue    []*piece      // the oldest first; none overlaps another
@@ -66,7 +68,7 @@ func (w *Writer) enqueue(p []byte, off int64) int {
 	i := slices.IndexFunc(w.queue, func(x *piece) bool { return x.end() == off && len(x.data) < cap(x.data) })
 	if i < 0 {
 		i = len(w.queue)
-		if i >= maxQueuedEach || i >= leastQueued && w.fs.queued.Load() >= maxQueued {
+		if !w.hasRoom() {
 			return 0
 		}
 		buffer := w.fs.buffers.Get().(*[bufferSize]byte)
@@ -77,6 +79,12 @@ func (w *Writer) enqueue(p []byte, off int64) int {
 	n := min(len(p), cap(x.data)-len(x.data))
 	x.data = append(x.data, p[:n]...)
 	return n
+}
+
+// hasRoom reports whether the queue may take another buffer. w.mu is held.
+func (w *Writer) hasRoom() bool {
+	withinBounds := len(w.queue) < maxQueuedEach && w.fs.queued.Load() < maxQueued
+	return withinBounds || len(w.queue) < leastQueued
 }
 
 // await has the queue written, until a step succeeds. The step runs under w.mu. The error is that of a
@@ -149,6 +157,7 @@ func (w *Writer) write(x piece) (time.Duration, error) {
 		began := time.Now() //nolint:forbidigo // how long it takes, whatever the time is
 		_, err := w.w.WriteAt(x.data, x.off)
 		took = time.Since(began)
+		w.fs.noteWrite(began, took)
 		return err
 	})
 	if err != nil {
@@ -175,12 +184,21 @@ func (w *Writer) dequeue(n int, took time.Duration) {
 	w.full = false
 }
 
-// IsBehind reports whether the queue has stayed full for the patience of the FS. While other copies are
-// overdue, it is enough that it has been full.
-func (w *Writer) IsBehind() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.fs.patience > 0 && (w.heldUp >= w.fs.patience || w.heldUp > 0 && w.fs.overdue.Load() > 0)
+// IsBehind waits for room in the queue, and reports whether that has stayed full for the patience of the
+// FS. While other copies are overdue, it is enough that it has been full.
+func (w *Writer) IsBehind() (behind bool) {
+	if !w.fs.Trails() {
+		return false
+	}
+	ctx, cancel := context.WithTimeoutCause(context.Background(), w.fs.patience, ErrBehind)
+	defer cancel()
+	err := w.await(ctx, func() bool {
+		heldUpToo := w.heldUp > 0 && w.fs.overdue.Load() > 0
+		behind = heldUpToo || w.heldUp >= w.fs.patience
+		w.full = w.full || !w.hasRoom()
+		return behind || w.hasRoom()
+	})
+	return behind || errors.Is(err, ErrBehind) // the next write meets any other error
 }
 
 // Flush waits until the queue is written. The error is that of a write, or the cause of ctx's end.
@@ -194,6 +212,10 @@ func (w *Writer) ReadAt(p []byte, off int64) (done int, err error) {
 		rest, at := p[done:], off+int64(done)
 		n, queued := w.readQueued(rest, at)
 		if !queued {
+			<-w.created
+			if w.createErr != nil {
+				return done, w.createErr
+			}
 			n, err = w.file.ReadAt(rest[:n], at)
 		}
 		done += n
@@ -219,7 +241,11 @@ func (w *Writer) readQueued(p []byte, off int64) (n int, queued bool) {
 
 // change makes a call that changes the file.
 func (w *Writer) change(op string, call func() error) error {
-	var err error
+	<-w.created
+	err := w.createErr
+	if err != nil {
+		return err
+	}
 	if !w.fs.changes.run(w.fs.limit, func() { err = call() }, nil) {
 		return stalled(op, w.name)
 	}
@@ -236,11 +262,13 @@ func (w *Writer) Truncate(size int64) error {
 
 // Allocate implements vfs.Allocator.
 func (w *Writer) Allocate(size int64) error {
-	allocator, ok := w.w.(vfs.Allocator)
-	if !ok {
-		return errors.ErrUnsupported
-	}
-	return w.change("allocate", func() error { return allocator.Allocate(size) })
+	return w.change("allocate", func() error {
+		allocator, ok := w.w.(vfs.Allocator)
+		if !ok {
+			return errors.ErrUnsupported
+		}
+		return allocator.Allocate(size)
+	})
 }
 
 // Finish implements vfs.Writer.
@@ -265,5 +293,9 @@ func (w *Writer) Close() error {
 	w.fs.queued.Add(-int64(len(w.queue)))
 	w.queue, w.err = nil, &fs.PathError{Op: "write", Path: w.name, Err: fs.ErrClosed}
 	w.mu.Unlock()
+	<-w.created
+	if w.createErr != nil {
+		return nil
+	}
 	return w.fs.Last(w.w.Close)
 }

@@ -1,0 +1,118 @@
+package mirror
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stardustdb/stardust/mirror/internal/local"
+	"github.com/stardustdb/stardust/mirror/internal/order"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// With Options.MaxCopyDelay, a call that makes a copy stale returns before the files are gone. After a
+// crash the next mirror would find them, and serve them while its remote is slow or down.
+//
+// So the first such call creates an empty file, the marker, which is removed once the disk has caught up.
+// A mirror that finds a marker reads no copy until the remote has confirmed it. Each marker has a name of
+// its own, so that a late removal cannot take the next.
+
+// markerInterval is how often a mirror looks whether the disk has caught up.
+const markerInterval = time.Second
+
+// marker is the marker of this mirror. The zero value is none.
+type marker struct {
+	mu      sync.Mutex
+	name    string
+	made    *atomic.Bool    // its creation has ended
+	awaited <-chan struct{} // closed when no call is to wait for that any more
+	used    bool            // since the last look
+}
+
+// mark makes sure that there is a marker, if the disk may have files of a path whose object changes. It
+// reports whether the disk was too slow for that.
+func (m *Mirror) mark(path objectstore.Path) (late bool) {
+	if !m.local.Disk.Trails() || !m.confirms(path) {
+		return false
+	}
+	if m.hasNothingOf(path) && !m.owesRemovals() {
+		return false
+	}
+	k := &m.marker
+	k.mu.Lock()
+	k.used = true
+	if k.name == "" {
+		name, made := m.local.Join(local.MarkerPrefix+rand.Text()), new(atomic.Bool)
+		awaited, end := context.WithTimeout(context.Background(), m.options.MaxCopyDelay)
+		k.name, k.made, k.awaited = name, made, awaited.Done()
+		go func() { // like a late call to the disk, it is not waited for
+			defer end()
+			defer made.Store(true)
+			file, err := m.options.VFS.Create(name) // also while other calls are stalled
+			if err == nil {
+				_ = file.Close() // nothing was written
+			}
+		}()
+	}
+	made, awaited := k.made, k.awaited
+	k.mu.Unlock()
+	<-awaited
+	return !made.Load()
+}
+
+// owesRemovals reports whether the disk may have files that neither the index nor a line knows.
+func (m *Mirror) owesRemovals() bool {
+	return m.local.Disk.Err() != nil || m.local.Leftovers.Count() > 0
+}
+
+// unmark removes the marker if the disk has caught up. Before the close, it must also have been unused
+// since the last call.
+func (m *Mirror) unmark(closing bool) {
+	k, name := &m.marker, ""
+	k.mu.Lock()
+	_, turns := m.ordering.Load()
+	inUse := k.used && !closing
+	k.used = false
+	caughtUp := turns[order.Write]+turns[order.Delete] == 0 && !m.owesRemovals()
+	if k.name != "" && k.made.Load() && caughtUp && !inUse {
+		name, k.name = k.name, ""
+	}
+	k.mu.Unlock()
+	if name != "" {
+		m.local.CleanTemp("", name)
+	}
+}
+
+// keepUnmarking calls unmark from time to time, until ctx ends.
+func (m *Mirror) keepUnmarking(ctx context.Context) {
+	for m.options.Clock.Sleep(ctx, markerInterval) == nil {
+		m.unmark(false)
+	}
+}
+
+// clearMarkers has the remote confirm each suspect copy, and then removes the markers of earlier mirrors.
+// A listing would not do: it does not show an object's attributes.
+func (m *Mirror) clearMarkers(ctx context.Context, names []string) {
+	m.logger.Warn("the last mirror ended before its disk had caught up, so each copy needs the remote's confirmation")
+	for _, x := range m.local.Index.All() {
+		for try := 0; m.local.Index.TrustOf(x.Path) == local.Suspect; try++ {
+			err := m.confirmForRead(ctx, x.Path, objectstore.Extensions{}, m.options.StallTimeout)
+			if isGone(err) {
+				break
+			}
+			if ctx.Err() == nil && !objectstore.IsTransient(err) && !errors.Is(err, objectstore.ErrUnauthenticated) {
+				m.discard(x.Path, overwritten(x.Entry)) // it will never be confirmed
+				break
+			}
+			if m.options.Clock.Sleep(ctx, keepBackoff.Bound(try)) != nil {
+				return
+			}
+		}
+	}
+	for _, name := range names {
+		m.local.CleanTemp("", m.local.Join(name))
+	}
+}
