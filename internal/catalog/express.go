@@ -90,11 +90,12 @@ func (x *express) giveBack() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.inUse = false
-	x.settle()
+	x.applyPending()
 }
 
-// settle does what is to be done, unless the express is in use. x.mu is held.
-func (x *express) settle() {
+// applyPending ends the snapshot or closes the connection, if that was requested and the express is not in use.
+// x.mu is held.
+func (x *express) applyPending() {
 	if x.inUse {
 		return
 	}
@@ -113,7 +114,7 @@ func (x *express) drop() (lent int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	lent, x.lent, x.closes = x.lent, 0, true
-	x.settle()
+	x.applyPending()
 	return lent
 }
 
@@ -121,7 +122,7 @@ func (x *express) setWriting(writing bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.writing, x.endsSnapshot = writing, true
-	x.settle()
+	x.applyPending()
 }
 
 // withWriter calls fn with the one connection that commits and makes checkpoints.

@@ -67,9 +67,10 @@ type Edit struct {
 	Size   int64 // with Brings
 	// Copied says that the file is part of a copy or an undo, and so of no series of puts.
 	Copied bool
-	// File is the value of the attribute attributes.NameFile for Put and Mkdir, as compact JSON, and
-	// Speaks are the members that it is responsible for. Nil leaves what is not about the content.
-	File   []byte
+	// File is the value of the attribute attributes.NameFile for Put and Mkdir, as compact JSON.
+	// Nil keeps the node's metadata, except the fields that describe its old content.
+	File []byte
+	// Speaks lists the metadata fields that this edit replaces. Those that File lacks are removed.
 	Speaks attributes.Members
 
 	// The options of Remove. Part lets it stop when the commit is full: see [Result.Unfinished].

@@ -8,7 +8,7 @@ import (
 )
 
 // With one page out of date, a tag could seem absent, and content in use could pass for free. So a forget
-// needs tables that have passed the check of all rows, which costs the database.
+// needs tables that have passed the full check, which reads every row.
 //
 // The holder's container notices any page that goes back after that (container/ledger.go). So the holder
 // checks before its first forget, and then only to find damage in pages that nobody reads. A guest has no

@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
-// A purge decides by the paths that nodes have had. A walk of all paths finds those, and costs the database.
+// A purge decides by the paths that nodes have had. A walk of all paths finds those, but reads every node.
 // If it is known which nodes match, a search from them finds all that the decision reads.
 //
 // Invariant: once a node is reached, each path that it has had is visited. A visit notes all nodes that
