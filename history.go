@@ -137,7 +137,9 @@ func (db *DB) Transactions(from int64) iter.Seq2[Transaction, error] {
 					yield(Transaction{}, withOp(op, bad))
 					return
 				}
-				if !yield(out, nil) {
+				// A forgotten purge stays in the log only for the record of its paths.
+				hidden := out.Forgotten && len(t.Facts) == 1 && t.Facts[0].Attribute == catalog.AttributePurged
+				if !hidden && !yield(out, nil) {
 					return
 				}
 				next = t.ID + 1

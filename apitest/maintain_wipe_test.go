@@ -61,6 +61,11 @@ func TestAnEraseRecordsOnlyWhatItAdds(t *testing.T) {
 	}
 	x.aDayLater()
 	x.expire()
+	for commit, err := range x.db.Transactions(2) {
+		if err != nil || commit.Forgotten {
+			t.Fatalf("the log has %+v, %v", commit, err)
+		}
+	}
 	before, first, second := latest(t, x.db), erase("expired"), erase("expired")
 	if first == before || second != first {
 		t.Errorf("two erases of an expired file led from revision %d to %d and %d", before, first, second)
