@@ -53,7 +53,14 @@ func (d *directory) make(name string, digest *stardust.Digest, m *meta) (*stardu
 
 // Create implements fs.NodeCreater. The file is in the database once it is closed.
 func (d *directory) Create(ctx context.Context, name string, flags, mode uint32, out *fuse.EntryOut) (*fs.Inode, fs.FileHandle, uint32, syscall.Errno) {
+	if d.view.catchUp(flags, d.entity) {
+		return nil, nil, 0, syscall.ESTALE
+	}
 	f, errno := d.createFile(name, mode)
+	if errno == syscall.EEXIST && flags&syscall.O_EXCL == 0 { // another writer's, which the kernel opens instead
+		d.view.refused.Store(threadOf(ctx), true)
+		errno = syscall.ESTALE
+	}
 	if errno != 0 {
 		return nil, nil, 0, errno
 	}
@@ -223,20 +230,19 @@ func (v *view) whileNamed(record stardust.Record, change func(path string, revis
 	}
 }
 
-// move gives a node another slot, and has what the mount knows of places follow.
-func (v *view) move(record stardust.Record, to slot, replace bool) error {
+// move gives a node another directory and name, and has the open files follow.
+func (v *view) move(record stardust.Record, parent int64, name string, replace bool) error {
 	v.renaming.Lock()
 	defer v.renaming.Unlock()
-	directory, err := v.pathOf(to.parent)
+	directory, err := v.pathOf(parent)
 	if err != nil {
 		return err
 	}
-	target := directory + "/" + to.name
+	target := directory + "/" + name
 	return v.whileNamed(record, func(path string, revision int64) error {
 		_, err := v.tree.Rename(path, target, &stardust.RenameOptions{New: !replace, ExpectedRevision: revision})
 		if err == nil {
 			v.followRename(path, target)
-			v.listed.follow(&record, to)
 		}
 		return err
 	})
@@ -355,7 +361,7 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 	if err == nil && replaced.Entity != record.Entity {
 		undo = to.unlinking(&replaced)
 	}
-	if err := d.view.move(record, slot{to.entity, newName}, flags&unix.RENAME_NOREPLACE == 0); err != nil {
+	if err := d.view.move(record, to.entity, newName, flags&unix.RENAME_NOREPLACE == 0); err != nil {
 		undo()
 		return errnoOf(err)
 	}

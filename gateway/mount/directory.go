@@ -41,6 +41,7 @@ func (d *directory) Lookup(ctx context.Context, local string, out *fuse.EntryOut
 		return d.NewInode(ctx, p, fs.StableAttr{Mode: syscall.S_IFDIR, Ino: pastNumber}), 0
 	}
 	if err != nil {
+		d.view.refused.Delete(threadOf(ctx)) // no open follows
 		return nil, errnoOf(err)
 	}
 	var m meta

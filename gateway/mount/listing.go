@@ -7,7 +7,6 @@ import (
 	"iter"
 	"sync"
 	"syscall"
-	"time"
 
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -31,11 +30,8 @@ type listing struct {
 	next    func() (stardust.Described, error, bool)
 	stop    func()
 	failed  syscall.Errno // why next has ended early
-	// last is what Lookup is asked for next, if it is of the database; began and
-	// changes say how old it may be.
-	last    *stardust.Described
-	began   time.Time
-	changes int64
+	// last is what Lookup is asked for next, if it is of the database.
+	last *stardust.Described
 }
 
 var (
@@ -92,7 +88,6 @@ func (l *listing) step() (*fuse.DirEntry, syscall.Errno) {
 func tooLong(stored string) bool { return len(localname.Unescape(stored)) > maxName }
 
 func (l *listing) begin() {
-	l.began, l.changes = l.view.now(), l.view.changes.Load()
 	l.made, l.waiting = make(map[string]bool), nil
 	for name, f := range l.view.allWaiting(l.directory.entity) {
 		l.made[name] = true
@@ -105,29 +100,18 @@ func (l *listing) begin() {
 // node, which stays in memory until the kernel forgets it.
 const maxDescribed = 4096
 
-// Lookup implements fs.FileLookuper. The list said what the database has; files
-// may have been written since.
+// Lookup implements fs.FileLookuper. Only a listing of the past has attributes; see places.go.
 func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.at > maxDescribed {
+	if l.view.live || l.at > maxDescribed {
 		return nil, syscall.ENODATA // the name is still listed, and looked up when needed
 	}
-	if l.last == nil || localname.Unescape(l.last.Name) != name || l.old() || l.view.openFile(l.last.Entity) != nil {
+	if l.last == nil || localname.Unescape(l.last.Name) != name {
 		return l.directory.Lookup(ctx, name, out)
 	}
 	m := l.view.metaWith(&l.last.Record, &l.last.File)
-	if l.view.live && m.kind() == syscall.S_IFREG {
-		l.view.listed.add(&l.last.Record)
-		out.SetEntryTimeout(listedFor)
-	}
 	return l.view.node(ctx, l.directory.EmbeddedInode(), l.view.identityOf(l.last.Entity), &m, out), 0
-}
-
-// old reports whether what was listed may be out of date: this mount changed
-// something, or another process may have.
-func (l *listing) old() bool {
-	return l.view.live && (l.view.changes.Load() != l.changes || l.view.now().Sub(l.began) >= time.Second)
 }
 
 // Fsyncdir implements fs.FileFsyncdirer: the names of files that are still open come

@@ -160,13 +160,13 @@ type shared struct {
 	releasing     sync.WaitGroup // releases that no request waits for
 	ending        atomic.Bool    // Unmount was called
 
-	times   committed.Times
-	changes atomic.Int64 // commits of this mount
-	empty   atomic.Pointer[stardust.Digest]
+	times committed.Times
+	empty atomic.Pointer[stardust.Digest]
 
 	// renaming is held by a rename, and shared by all that go by a node's path. It is taken after a file's mu.
 	renaming sync.RWMutex
-	listed   listedNames
+	// refused has the threads whose open is being repeated.
+	refused sync.Map
 
 	mu       sync.Mutex
 	files    map[int64]*file // open or not committed, by entity and by number, of the latest state

@@ -154,7 +154,6 @@ func (f *file) patchAt(at string, record *stardust.Record, digest *stardust.Dige
 	if err == nil {
 		_, err = f.view.tree.Patch(at, patch, &stardust.PatchOptions{ExpectedRevision: record.Revision, ExpectedEntity: record.Entity})
 	}
-	f.view.changes.Add(1)
 	return err
 }
 
@@ -172,7 +171,6 @@ func (f *file) commitWhereSeen(digest *stardust.Digest, seen string) error {
 		return f.keepAside(digest, directory.Entity, path.Base(seen))
 	}
 	made, err := f.view.tree.PutPublished(seen, *digest, &stardust.PutOptions{File: f.meta.kept()})
-	f.view.changes.Add(1)
 	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) {
 		return f.keepAside(digest, directory.Entity, path.Base(seen))
 	}
@@ -202,7 +200,6 @@ func (f *file) keepAside(digest *stardust.Digest, parent int64, name string) err
 		node.File.Mode &= 0o700 // its directory may have been what kept it private
 		made, err = f.view.tree.Create(node)
 	}
-	f.view.changes.Add(1)
 	if err != nil {
 		return err
 	}

@@ -7,12 +7,17 @@ import (
 	"errors"
 	"io"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
 // put is another writer's commit.
@@ -234,5 +239,47 @@ func TestWritesToAFileThatWasPurgedDoNotBringItBack(t *testing.T) {
 	writer()
 	if info, err := f.db.Info(); err != nil || info.Files != 1 || info.Payloads != 1 {
 		t.Errorf("%d files and %d payloads, %v", info.Files, info.Payloads, err)
+	}
+}
+
+func TestAListingLeavesNoOldSizeBehind(t *testing.T) {
+	f := mounted(t, nil)
+	f.put("d/a", "old")
+	finish := f.hold("sh", "ls d >/dev/null; echo; read line; stat -c %s d/a")
+	f.put("d/a", "new and longer")
+	if got := finish(); got != "14\n" {
+		t.Errorf("the size is %q", got)
+	}
+}
+
+func TestAnOpenForUpdateSeesWhatAnotherMachineWrote(t *testing.T) {
+	need.Ask(t, need.FUSE)
+	store := memory.New(nil)
+	machine := func() *fixture {
+		db, err := bucketdb.Open(t.Context(), store, filepath.Join(t.TempDir(), "db"), &bucketdb.LiveOptions{
+			Every: time.Hour, Database: &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}},
+		})
+		kit.Must(t, err)
+		t.Cleanup(func() { _ = db.Close() })
+		return &fixture{t: t, db: db.DB, dir: t.TempDir()}
+	}
+	here, there := machine(), machine()
+	here.start(nil)
+	defer here.stop()
+	appendAfter := func(content string) {
+		there.put("log", content)
+		if got := here.sh("printf + >>log; cat log"); got != content+"+" {
+			t.Errorf("after %q, the file has %q", content, got)
+		}
+	}
+	appendAfter("made")
+	appendAfter("changed")
+	_, err := there.db.Tree().Rename("log", "log.1", nil)
+	kit.Must(t, err)
+	appendAfter("rotated")
+	there.remove("log")
+	appendAfter("made again")
+	if got := here.sh("echo *; cat log.1"); got != "log log.1\nchanged+" {
+		t.Errorf("the directory has %q", got)
 	}
 }

@@ -3,93 +3,35 @@
 package mount
 
 import (
+	"context"
 	"strings"
-	"sync"
-	"time"
-
-	"github.com/stardustdb/stardust"
+	"syscall"
 )
 
 // A write must not reach a file that another writer has moved away, as to keep a copy of it.
 //
-// The problem: the kernel names a file by its node. It may have found that by a name which it remembers
-// from a listing. And a live database may not have seen another machine's move yet.
+// The problem: the kernel names a file by its node, and a live database may not have seen another
+// machine's move yet.
 //
 // Invariants:
 //
-//   - A node is not opened or changed under a remembered name that it has lost.
+//   - The kernel remembers no name of the present tree. It could be told to forget one only after the
+//     other writer's commit has returned.
 //   - Every change is committed by the path at which the mount saw its node, and expects that node there.
-//
-// The mount's own renames keep both up to date.
+//     The mount's own renames keep that path up to date.
 
-// listedFor is how long the kernel remembers the name of a listed file, so that find need not ask for each.
-// It remembers no other name.
-const listedFor = time.Second
-
-// slot is a name in a directory.
-type slot struct {
-	parent int64
-	name   string
-}
-
-func slotOf(r *stardust.Record) slot { return slot{r.Parent, r.Name} }
-
-// listedNames has the slots that the kernel may remember, by entity. It may be used concurrently.
-type listedNames struct {
-	mu sync.Mutex
-	// Each has the listings of at least twice listedFor. The zero slot stands for several.
-	recent, earlier map[int64]slot
-	since           time.Time
-}
-
-// expire drops what the kernel has forgotten. l.mu is held.
-func (l *listedNames) expire() {
-	age := time.Since(l.since)
-	if age < 2*listedFor {
-		return
-	}
-	l.earlier, l.recent, l.since = l.recent, make(map[int64]slot), time.Now() //nolint:forbidigo // the kernel's clock
-	if age >= 4*listedFor {
-		l.earlier = nil
-	}
-}
-
-func (l *listedNames) add(r *stardust.Record) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.expire()
-	at := slotOf(r)
-	other, known := l.recent[r.Entity]
-	if known && other != at {
-		at = slot{}
-	}
-	l.recent[r.Entity] = at
-}
-
-// follow notes that the kernel itself has moved a node.
-func (l *listedNames) follow(r *stardust.Record, to slot) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, slots := range []map[int64]slot{l.recent, l.earlier} {
-		if slots[r.Entity] == slotOf(r) {
-			slots[r.Entity] = to
-		}
-	}
-}
-
-// misleads reports whether the kernel may remember a name that an entity has lost.
-func (v *view) misleads(entity int64) bool {
-	l := &v.listed
-	l.mu.Lock()
-	l.expire()
-	recent, isRecent := l.recent[entity]
-	earlier, isEarlier := l.earlier[entity]
-	l.mu.Unlock()
-	if !v.live || !isRecent && !isEarlier {
+// catchUp brings a live database up to date for an open whose writes build on what is there. It reports
+// whether that has taken an entity from its path.
+func (v *view) catchUp(flags uint32, entity int64) (moved bool) {
+	replaces := flags&(syscall.O_TRUNC|syscall.O_EXCL) == syscall.O_TRUNC
+	onlyReads := flags&(syscall.O_ACCMODE|syscall.O_CREAT) == syscall.O_RDONLY
+	if replaces || onlyReads {
 		return false
 	}
-	now, err := v.tree.Get(entity)
-	return err == nil && (isRecent && recent != slotOf(&now) || isEarlier && earlier != slotOf(&now))
+	before, _ := v.pathOf(entity) // if any of these fails, so does the open
+	_ = v.db.Replica().BeforeDecision(context.Background())
+	after, _ := v.pathOf(entity)
+	return after != before
 }
 
 // pathOf returns the path of a node, with a slash before each name.

@@ -4,7 +4,6 @@ package mount
 
 import (
 	"context"
-	"sync"
 	"syscall"
 	"time"
 
@@ -17,8 +16,6 @@ type regular struct {
 	fs.Inode
 	view *view
 	who  *identity
-	// refused has the threads whose request is being repeated.
-	refused sync.Map
 }
 
 // handle is a file that a program opened.
@@ -51,9 +48,22 @@ var (
 
 // Open implements fs.NodeOpener.
 func (r *regular) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32, syscall.Errno) {
+	// After ESTALE the kernel looks the path up and repeats the request, but only once.
+	_, repeated := r.view.refused.LoadAndDelete(threadOf(ctx))
+	h, how, errno := r.open(ctx, flags, repeated)
+	if errno == syscall.ESTALE && !repeated {
+		r.view.refused.Store(threadOf(ctx), true)
+	}
+	return h, how, errno
+}
+
+func (r *regular) open(ctx context.Context, flags uint32, repeated bool) (fs.FileHandle, uint32, syscall.Errno) {
 	reads, empties := flags&syscall.O_ACCMODE == syscall.O_RDONLY, flags&syscall.O_TRUNC != 0
 	if (!reads || empties) && !r.view.writable {
 		return nil, 0, syscall.EROFS
+	}
+	if !repeated && r.view.catchUp(flags, r.who.entity.Load()) {
+		return nil, 0, syscall.ESTALE
 	}
 	f, err := r.view.open(r.who)
 	if err != nil {
@@ -64,7 +74,7 @@ func (r *regular) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32
 	if isNew {
 		_ = r.NotifyContent(-1, 0)
 	}
-	if r.lookAgain(ctx, isNew) {
+	if isNew && !repeated {
 		f.leave()
 		return nil, 0, syscall.ESTALE
 	}
@@ -89,17 +99,6 @@ func (r *regular) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32
 		how |= fuse.FOPEN_NOFLUSH // there is nothing to commit
 	}
 	return newHandle(f, r.EmbeddedInode(), flags), how, 0
-}
-
-// lookAgain reports whether a request by path is to fail with ESTALE, because it must or because the path may
-// lead elsewhere by now. The kernel then looks the path up and repeats the request, but only once.
-func (r *regular) lookAgain(ctx context.Context, must bool) bool {
-	_, repeated := r.refused.LoadAndDelete(threadOf(ctx))
-	if repeated || !must && !r.view.misleads(r.who.entity.Load()) {
-		return false
-	}
-	r.refused.Store(threadOf(ctx), true)
-	return true
 }
 
 // Read implements fs.NodeReader.
@@ -180,9 +179,6 @@ func (r *regular) Setattr(ctx context.Context, h fs.FileHandle, in *fuse.SetAttr
 	if opened, ok := h.(*handle); ok {
 		f = opened.file
 	} else {
-		if r.lookAgain(ctx, false) {
-			return syscall.ESTALE
-		}
 		var err error
 		if f, err = r.view.open(r.who); err != nil {
 			return errnoOf(err)

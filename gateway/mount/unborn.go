@@ -84,7 +84,6 @@ func (v *view) conceive(parent int64, name string, mode uint32, now time.Time) *
 // commit. The caller holds f.mu.
 func (f *file) bear(digest *stardust.Digest) error {
 	made, err := f.view.tree.Create(stardust.NewNode{Name: f.name, Parent: f.parent, Digest: digest, File: f.meta.kept()})
-	f.view.changes.Add(1)
 	if errno := errnoOf(err); errno == syscall.EEXIST || errno == syscall.ENOENT {
 		return f.keepAside(digest, f.parent, f.name)
 	}

@@ -245,7 +245,6 @@ func (v *view) apply(entity int64, c *change) error {
 	if err == nil {
 		_, err = v.db.Patch(entity, patch, 0)
 	}
-	v.changes.Add(1)
 	return err
 }
 
