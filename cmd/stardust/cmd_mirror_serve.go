@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -131,14 +130,12 @@ func serveMirror(ctx context.Context, e *env, f *serveFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	serverOptions := s3.ServerOptions{Logger: e.Logger()}
-	if f.certFile != "" {
-		certificate, err := open.ReadCertificate(f.certFile, f.keyFile)
-		if err != nil {
-			return ui.About("the TLS certificate", err)
-		}
-		serverOptions.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS12}
+	secure, stopRenewing, err := e.TLS(ctx, f.certFile, f.keyFile)
+	if err != nil {
+		return err
 	}
+	defer stopRenewing()
+	serverOptions := s3.ServerOptions{TLS: secure, Logger: e.Logger()}
 	// A port in use must be reported before the mirror begins to download.
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", f.listen)
 	if err != nil {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"io/fs"
 	"net"
@@ -138,13 +137,12 @@ func serveDatabases(ctx context.Context, e *env, files []string, f *databaseServ
 	if options.TrustedProxies, err = trustedProxies(f.proxies); err != nil {
 		return err
 	}
-	if f.certFile != "" {
-		certificate, err := open.ReadCertificate(f.certFile, f.keyFile)
-		if err != nil {
-			return ui.About("the TLS certificate", err)
-		}
-		options.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS12}
+	secure, stopRenewing, err := e.TLS(ctx, f.certFile, f.keyFile)
+	if err != nil {
+		return err
 	}
+	defer stopRenewing()
+	options.TLS = secure
 	var people *accounts.File
 	if f.accounts != "" {
 		if people, err = accounts.Open(f.accounts, false); err != nil {
@@ -246,7 +244,7 @@ func newSites(ctx context.Context, e *env, files []string, f *databaseServeFlags
 		site := &server.Options{
 			Name: name, BasePath: f.basePath, Accounts: people, ReadOnly: f.readOnly, MaxUpload: int64(f.maxUpload), Secure: f.certFile != "",
 			WithoutAPI: !f.api, WithoutPage: !f.page, WithoutWebDAV: !f.webdav,
-			KeepUploads: f.keepUploads, Behind: db.Behind, Closing: closing, Logger: e.ServiceLogger(), Now: e.Now,
+			KeepUploads: f.keepUploads, Behind: db.WatchBucket(ctx), Closing: closing, Logger: e.ServiceLogger(), Now: e.Now,
 		}
 		if !f.readOnly {
 			site.Uploads, site.Locks = db.File+uploadsSuffix, db.File+locksSuffix

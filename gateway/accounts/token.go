@@ -81,9 +81,12 @@ func digest(secret string) string {
 }
 
 // Keys maps access keys to secret keys for the tokens that S3 clients sign with.
-func (f *File) Keys() map[string]string {
+func (f *File) Keys() map[string]string { return f.KeysAt(time.Time{}) }
+
+// KeysAt is [File.Keys] for a caller that has a clock.
+func (f *File) KeysAt(now time.Time) map[string]string {
 	keys := make(map[string]string)
-	for _, t := range f.Tokens() {
+	for _, t := range f.current(now).Tokens {
 		if t.Secret != "" {
 			keys[t.Name] = t.Secret
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stardustdb/stardust/gateway/internal/latest"
 	"github.com/stardustdb/stardust/gateway/internal/unread"
 	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
@@ -54,13 +55,16 @@ func (x *exchange) serve() error {
 	if err := x.allowPage(); err != nil {
 		return err
 	}
-	if x.identity, err = x.h.auth.Verify(x.r, x.query); err != nil {
+	if auth.IsV2(x.r, x.query) {
+		x.r = x.r.Clone(x.context())
+		x.identity, x.query, err = x.h.auth.VerifyV2(x.r, x.query, x.calledName, x.key)
+	} else {
+		x.identity, err = x.h.auth.Verify(x.r, x.query)
+	}
+	if err != nil {
 		return err
 	}
-	if x.options.Context != nil {
-		x.r = x.r.WithContext(x.options.Context(x.r.Context(), x.identity.AccessKey))
-	}
-	if err := x.allowUnsigned(); err != nil {
+	if err := x.begin(); err != nil {
 		return err
 	}
 	forward := x.forwarder()
@@ -89,6 +93,18 @@ func (x *exchange) serve() error {
 		}
 	}
 	return op.serve()
+}
+
+// begin prepares a request whose signature is verified.
+func (x *exchange) begin() error {
+	if x.options.Context != nil {
+		x.r = x.r.WithContext(x.options.Context(x.context(), x.identity.AccessKey))
+	}
+	err := x.allowUnsigned()
+	if err == nil && x.options.CatchUp != nil && latest.IsNeeded(x.r) {
+		return x.options.CatchUp(x.context(), x.bucketName)
+	}
+	return err
 }
 
 // authorize asks whether the request may go on. DeleteObjects and the source of a

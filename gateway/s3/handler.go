@@ -55,7 +55,7 @@ func NewHandler(store objectstore.Store, options Options) (*Handler, error) {
 	h := &Handler{
 		options: options,
 		auth: auth.NewVerifier(auth.Options{
-			Secrets: options.Credentials, Anonymous: options.Anonymous, Region: options.Region, Now: options.Now,
+			Secrets: options.Keys, Anonymous: options.Anonymous, Region: options.Region, Now: options.Now,
 		}),
 		buckets: &bucketSet{byName: make(map[string]*bucket)},
 		slots:   semaphore.NewWeighted(int64(options.MaxConcurrentRequests)),
@@ -94,7 +94,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := &exchange{h: h}
 	x.r, x.options = r, &h.options
 	x.response = response{
-		w: w, id: newRequestID(), head: r.Method == http.MethodHead, timeout: h.options.StallTimeout,
+		w: w, id: newRequestID(), head: r.Method == http.MethodHead, http1: r.ProtoMajor == 1, timeout: h.options.StallTimeout,
 		buffers: &h.buffers, ahead: &h.ahead,
 	}
 	start := h.options.Now()
@@ -109,7 +109,6 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := x.serve(); err != nil {
 		failure = x.fail(err)
 	}
-	x.stall(0)
 	o := Observation{
 		RequestID: x.id, Operation: x.operation, Bucket: x.bucketName, Key: x.key,
 		AccessKey: x.identity.AccessKey, Status: x.status, Sent: x.sent,
@@ -141,7 +140,10 @@ func newRequestID() string {
 
 // observe logs and reports how a request went.
 func (h *Handler) observe(ctx context.Context, o Observation) {
-	level := slog.LevelDebug
+	level, message := slog.LevelDebug, "s3 request"
+	if o.Status < http.StatusMultipleChoices && o.Code == s3err.RequestTimeout.Code() {
+		level, message = slog.LevelWarn, "s3 download cut, since its client was idle"
+	}
 	if o.Status >= http.StatusInternalServerError && o.Code != s3err.TooManyRequests.Code() && o.Code != s3err.NotImplemented.Code() && ctx.Err() == nil {
 		level = slog.LevelError
 	}
@@ -156,7 +158,7 @@ func (h *Handler) observe(ctx context.Context, o Observation) {
 		if o.Err != nil {
 			attrs = append(attrs, slog.String("code", o.Code), slog.Any("error", o.Err))
 		}
-		h.options.Logger.LogAttrs(ctx, level, "s3 request", attrs...)
+		h.options.Logger.LogAttrs(ctx, level, message, attrs...)
 	}
 	if h.options.Observe != nil {
 		h.options.Observe(o)

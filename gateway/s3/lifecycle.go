@@ -141,8 +141,10 @@ func (h *Handler) keepExpiring(ctx context.Context) {
 			return
 		case <-next.C:
 		}
-		if err := h.Expire(ctx); err != nil && ctx.Err() == nil {
-			h.options.Logger.Warn("s3 lifecycle", "error", err)
+		if h.options.Anonymous || len(h.options.Keys()) > 0 {
+			if err := h.Expire(ctx); err != nil && ctx.Err() == nil {
+				h.options.Logger.Warn("s3 lifecycle", "error", err)
+			}
 		}
 		next.Reset(expiryEvery)
 	}

@@ -56,6 +56,9 @@ type Options struct {
 	// Credentials are the secret keys by access key. Each key may do
 	// everything.
 	Credentials map[string]string
+	// Keys, if not nil, returns the present Credentials. It is called concurrently, for each request and
+	// whenever Authorize is. Lifecycle rules rest while nobody can use the endpoint.
+	Keys func() map[string]string
 	// Authorize decides whether an access key ("" for an anonymous request) may read or
 	// write a bucket or an object in it. The bucket is "" when listing buckets, and the
 	// key is "" for operations on a bucket; for a listing, the key is the prefix. A
@@ -65,6 +68,9 @@ type Options struct {
 	// Context returns the context for the Stores' calls once a request's signature is
 	// verified; nil keeps the request's. It may be called concurrently.
 	Context func(ctx context.Context, accessKey string) context.Context
+	// CatchUp, if not nil, brings a bucket's reads up to date before a request that writes or has a
+	// condition. Its error goes to the client. It may be called concurrently.
+	CatchUp func(ctx context.Context, bucket string) error
 	// Anonymous serves requests without a signature as well, except from web pages that CORS
 	// does not allow and, on loopback, for host names other than localhost and Domain.
 	Anonymous bool
@@ -179,7 +185,7 @@ func (o Options) normalize(store objectstore.Store) (Options, error) {
 		return o, errors.New("s3: no bucket to serve: give a store and Options.Bucket, or Options.Buckets")
 	case o.Upstream != nil && store == nil:
 		return o, errors.New("s3: Options.Upstream is that of a store and Options.Bucket: give those too")
-	case len(o.Credentials) == 0 && !o.Anonymous:
+	case len(o.Credentials) == 0 && o.Keys == nil && !o.Anonymous:
 		return o, errors.New("s3: no keys: give Options.Credentials, or set Options.Anonymous to serve everyone")
 	}
 	for access, secret := range o.Credentials {
@@ -189,6 +195,9 @@ func (o Options) normalize(store objectstore.Store) (Options, error) {
 	}
 	o.Buckets = maps.Clone(o.Buckets)
 	o.Credentials = maps.Clone(o.Credentials)
+	if o.Keys == nil {
+		o.Keys = func() map[string]string { return o.Credentials }
+	}
 	if o.Buckets == nil {
 		o.Buckets = make(map[string]objectstore.Store)
 	}

@@ -50,7 +50,7 @@ func (x forms) post() error {
 	if x.identity, err = x.h.auth.VerifyForm(f.fields); err != nil {
 		return err
 	}
-	if err := x.allowUnsigned(); err != nil {
+	if err := x.begin(); err != nil {
 		return err
 	}
 	if err := x.checkPolicy(&f); err != nil {
@@ -123,6 +123,13 @@ func (x forms) checkPolicy(f *form) (err error) {
 	}
 	if f.policy, err = policy.Parse(f.fields["policy"]); err != nil {
 		return err
+	}
+	if auth.IsFormV2(f.fields) {
+		if f.policy.Expiration.After(x.options.Now().Add(auth.LongestV2)) {
+			return s3err.PolicyFailed.New("The policy must expire within a week.")
+		}
+		delete(f.fields, "awsaccesskeyid") // no policy names these two
+		delete(f.fields, "signature")
 	}
 	f.fields["bucket"] = x.calledName
 	return f.policy.Check(f.fields, x.options.Now())

@@ -30,7 +30,8 @@ type request struct {
 // allow asks whether the client may read or write a bucket or an object.
 func (q *request) allow(bucket, key string, write bool) error {
 	ask := q.options.Authorize
-	if ask == nil || ask(q.context(), Access{AccessKey: q.identity.AccessKey, Bucket: bucket, Key: key, Write: write}) {
+	allowed := ask == nil || ask(q.context(), Access{AccessKey: q.identity.AccessKey, Bucket: bucket, Key: key, Write: write})
+	if allowed && q.identity.IsAmong(q.options.Keys()) {
 		return nil
 	}
 	return s3err.AccessDenied.New()

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/gateway/internal/admission"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
 	"github.com/stardustdb/stardust/objectstore"
@@ -25,6 +26,7 @@ type response struct {
 	w       http.ResponseWriter
 	id      string // of the request, for the client and the log
 	head    bool   // no body is sent
+	http1   bool
 	timeout time.Duration
 	buffers *sync.Pool   // of the Handler
 	ahead   *aheadMemory // of the Handler
@@ -62,19 +64,6 @@ func (w *response) writeDocument(status int, d any) error {
 	return nil
 }
 
-// stall lets a write to the client take at most the duration from now on; zero or less
-// means forever. Not every ResponseWriter supports this; a server's does.
-func (w *response) stall(limit time.Duration) {
-	if w.timeout < 0 {
-		return
-	}
-	var deadline time.Time
-	if limit > 0 {
-		deadline = time.Now().Add(limit) //nolint:forbidigo // the network knows no other clock
-	}
-	_ = http.NewResponseController(w.w).SetWriteDeadline(deadline)
-}
-
 // send streams n bytes of an object's body to the client, after the header.
 func (w *response) send(body io.Reader, n int64) error {
 	if n == 0 {
@@ -83,7 +72,7 @@ func (w *response) send(body io.Reader, n int64) error {
 	if body == nil {
 		return fmt.Errorf("the store returned no body")
 	}
-	if file, ok := body.(objectstore.FileBody); ok {
+	if file, ok := body.(objectstore.FileBody); ok && w.http1 {
 		return w.sendFile(file.File(), n)
 	}
 	if direct, ok := body.(directBody); ok {
@@ -116,7 +105,9 @@ func (w bodyWriter) Write(p []byte) (int, error) {
 // *os.File and uses sendfile where the system has it.
 func (w *response) sendFile(file *os.File, n int64) error {
 	for n > 0 {
-		w.stall(w.timeout)
+		if w.timeout > 0 {
+			_ = http.NewResponseController(w.w).SetWriteDeadline(time.Now().Add(w.timeout)) //nolint:forbidigo // the network knows no other clock
+		}
 		sent, err := io.CopyN(w.w, file, min(n, sendfileStep))
 		w.sent += sent
 		n -= sent
@@ -147,8 +138,7 @@ func (w *response) copyBody(body io.Reader, n int64) error {
 
 // write sends bytes of the body.
 func (w *response) write(p []byte) error {
-	w.stall(w.timeout)
-	n, err := w.w.Write(p)
+	n, err := admission.Send(w.w, w.http1, w.timeout, p)
 	w.sent += int64(n)
 	if err != nil {
 		return fmt.Errorf("sending the body: %w", ofClient(err))

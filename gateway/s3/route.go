@@ -72,6 +72,9 @@ func (x *exchange) routeObject() (operation, error) {
 		return x.routeObjectSubresource(sub)
 	}
 	_, copied := x.r.Header["X-Amz-Copy-Source"]
+	if !copied {
+		_, copied = x.query.LookupFold("X-Amz-Copy-Source") // of a presigned URL
+	}
 	switch upload := x.query.Has("uploadId"); x.r.Method {
 	case http.MethodHead:
 		return operation{name: "HeadObject", serve: objects{x}.head}, nil

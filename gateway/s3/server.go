@@ -57,6 +57,7 @@ func NewServer(handler http.Handler, options ServerOptions) *Server {
 			ReadHeaderTimeout: options.ReadHeaderTimeout,
 			IdleTimeout:       options.IdleTimeout,
 			MaxHeaderBytes:    options.MaxHeaderBytes,
+			HTTP2:             &http.HTTP2Config{WriteByteTimeout: options.IdleTimeout},
 			ErrorLog:          slog.NewLogLogger(options.Logger.Handler(), slog.LevelWarn),
 		},
 		tls:      options.TLS != nil,

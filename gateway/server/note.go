@@ -2,13 +2,16 @@ package server
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
+	"os"
 	"regexp"
 	"sync/atomic"
 	"time"
 
+	"github.com/stardustdb/stardust/gateway/internal/admission"
 	"github.com/stardustdb/stardust/gateway/internal/unread"
 )
 
@@ -43,6 +46,7 @@ type counted struct {
 	stall   time.Duration
 	status  int
 	bytes   int64
+	cut     bool // the client was idle
 }
 
 // Unwrap lets http.ResponseController reach the connection.
@@ -75,12 +79,17 @@ func (c *counted) Write(p []byte) (int, error) {
 	if c.status == 0 {
 		c.begin(http.StatusOK)
 	}
-	if c.stall > 0 {
-		_ = c.control.SetWriteDeadline(time.Now().Add(c.stall)) //nolint:forbidigo // the network knows no other clock
-	}
-	n, err := c.ResponseWriter.Write(p)
+	n, err := admission.Send(c.ResponseWriter, c.request.ProtoMajor == 1, c.stall, p)
 	c.bytes += int64(n)
+	c.cut = c.cut || errors.Is(err, os.ErrDeadlineExceeded)
 	return n, err
+}
+
+// FlushError is the Flush of http.ResponseController.
+func (c *counted) FlushError() error {
+	_ = c.control.SetWriteDeadline(time.Now().Add(c.stall)) //nolint:forbidigo // the network knows no other clock
+	defer func() { _ = c.control.SetWriteDeadline(time.Time{}) }()
+	return c.control.Flush()
 }
 
 // watched is a body that ends when the client stops sending.
@@ -119,7 +128,11 @@ func logRequest(log *slog.Logger, r *http.Request, n *note, c *counted, took tim
 	if n.service != "api" && n.service != "webdav" { // their paths are those of files
 		path = linkSecret.ReplaceAllLiteralString(path, linkPath+"…")
 	}
-	log.LogAttrs(r.Context(), slog.LevelInfo, "request",
+	level, cut := slog.LevelInfo, slog.Attr{}
+	if c.cut {
+		level, cut = slog.LevelWarn, slog.String("cut", "the client was idle")
+	}
+	log.LogAttrs(r.Context(), level, "request",
 		slog.String("method", r.Method), slog.String("path", path), slog.Int("status", c.status), slog.Int64("bytes", c.bytes),
-		slog.Duration("took", took.Round(time.Microsecond)), slog.String("service", n.service), slog.String("user", n.user), slog.String("client", n.client))
+		slog.Duration("took", took.Round(time.Microsecond)), slog.String("service", n.service), slog.String("user", n.user), slog.String("client", n.client), cut)
 }

@@ -112,6 +112,7 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 	server := &http.Server{
 		Handler: s, TLSConfig: s.options.TLS.Clone(),
 		ReadHeaderTimeout: s.options.HeaderTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 32 << 10,
+		HTTP2:    &http.HTTP2Config{WriteByteTimeout: s.options.Stall},
 		ErrorLog: slog.NewLogLogger(s.options.Logger.Handler(), slog.LevelWarn),
 	}
 	s.gate.Watch(server)
@@ -186,8 +187,6 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.body = &watched{body: r.Body, control: control, stall: s.options.Stall}
 		r.Body = c.body
 	}
-	// A connection keeps the deadline of its last request.
-	_ = control.SetWriteDeadline(start.Add(s.options.Stall))
 	s.metrics.begin()
 	defer func() {
 		_ = control.SetWriteDeadline(time.Now().Add(s.options.Stall)) //nolint:forbidigo // the network knows no other clock

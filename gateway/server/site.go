@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/inert"
+	"github.com/stardustdb/stardust/gateway/internal/latest"
 	"github.com/stardustdb/stardust/gateway/web"
 	"github.com/stardustdb/stardust/gateway/webdav"
 )
@@ -143,6 +144,9 @@ const (
 // ServeHTTP implements http.Handler.
 func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	note := noteOf(r.Context())
+	if s.options.Accounts != nil {
+		s.options.Accounts.Refresh()
+	}
 	// A signed request does not rely on the browser's login, so a cross-origin page may
 	// send it if the bucket's CORS configuration allows.
 	if s.isS3(r) {
@@ -209,6 +213,9 @@ func isPage(path string) bool {
 
 func (s *Site) route(w http.ResponseWriter, r *http.Request, path string, g *grant.Grant) {
 	note := noteOf(r.Context())
+	if latest.IsNeeded(r) {
+		_ = s.db.Replica().BeforeDecision(r.Context()) // if this fails, so does the handler's first read
+	}
 	switch {
 	case strings.HasPrefix(path, "/v1/") && s.api != nil:
 		note.service = "api"

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"container/list"
+	"math"
 	"net"
 	"sync/atomic"
 	"time"
@@ -43,6 +44,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	c := &conn{Conn: accepted, gate: l.gate, share: l.share}
+	c.idle.Store(math.MaxInt64)
 	c.reached = l.gate.admit(c)
 	if c.reached != None {
 		l.gate.enterLobby(c)
@@ -58,6 +60,7 @@ type conn struct {
 	share    Share
 	reached  Limit // why it went to the lobby
 	admitted atomic.Bool
+	idle     atomic.Int64 // how long a write may go without progress, in nanoseconds
 
 	// The gate's mutex guards these.
 	giveBack func() // its share, while it is admitted

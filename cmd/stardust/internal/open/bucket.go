@@ -76,7 +76,7 @@ func (o *Opener) openReplica(ctx context.Context, db *Database, at Place, raw ob
 	if err != nil {
 		return err
 	}
-	db.DB, db.File, db.replica = r.DB, r.Path, r
+	db.DB, db.File, db.replica, db.bucket = r.DB, r.Path, r, raw
 	db.ends = append(db.ends, r.Close, func() error { return o.audit(ctx, r) })
 	if !options.ReadOnly && plain.Load() && !r.Encrypted() {
 		o.WarnOfPlainCopy(Redacted(at.Text))

@@ -3,7 +3,6 @@ package open
 import (
 	"bufio"
 	"bytes"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -52,19 +51,6 @@ func readKeyFile(file string) (string, error) {
 		lines[i] = strings.TrimSpace(lines[i])
 	}
 	return strings.Join(lines, "\n") + "\n", ui.About(ui.Quote(file), err)
-}
-
-// ReadCertificate reads a certificate chain and its private key from PEM files.
-func ReadCertificate(chainFile, keyFile string) (tls.Certificate, error) {
-	chain, err := readKeyFile(chainFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	key, err := readKeyFile(keyFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	return tls.X509KeyPair([]byte(chain), []byte(key))
 }
 
 // ReadSecretLine reads the first line of a stream. For UTF-8 it does not wait for the stream's end.

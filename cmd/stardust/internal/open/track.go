@@ -17,10 +17,56 @@ const (
 	maxOutage = time.Minute
 	// The waits before tracking begins anew double between these.
 	firstRestart, lastRestart = time.Second, time.Minute
+	// A server asks its bucket for a sign of life after each probeEvery, and waits as long for it.
+	// Without one for maxSilence, it counts as behind.
+	probeEvery, maxSilence = 10 * time.Second, 35 * time.Second
 )
 
-// Behind reports whether the file should follow a bucket and cannot. It may be called concurrently.
-func (db *Database) Behind() bool { return db.behind.Load() }
+// WatchBucket returns a function that reports whether the file should follow a bucket and cannot. That
+// may be called concurrently. The bucket is probed until the database is closed, since a pull takes
+// minutes to give up on silence.
+func (db *Database) WatchBucket(ctx context.Context) (behind func() bool) {
+	if db.bucket == nil {
+		return db.behind.Load
+	}
+	db.heard.Store(new(time.Now()))
+	silentFor := func() time.Duration { return time.Since(*db.heard.Load()) }
+	stop := every(ctx, probeEvery, func(ctx context.Context) {
+		if silentFor() < probeEvery {
+			return
+		}
+		ctx, cancel := context.WithTimeout(ctx, probeEvery)
+		defer cancel()
+		if CheckDatabase(ctx, db.bucket) != nil {
+			return
+		}
+		restart := db.restartTracking.Load()
+		if restart != nil && silentFor() > maxSilence {
+			(*restart)() // its request may be on a dead connection
+		}
+		db.heard.Store(new(time.Now()))
+	})
+	db.ends = append(db.ends, func() error {
+		stop()
+		return nil
+	})
+	return func() bool { return db.behind.Load() || silentFor() > maxSilence }
+}
+
+// every repeats a job in the background, each time after a pause. stop waits for it.
+func every(ctx context.Context, pause time.Duration, job func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var work sync.WaitGroup
+	work.Go(func() {
+		for clock.Sleep(ctx, pause) == nil {
+			job(ctx)
+		}
+	})
+	return func() {
+		cancel()
+		work.Wait()
+	}
+}
 
 // track pulls from a URL until the database is closed. After an error that ends a
 // [bucketdb.Track], reads go on, and it begins anew with the credentials that there are then.
@@ -35,6 +81,7 @@ func (o *Opener) track(ctx context.Context, db *Database, url string) {
 		Current: func() {
 			failure, level, restarts = nil, o.Now(), 0
 			db.behind.Store(false)
+			db.heard.Store(new(time.Now()))
 		},
 		Problem: func(err error) {
 			log.Warn("bucket", "error", err)
@@ -47,6 +94,9 @@ func (o *Opener) track(ctx context.Context, db *Database, url string) {
 			err := o.trackOnce(ctx, db, url, options)
 			if ctx.Err() != nil {
 				return
+			}
+			if errors.Is(err, context.Canceled) {
+				continue
 			}
 			failure = AboutStore(url, err)
 			db.behind.Store(true)
@@ -62,6 +112,9 @@ func (o *Opener) track(ctx context.Context, db *Database, url string) {
 
 // trackOnce is a Track with a store of its own.
 func (o *Opener) trackOnce(ctx context.Context, db *Database, url string, options *bucketdb.TrackOptions) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	db.restartTracking.Store(&cancel)
 	store, end, err := o.openPrefix(ctx, url, filestore.Options{MustExist: true}, upstreamRetries)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
@@ -31,10 +32,13 @@ type Database struct {
 	// File is its local path. For a bucket that is the replica in the cache.
 	File string
 	ends []func() error // the last one first
-	// replica is nil unless it was opened by a URL or with --upstream.
+	// replica and bucket are nil unless it was opened by a URL or with --upstream.
 	replica *bucketdb.Replica
+	bucket  objectstore.Store
 	// behind is set while it should follow --upstream, and cannot.
-	behind atomic.Bool
+	behind          atomic.Bool
+	heard           atomic.Pointer[time.Time] // when the bucket last answered
+	restartTracking atomic.Pointer[context.CancelFunc]
 }
 
 // distrust has a replica in the cache checked before its next use.

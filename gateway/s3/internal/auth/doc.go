@@ -1,4 +1,5 @@
-// Package auth authenticates requests and their bodies by AWS Signature Version 4.
+// Package auth authenticates requests and their bodies by AWS Signature Version 4,
+// and presigned URLs and forms also by Version 2.
 //
 //   - A [Verifier] holds the keys and finds out who sent a request: an [Identity], by
 //     the Authorization header or by the query of a presigned URL.

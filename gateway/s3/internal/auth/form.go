@@ -17,6 +17,9 @@ func FormFields() []string {
 // under their names in lower case. Without any of [FormFields] nobody did. Whether the
 // policy allows the form is the caller's to check.
 func (v *Verifier) VerifyForm(fields map[string]string) (Identity, error) {
+	if IsFormV2(fields) {
+		return v.checkV2(fields["awsaccesskeyid"], fields["policy"], fields["signature"])
+	}
 	given := 0
 	missing := ""
 	for _, name := range FormFields() {
@@ -63,7 +66,7 @@ func (v *Verifier) VerifyForm(fields map[string]string) (Identity, error) {
 			With("SignatureProvided", signature).With("StringToSign", fields["policy"]).
 			With("StringToSignBytes", spaced(fields["policy"]))
 	}
-	return Identity{AccessKey: sc.accessKey}, nil
+	return Identity{AccessKey: sc.accessKey, secret: key.secret}, nil
 }
 
 // spaced returns the bytes of a text in hexadecimal digits, apart.

@@ -23,8 +23,9 @@ const maxCachedKeys = 1024
 // signingKey is the key derived from a secret for one scope. It is safe for
 // concurrent use.
 type signingKey struct {
-	key  [sha256.Size]byte
-	macs sync.Pool // of hash.Hash, keyed with key and reset
+	secret string
+	key    [sha256.Size]byte
+	macs   sync.Pool // of hash.Hash, keyed with key and reset
 }
 
 // sign returns the signature of text in hexadecimal digits.
@@ -49,32 +50,32 @@ func deriveKey(secret string, s scope) *signingKey {
 		mac.Write([]byte(text))
 		key = mac.Sum(nil)
 	}
-	return &signingKey{key: [sha256.Size]byte(key)}
+	return &signingKey{secret: secret, key: [sha256.Size]byte(key)}
 }
 
 // keyCache keeps the signing keys of recent scopes. It is safe for concurrent
 // use.
 type keyCache struct {
-	secrets map[string]string // by access key; never changed
+	secrets func() map[string]string // by access key
 
 	mu   sync.Mutex
 	keys map[scope]*signingKey
 }
 
-func newKeyCache(secrets map[string]string) *keyCache {
+func newKeyCache(secrets func() map[string]string) *keyCache {
 	return &keyCache{secrets: secrets, keys: make(map[scope]*signingKey)}
 }
 
 // key returns the signing key of a scope, or false for an unknown access key.
 func (c *keyCache) key(s scope) (*signingKey, bool) {
-	secret, ok := c.secrets[s.accessKey]
-	if !ok {
+	secret := c.secrets()[s.accessKey]
+	if secret == "" {
 		return nil, false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := c.keys[s]
-	if key == nil {
+	if key == nil || key.secret != secret {
 		if len(c.keys) >= maxCachedKeys {
 			clear(c.keys)
 		}

@@ -26,7 +26,7 @@ func exampleVerifier(t *testing.T, now string) *Verifier {
 		t.Fatal(err)
 	}
 	return NewVerifier(Options{
-		Secrets: map[string]string{exampleAccess: exampleSecret},
+		Secrets: func() map[string]string { return map[string]string{exampleAccess: exampleSecret} },
 		Region:  "us-east-1",
 		Now:     func() time.Time { return at },
 	})
@@ -160,7 +160,7 @@ func TestClockSkewAndExpiry(t *testing.T) {
 }
 
 func TestKeyCacheIsBoundedAndRight(t *testing.T) {
-	c := newKeyCache(map[string]string{"a": "secret"})
+	c := newKeyCache(func() map[string]string { return map[string]string{"a": "secret"} })
 	for i := range 3 * maxCachedKeys {
 		s := scope{"a", "20130524", strings.Repeat("r", i+1), "s3"}
 		key, ok := c.key(s)

@@ -17,8 +17,8 @@ const maxSkew = 15 * time.Minute
 
 // Options are the options of [NewVerifier].
 type Options struct {
-	// Secrets are the secret keys by access key. The map must not change.
-	Secrets map[string]string
+	// Secrets returns the secret keys by access key.
+	Secrets func() map[string]string
 	// Anonymous lets requests without a signature pass.
 	Anonymous bool
 	// Region is the region that signatures must name.
@@ -42,10 +42,14 @@ func NewVerifier(o Options) *Verifier {
 type Identity struct {
 	AccessKey string // empty for an anonymous request
 	Presigned bool   // by a URL, in whose query x-amz- headers may be
+	secret    string
 	payload   payloadKind
 	digest    []byte       // of a hashedPayload
-	signer    *chunkSigner // nil for an anonymous request
+	signer    *chunkSigner // nil without a signature of Version 4
 }
+
+// IsAmong reports whether the key that signed is among some secret keys, by access key.
+func (id Identity) IsAmong(secrets map[string]string) bool { return secrets[id.AccessKey] == id.secret }
 
 // Verify finds out who sent a request, whose query is q. Its error is a
 // [s3err.Failure].
@@ -67,8 +71,6 @@ func (v *Verifier) Verify(r *http.Request, q Query) (Identity, error) {
 			return Identity{}, err
 		}
 		return v.fromQuery(r, q, a)
-	case q.Has("AWSAccessKeyId") && q.Has("Signature"):
-		return Identity{}, s3err.AuthMechanismUnsupported.New(signAlgorithm)
 	case !v.options.Anonymous:
 		return Identity{}, s3err.AccessDenied.New()
 	}
@@ -210,6 +212,7 @@ func (v *Verifier) checkSignature(r *http.Request, q Query, a authorization, pay
 	return Identity{
 		AccessKey: a.scope.accessKey,
 		Presigned: a.presigned,
+		secret:    key.secret,
 		signer:    &chunkSigner{key: key, timeText: a.timeText, scope: a.scope, previous: a.signature},
 	}, nil
 }

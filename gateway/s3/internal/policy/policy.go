@@ -22,7 +22,7 @@ const maxConditions = 200
 
 // Policy is a policy.
 type Policy struct {
-	expiration time.Time
+	Expiration time.Time
 	conditions []condition
 	// Least and Most bound the length of the file in bytes.
 	Least, Most int64
@@ -55,7 +55,7 @@ func Parse(text string) (*Policy, error) {
 		}
 	}
 	p := &Policy{Most: 1<<63 - 1}
-	if p.expiration, err = parseExpiration(fields["expiration"]); err != nil {
+	if p.Expiration, err = parseExpiration(fields["expiration"]); err != nil {
 		return nil, err
 	}
 	if fields["conditions"] == nil {
@@ -171,7 +171,7 @@ func compact(raw json.RawMessage) string {
 // Every field must have a condition, except those that sign it and those that begin
 // with x-ignore-.
 func (p *Policy) Check(fields map[string]string, now time.Time) error {
-	if !now.Before(p.expiration) {
+	if !now.Before(p.Expiration) {
 		return s3err.PolicyFailed.New("Policy expired.")
 	}
 	known := make(map[string]bool)
