@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -37,7 +38,10 @@ func TestALiveFileMakesWayOnASmallDisk(t *testing.T) {
 		put(t, db, "upload", noise.Bytes(100+i, 14<<20))
 	}
 	readMany()
-	if err := os.WriteFile(filepath.Join(disk, "ballast"), make([]byte, 48<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+	// A larger ballast would also take what evictions free meanwhile, until no content is left to evict.
+	free, _ := system.FreeSpace(disk)
+	err := os.WriteFile(filepath.Join(disk, "ballast"), make([]byte, free), 0o600)
+	if err != nil && !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
 	}
 	put(t, db, "beside the ballast", noise.Bytes(200, 1<<20))
