@@ -165,7 +165,7 @@ func (f *follower) advance(batches ...*batchlog.Batch) {
 	f.advancing.Lock()
 	defer f.advancing.Unlock()
 	for _, b := range batches {
-		if b.Number > f.number() { // one without rows may have been read and appended at once
+		if b.Number > f.number() { // a poll may have seen this machine's own lease already
 			f.setLast(b)
 		}
 	}

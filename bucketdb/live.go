@@ -22,6 +22,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -54,10 +55,11 @@ type LiveOptions struct {
 	// there are none, the interval doubles, up to ten times Every.
 	Every time.Duration
 	// Changed is called when other writers' commits arrive, with the latest revision,
-	// one call at a time.
+	// one call at a time. It may read. A write may be waiting for it, so it must leave writes to another goroutine.
 	Changed func(revision int64)
 	// Timeout is how long a write waits for the bucket; zero means a minute. Time in which the
-	// drivers for S3, Google and Azure move bytes does not count.
+	// drivers for S3, Google and Azure move bytes does not count. A write also waits that long, but at least
+	// 30 seconds, for another machine's exclusive batch. It then fails with [stardust.CodeWritesHeld].
 	Timeout time.Duration
 	// Linger is how long a write waits for others to share its batch, so that fewer and
 	// larger batches are written. Writes that arrive while a batch is in flight always
@@ -256,10 +258,10 @@ type live struct {
 	rollback rollbackCheck
 
 	// reserved is held by the turn or the group that renews this machine's lease.
-	reserved   *semaphore.Weighted
-	retries    bool // the last attempt has lost its race
-	catchUps   sharedCatchUp
-	announcing sync.Mutex // held while Changed runs
+	reserved      *semaphore.Weighted
+	lostRace      bool // in the last attempt
+	sharedCatchUp sharedCatchUp
+	announcing    sync.Mutex // held while Changed runs
 
 	polls       atomic.Int64 // counts those that succeeded
 	unreachable atomic.Bool  // the last read of the log has failed
@@ -271,7 +273,7 @@ type live struct {
 func newLive(file committing, o *LiveOptions) *live {
 	l := &live{file: file, options: o, push: o.push(), pull: o.pull(), reserved: semaphore.NewWeighted(1)}
 	l.uploader = uploader{live: l, packs: newUploadedPacks(), borrow: file.Borrow, reserve: semaphore.NewWeighted(reservePacks)}
-	l.log.live, l.catchUps.running = l, semaphore.NewWeighted(1)
+	l.log.live, l.sharedCatchUp.running = l, semaphore.NewWeighted(1)
 	return l
 }
 
@@ -287,6 +289,7 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 	l.bucket, l.writer = pull.bucket, pull.bucket.NewWriter(l.push.Now, l.push.random)
 	l.bucket.Again, l.writer.Last = bucket.Again, pull.head
 	l.lease = lease.NewWriter(&l.log, l.writer)
+	l.lease.MaxWait = max(commit.MaxWait, l.options.Timeout)
 	l.follower = newFollower(pull, pull.head)
 	l.follower.db, l.follower.observe = l.file.following(), l.lease.Observe
 	l.follower.forgot.Store(pull.report.Forgot)

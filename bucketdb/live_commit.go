@@ -55,16 +55,17 @@ type attempt struct {
 	lost     bool // another writer came first
 	stop     chan struct{}
 	renewing sync.WaitGroup
-	// unconfirmed, if not nil, applies a batch that may lie behind a gap, and returns the error of its writes.
-	unconfirmed func(context.Context) error
+	// applyUnconfirmed is set if the PUT has succeeded, but the bucket did not confirm the previous batch.
+	// It applies the new batch to the file, and returns the error of its writes.
+	applyUnconfirmed func(context.Context) error
 }
 
 // Begin implements commit.Upstream.
 func (l *live) Begin(ctx context.Context) (commit.Attempt, error) {
-	if !l.retries {
-		_ = clock.Sleep(ctx, l.linger()) // Await notices its end
+	if !l.lostRace {
+		_ = clock.Sleep(ctx, l.linger()) // Await reports a canceled ctx
 	}
-	l.retries = false
+	l.lostRace = false
 	catchUps := l.log.catchUps.Load()
 	err := l.rollback.refusal()
 	if err == nil {
@@ -125,13 +126,13 @@ func (a *attempt) Append(tx *catalog.Tx, group commit.Group) (appended bool, err
 	})
 	a.lost = errors.Is(err, bucket.ErrTaken)
 	if errors.As(err, new(unconfirmedError)) {
-		a.unconfirmed = a.saveUnconfirmed(p, err)
+		a.applyUnconfirmed = a.saveUnconfirmed(p, err)
 		return true, err
 	}
 	return err == nil && group.After != group.Before, outcome(err)
 }
 
-// confirmLatest returns bucket.ErrTaken if the log has a batch after one.
+// confirmLatest returns bucket.ErrTaken if the log has a batch after last.
 func (a *attempt) confirmLatest(ctx context.Context, last *batchlog.Batch) (err error) {
 	more := false
 	unconfirmed := a.rollback.confirmDuring(ctx, last, func() {
@@ -172,9 +173,9 @@ func (a *attempt) saveUnconfirmed(p *pusher, cause error) (apply func(context.Co
 func (a *attempt) Recover() error {
 	ctx := a.withTimeout(context.Background())
 	defer ctx.Stop()
-	if a.unconfirmed != nil {
-		defer func() { a.unconfirmed = nil }()
-		return a.unconfirmed(ctx)
+	if a.applyUnconfirmed != nil {
+		defer func() { a.applyUnconfirmed = nil }()
+		return a.applyUnconfirmed(ctx)
 	}
 	err := a.bucket.Retry(ctx, func() error { return a.follower.compareAndPull(ctx) })
 	if err == nil {
@@ -186,7 +187,7 @@ func (a *attempt) Recover() error {
 
 // End ends a lease that the group has left unused.
 func (a *attempt) End() {
-	a.retries = a.lost
+	a.lostRace = a.lost
 	if !a.lost {
 		a.lease.Finish()
 	}
@@ -210,6 +211,9 @@ func outcome(err error) error {
 }
 
 func notWritten(err error) error {
+	if errors.Is(err, lease.ErrHeld) {
+		return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeWritesHeld, Op: "commit", Message: err.Error()}
+	}
 	return commitError(CodeNotWritten, "the bucket did not accept the write", advise(err, pushRights))
 }
 

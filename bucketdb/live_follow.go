@@ -22,7 +22,7 @@ type sharedCatchUp struct {
 // CatchUp implements commit.Upstream.
 func (l *live) CatchUp(ctx context.Context) error {
 	defer l.announce()
-	s := &l.catchUps
+	s := &l.sharedCatchUp
 	earlier := s.begun.Load()
 	if err := s.running.Acquire(ctx, 1); err != nil {
 		return err
@@ -32,21 +32,21 @@ func (l *live) CatchUp(ctx context.Context) error {
 		return s.err
 	}
 	number := s.begun.Add(1)
-	err := advise(l.persist(ctx, l.follower.catchUp), pullRights)
+	err := advise(l.retryRead(ctx, l.follower.catchUp), pullRights)
 	if ctx.Err() == nil { // or else the error is this caller's alone
 		s.ended, s.err = number, err
 	}
 	return err
 }
 
-// follow is persist, and reports what has arrived.
+// follow reads the log with retries, and then calls Changed if rows have arrived.
 func (l *live) follow(ctx context.Context, read func(context.Context) error) error {
 	defer l.announce()
-	return l.persist(ctx, read)
+	return l.retryRead(ctx, read)
 }
 
-// persist repeats a read of the log after transient errors, until it has got nowhere for the timeout.
-func (l *live) persist(ctx context.Context, read func(context.Context) error) error {
+// retryRead repeats a read of the log after transient errors, until it has got nowhere for the timeout.
+func (l *live) retryRead(ctx context.Context, read func(context.Context) error) error {
 	limited := l.withTimeout(ctx)
 	defer limited.Stop()
 	err := l.bucket.Retry(limited, func() error { return read(limited) })

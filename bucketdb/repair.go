@@ -247,7 +247,8 @@ func (r *repairer) move(ctx context.Context, s *bucketformat.State, pack *bucket
 func (r *repairer) appendMoves(ctx context.Context, with *bucketformat.Batch) error {
 	job := lease.NewJob(r.log, func(_ context.Context, l *batchlog.Batch) error {
 		collects := l.Base != with.Base || l.Horizon != with.Horizon || len(l.Moves)+len(l.Retired) > 0
-		if l.Writer != r.log.ID && (collects || l.Abandons) {
+		outdatesCheck := collects || l.Abandons
+		if l.Writer != r.log.ID && outdatesCheck {
 			return bucket.ErrTaken
 		}
 		return nil

@@ -167,7 +167,8 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 	if container.HasWriter(r.path) {
 		r.problem(fmt.Errorf("a process still has %s open for writing; what it commits from now on is not pushed from here", r.path))
 	}
-	if refused != nil && (unpushed == nil || errors.Is(unpushed, ErrBehind)) {
+	allPushed := unpushed == nil || errors.Is(unpushed, ErrBehind)
+	if refused != nil && allPushed {
 		return failed, refused
 	}
 	return failed, unpushed

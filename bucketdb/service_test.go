@@ -141,6 +141,30 @@ func TestAnAbandonedTransactionLetsOtherMachinesGoOn(t *testing.T) {
 	})
 }
 
+func TestAWriteGivesUpBehindAnEndlessTransactionOfAnotherMachine(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		m, other := c.start(s3Trip, LiveOptions{}), c.start(s3Trip, LiveOptions{Timeout: 10 * time.Second})
+		b := m.Tree().NewBatch(&stardust.BatchOptions{Exclusive: true})
+		defer b.Close()
+		must(t, errOf(countUp(b, 0)))
+		stop := c.repeat(1, func() error { return errOf(countUp(b, 5*time.Second)) })
+		for name, call := range map[string]func() error{
+			"a write":       func() error { return write(other.DB.DB, "f") },
+			"a transaction": func() error { return errOf(other.nextNumber(0)) },
+		} {
+			began := time.Now()
+			mustHaveCode(t, name, call(), stardust.CodeWritesHeld)
+			if took := time.Since(began); took < commit.MaxWait || took > commit.MaxWait+5*time.Second {
+				t.Errorf("%s gave up after %v", name, took)
+			}
+		}
+		stop()
+		must(t, errOf(b.Commit()))
+		must(t, write(other.DB.DB, "f"))
+		must(t, errOf(other.nextNumber(0)))
+	})
+}
+
 func TestConsistentReadsShareRequestsAndFailInAnOutage(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		m := c.start(s3Trip, LiveOptions{Consistent: true, Every: time.Hour})

@@ -9,9 +9,9 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// A database may be replaced or deleted only if its successor has all that nobody has forgotten. Package lineage
-// says what it alone has: the commits after the common revision, and its own payloads. A pull goes on only if that
-// is nothing, and a cache sets its replica aside otherwise. A replay and a repair carry it over first.
+// A database may be replaced or deleted only if its successor has all of its data, except what a forget has removed.
+// Package lineage finds what only the old one has: the commits after the common revision, and some payloads.
+// If there is any, a pull refuses, and a cache sets its replica aside. A replay and a repair carry it over first.
 
 // splitOwn returns those of a database's own payloads that no file names, and all that a successor needs.
 // Both leave out the parts of unfinished uploads, which any forget takes.

@@ -208,7 +208,7 @@ func (all *uploadedPacks) remove(packs []*uploadedPack) {
 	}
 }
 
-// find returns a pack with a chunk that a batch with a horizon may name, or nil. By rule 9, no GC has deleted such a pack.
+// find returns a pack that has the chunk and is newer than the horizon, or nil. A GC may have deleted an older one.
 func (all *uploadedPacks) find(chunk digest.Digest, horizon int64) *uploadedPack {
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -86,12 +86,13 @@ With --gc-every it also frees the space of what FILE has forgotten, as stardust 
 
 // check refuses arguments and flags that make no sense.
 func (r *replicating) check(cmd *cobra.Command) error {
+	needsLive := r.consistent || r.keep.Keep != 0
 	switch {
 	case open.IsBucket(r.file):
 		return ui.Usagef("%s is a bucket; the database file comes first", ui.Quote(open.Redacted(r.file)))
 	case r.to.File != "":
 		return ui.Usagef("%s is no bucket; name a URL, or a directory that exists", ui.Quote(r.to.Text))
-	case !r.live && (r.consistent || r.keep.Keep != 0):
+	case needsLive && !r.live:
 		return ui.Usagef("--consistent and --keep require --live")
 	case r.keep.Keep == bucketdb.KeepAll:
 		return ui.Usagef("--live fetches content when it is read; --keep takes a size, or read")

@@ -28,12 +28,12 @@ import (
 //  3. A turn with a patience ends once somebody has waited for it that long. Writes also overtake
 //     such turns, so they never wait for two in a row.
 //  4. A turn without one is exclusive: it lasts until its owner ends it. Whoever has waited for it for
-//     MaxWait gives up, unless that is a batch's turn with a deadline.
-//  5. Just before a waiter gives up, two kinds of turn yield to it: that of a batch with a patience, and one whose
-//     owner has been idle for MaxIdle. A cancellation comes without notice. It ends an idle turn for the next write.
+//     MaxWait gives up, except a transaction that waits for a turn and has a deadline.
+//  5. Just before a waiter gives up, two kinds of turn yield to it: that of a retry, and one whose owner
+//     has been idle for MaxIdle. A canceled waiter fails, but still ends such an idle turn, so that later writes pass.
 
 const (
-	// Patience is how long others wait for a turn that no caller has asked for.
+	// Patience is how long others wait for an automatic turn: that of a retry, or of a guest's plan.
 	Patience = 2 * time.Second
 	// MaxWait is how long a write waits for one exclusive turn.
 	MaxWait = 30 * time.Second
@@ -183,11 +183,11 @@ func (w *waiter) timers(ctx context.Context, present *Turn) (expired, urgent <-c
 		margin := min(deadline.Sub(w.arrived)/4, maxMargin)
 		urgent = time.After(time.Until(deadline) - margin)
 	}
-	isBatch := w.turn != nil && !w.turn.options.Plan
+	isTransaction := w.turn != nil && !w.turn.options.Plan
 	switch {
 	case !present.isExclusive():
 		expired = time.After(present.options.Patience)
-	case !isBatch || !hasDeadline:
+	case !isTransaction || !hasDeadline:
 		expired = time.After(MaxWait)
 	}
 	return expired, urgent

@@ -125,6 +125,9 @@ func newQueue(c *catalog.Catalog) *Queue {
 func (q *Queue) Close() {
 	close(q.stop)
 	<-q.done
+	q.line.mu.Lock()
+	defer q.line.mu.Unlock()
+	q.release()
 }
 
 // Commit queues a write and waits until it is durable or refused. It returns

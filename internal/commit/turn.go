@@ -20,7 +20,7 @@ func now() time.Time { return time.Now() } //nolint:forbidigo // waits take real
 type TurnOptions struct {
 	// Patience is how long others wait for it. Zero makes it exclusive.
 	Patience time.Duration
-	// Plan says that it is for a guest's plan, and not for a batch. A plan cannot commit without its turn.
+	// Plan says that it is for a guest's plan, and not for a caller's transaction. A plan cannot commit without its turn.
 	Plan bool
 	// Process is the owner's, or zero if that is unknown.
 	Process int
@@ -129,7 +129,7 @@ func (t *Turn) isExclusive() bool { return t.options.Patience == 0 }
 
 func (t *Turn) isAbandoned() bool { return t.Activity.Idle() >= max(MaxIdle, t.options.Patience) }
 
-// yield ends the turn, if it is of a kind for which no write should fail.
+// yield ends a retry's turn, or an abandoned one. No write should fail for those.
 func (t *Turn) yield() {
 	isRetry := !t.isExclusive() && !t.options.Plan
 	if isRetry || t.isAbandoned() {

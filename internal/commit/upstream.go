@@ -101,7 +101,13 @@ func (q *Queue) Reserve(ctx context.Context, t *Turn) error {
 	if !q.HasUpstream() {
 		return nil
 	}
-	// Waiters on other machines cannot end a turn, so it lets them pass when those here could.
+	q.line.mu.Lock()
+	reserved := q.line.turn == t && q.unreserve != nil // its owner has only connected again
+	q.line.mu.Unlock()
+	if reserved {
+		return nil
+	}
+	// Waiters on other machines cannot end a turn. So the reservation lapses once a waiter here could end it.
 	patienceEnds := sync.OnceValue(func() time.Time { return now().Add(t.options.Patience) })
 	release, err := (*q.upstream.Load()).Reserve(ctx, func() bool {
 		if t.isExclusive() {
@@ -109,7 +115,7 @@ func (q *Queue) Reserve(ctx context.Context, t *Turn) error {
 		}
 		return now().Before(patienceEnds())
 	})
-	patienceEnds()
+	patienceEnds() // starts that clock
 	if err != nil {
 		return err
 	}

@@ -31,6 +31,7 @@ type fakeUpstream struct {
 	leased               chan struct{}          // if not nil, Begin waits until it is closed
 	onlyUpstream         bool                   // Append takes the group, and the commit fails
 	appendErr, followErr error
+	reserved             int // reservations that are not released
 }
 
 func (q *testQueue) attach() *fakeUpstream {
@@ -91,14 +92,33 @@ func (u *fakeUpstream) Recover() error {
 	return nil
 }
 
-func (*fakeUpstream) End()                                                 {}
-func (*fakeUpstream) IsReachable() bool                                    { return true }
-func (*fakeUpstream) Reserve(context.Context, func() bool) (func(), error) { return func() {}, nil }
+func (*fakeUpstream) End()              {}
+func (*fakeUpstream) IsReachable() bool { return true }
+func (u *fakeUpstream) Reserve(context.Context, func() bool) (func(), error) {
+	u.reserved++
+	return func() { u.reserved-- }, nil
+}
 
 func (u *fakeUpstream) mustHaveSeen(want string) {
 	u.t.Helper()
 	if got := strings.Join(u.calls, ", "); got != want {
 		u.t.Errorf("the upstream saw %q, want %q", got, want)
+	}
+}
+
+func TestAResumedTurnHasOneReservationWhichEndsWithTheQueue(t *testing.T) {
+	var u *fakeUpstream
+	withQueue(t, func(t *testing.T, q *testQueue) {
+		u = q.attach()
+		turn := q.InheritTurn(1)
+		for range 2 {
+			if err := q.Reserve(t.Context(), turn); err != nil || u.reserved != 1 {
+				t.Fatalf("%d reservations: %v", u.reserved, err)
+			}
+		}
+	})
+	if u.reserved != 0 {
+		t.Errorf("%d reservations outlast the queue", u.reserved)
 	}
 }
 

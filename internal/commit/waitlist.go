@@ -53,7 +53,7 @@ func (q *Queue) retry(group []*request, err error) bool {
 	for _, r := range group {
 		r.decided.Store(false)
 		if r.ctx.Err() != nil {
-			q.refuses(r) // its caller has found it decided, and waits for an answer
+			q.refuses(r) // its caller has canceled during the attempt, and still waits for an answer
 			continue
 		}
 		q.waitlist.writes = append(q.waitlist.writes, r)

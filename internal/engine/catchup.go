@@ -32,7 +32,7 @@ func (e *Engine) BeforeRead(ctx context.Context) error {
 	}
 	err = e.catchUp(ctx, false)
 	readsStoppedFile := e.content != nil && e.guest == nil && !e.content.reached.Load() && errors.Is(err, holder.ErrNoHolder)
-	if readsStoppedFile { // such as a check of it, which is no part of the service
+	if readsStoppedFile { // a tool such as check, which has never reached a holder, reads the file as it is
 		return nil
 	}
 	if lacksHolder(err) {
@@ -109,6 +109,7 @@ func (e *Engine) catchUp(ctx context.Context, optional bool) error {
 
 func (h *heldContent) catchUp(ctx context.Context, optional bool) error {
 	return h.link.use(ctx, func(to *peer) error {
+		// A holder answers a reader only if it names a chunk, so this names a dummy.
 		call, err := to.call(ctx, &message{Op: opCatchUp, Optional: optional, Chunks: make([]catalog.ChunkRef, 1)})
 		if err != nil {
 			return err

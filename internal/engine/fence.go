@@ -18,7 +18,7 @@ const (
 	fenceNoticed        // the pusher's answer, after which the writer may end
 )
 
-// The writer looks so often for that answer, and waits so long.
+// The writer looks for that answer every fencePoll, for at most fenceWait.
 const fencePoll, fenceWait = 10 * time.Millisecond, 2 * time.Second
 
 // Fence implements replica.DB.Fence.

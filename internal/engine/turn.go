@@ -29,18 +29,18 @@ import (
 //
 // This file has the owner's side, and turn_lend.go the holder's.
 
-// A guest that has an exclusive turn says so often that it runs. It loses the turn after so long a silence.
+// A guest that has an exclusive turn sends a heartbeat every alivePeriod. It loses the turn after silenceLimit without one.
 const (
 	alivePeriod  = time.Second
 	silenceLimit = 10 * time.Second
 )
 
-// Turn is a batch's right to make the next commit, in the holder or in a guest. It may be lost at any
+// Turn is a transaction's right to make the next commit, in the holder or in a guest. It may be lost at any
 // time. The commit then waits like any other write.
 type Turn struct {
 	// ID is for the commit, which ends the turn; see [commit.WithTurn].
 	ID commit.TurnID
-	// Activity is where the batch records its calls.
+	// Activity is where the transaction records its calls.
 	Activity *commit.Activity
 	// End may be called again, and concurrently.
 	End func()

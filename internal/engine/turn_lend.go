@@ -28,7 +28,8 @@ func (l *loans) close() {
 	l.work.Wait()
 }
 
-// drain refuses new exclusive turns, each of which shares a lock. It waits for the present one as long as a write would.
+// drain refuses new exclusive turns, and waits at most MaxWait for the present one. Each of them holds
+// a read lock on lending, so drain takes the write lock.
 func drain(lending *sync.RWMutex) {
 	returned := make(chan struct{})
 	go func() {
@@ -64,7 +65,7 @@ func (v *visit) lendToPlan(ctx context.Context, call *holder.Call[message], m, a
 		}
 		write = t.Commit
 	}
-	used := new(turn)
+	used := new(turn) // the content in use, which a forget must keep
 	if m.Forgets {
 		if err := e.describeUse(ctx, used); err != nil {
 			return err
@@ -108,7 +109,8 @@ func (v *visit) takeTurn(ctx context.Context, m *message) (*commit.Turn, error) 
 	return v.engine.ownTurn(ctx, commit.TurnOptions{Patience: m.Patience, Plan: m.NewTurn == 0, Process: m.Process})
 }
 
-// findTurn returns the turn that an InTurn names, or nil unless that is under way.
+// findTurn returns a turn, or nil unless that is under way. It accepts the holder's id, and also the
+// number that the guest has given its request in NewTurn.
 func (v *visit) findTurn(id commit.TurnID) *commit.Turn {
 	stored, _ := v.turns.Load(id)
 	numbered, found := stored.(*commit.Turn)
@@ -139,7 +141,7 @@ func (e *Engine) followOwner(ctx context.Context, call *holder.Call[message], t 
 
 // pinnedTurn returns the latest turn that any process has pinned, or zero.
 func (e *Engine) pinnedTurn() (latest commit.TurnID) {
-	pins, _ := e.Container.Pins(container.PinTurn) // a lost turn's commit is still checked
+	pins, _ := e.Container.Pins(container.PinTurn) // an error only loses the turn, which is safe: its commit is checked
 	for _, pin := range pins {
 		latest = max(latest, commit.TurnID(pin.Last))
 	}

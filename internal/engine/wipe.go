@@ -6,7 +6,7 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
-// wipe is run that records how far the last purge is wiped, so that another process can finish that.
+// wipe runs the compaction, and records how far the last purge is wiped, so that another process can finish that.
 func (c *compaction) wipe(ctx context.Context) error {
 	e := c.engine
 	var pending catalog.PendingWipe

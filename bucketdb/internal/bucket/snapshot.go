@@ -174,7 +174,8 @@ func (b *Bucket) ReadSpare(ctx context.Context, spare Snapshot, head *batchlog.B
 	}
 	// If the bucket went back, the spare may be of other batches with the same numbers.
 	last, err := s.Records(ctx, own.After.Transaction-1, own.After.Transaction, 1)
-	if err != nil || s.Position != own.After || len(last) > 0 && bucketformat.RecordSum(last[0].Bytes) != own.Tip.Record {
+	endsDifferently := len(last) > 0 && bucketformat.RecordSum(last[0].Bytes) != own.Tip.Record
+	if err != nil || s.Position != own.After || endsDifferently {
 		return nil, err
 	}
 	s.Last = own

@@ -37,7 +37,7 @@ import (
 const (
 	// Term is how long others wait for a lease that is not renewed.
 	Term = 5 * time.Second
-	// A writer is starved once it has lost so many races in a row, or has waited so long.
+	// A writer is starved after starvedLosses lost races in a row, or a wait of starvedWait.
 	starvedLosses, starvedWait = 2, 500 * time.Millisecond
 	// maxBroken is how many of its leases others may ignore before a write fails.
 	maxBroken = 5
@@ -46,6 +46,9 @@ const (
 // ErrIgnored fails a write whose leases others do not wait for.
 var ErrIgnored = errors.New("other writers came first every time, although they were asked to wait; " +
 	"try again while they are idle, and upgrade those of an earlier release")
+
+// ErrHeld ends a wait that has reached [Writer.MaxWait].
+var ErrHeld = errors.New("another machine's transaction has kept this write waiting for too long")
 
 // Log is the log as one writer knows it. It passes each batch that it reads or appends to [Writer.Observe].
 type Log interface {
@@ -59,6 +62,10 @@ type Log interface {
 
 // Writer is one process among those that write to a log. Its methods may be called concurrently.
 type Writer struct {
+	// MaxWait is how long a call without a deadline waits for one lease of another writer. Zero means no limit.
+	// Set it before the first call.
+	MaxWait time.Duration
+
 	log    Log
 	bucket *bucket.Writer // has its id; each append gets a copy
 	// awaiting admits one Await or Acquire at a time, and appending one append.
@@ -109,14 +116,14 @@ func (w *Writer) Await(ctx context.Context) error {
 	if tooSlowToWin {
 		return w.Acquire(ctx, max(Term, 2*took))
 	}
-	return w.exclusively(ctx, func() error { return w.awaitTurn(ctx) })
+	return w.exclusively(ctx, func() error { return w.awaitSlot(ctx) })
 }
 
 // Acquire returns once the head is a new lease of this writer, for a term.
 func (w *Writer) Acquire(ctx context.Context, term time.Duration) error {
 	return w.exclusively(ctx, func() error {
 		for {
-			if err := w.awaitTurn(ctx); err != nil {
+			if err := w.awaitSlot(ctx); err != nil {
 				return err
 			}
 			err := w.appendEmpty(ctx, func(b *bucketformat.Batch) bool {
@@ -153,14 +160,17 @@ func (w *Writer) exclusively(ctx context.Context, wait func() error) error {
 	return err
 }
 
-// awaitTurn reads the log until nobody is ahead of this writer.
-func (w *Writer) awaitTurn(ctx context.Context) (err error) {
+// awaitSlot reads the log until nobody is ahead of this writer.
+func (w *Writer) awaitSlot(ctx context.Context) (err error) {
 	began, mayGrant := now(), true
 	current := w.expectsNoBatch()
+	_, hasDeadline := ctx.Deadline()
 	for err == nil {
 		w.requestIfStarved(ctx)
 		ahead, pause := w.ahead(now().Sub(began))
 		switch {
+		case !hasDeadline && w.isKeptWaiting(began):
+			return ErrHeld
 		case ahead > 0:
 			err = clock.Sleep(ctx, pause)
 			if err == nil {
@@ -181,7 +191,7 @@ func (w *Writer) awaitTurn(ctx context.Context) (err error) {
 }
 
 // Append calls write with a writer at the head, and returns its error. bucket.ErrTaken means that the caller
-// should await its turn again. write passes each of its batches to Mark. It may also append none.
+// should call Await again. write passes each of its batches to Mark. It may also append none.
 func (w *Writer) Append(ctx context.Context, write func(*bucket.Writer) error) error {
 	owned := w.Owns()
 	err := w.countLoss(w.append(ctx, write), owned)
@@ -254,10 +264,10 @@ func (w *Writer) Renew(stop <-chan struct{}, wanted func() bool) {
 		select {
 		case <-time.After(Term / 4):
 			if wanted() {
-				w.followOwnLease(true)
+				w.renewOrEnd(true)
 			}
 		case <-stop:
-			w.followOwnLease(false)
+			w.renewOrEnd(false)
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			w.requests.noteLease(now().Sub(began))
@@ -266,8 +276,8 @@ func (w *Writer) Renew(stop <-chan struct{}, wanted func() bool) {
 	}
 }
 
-// followOwnLease renews or ends this writer's lease, if that is the head. It gives up in time for another renewal.
-func (w *Writer) followOwnLease(keep bool) {
+// renewOrEnd renews or ends this writer's lease, if that is the head. It gives up in time for another renewal.
+func (w *Writer) renewOrEnd(keep bool) {
 	if !w.Owns() {
 		return
 	}

@@ -26,6 +26,8 @@ const (
 type order struct {
 	head *batchlog.Batch // nil for an empty log
 	seen time.Time       // when this process got it
+	// leasedSince is when it got the lease that the head renews, or else the head.
+	leasedSince time.Time
 	// repeated says that the head's writer also wrote the batch before.
 	repeated bool
 	// busy has the writers that expect to write again at once. The first wrote least recently.
@@ -39,10 +41,14 @@ func (o *order) observe(head *batchlog.Batch) {
 		return
 	}
 	o.repeated = previous == nil || previous.Writer == head.Writer
+	followsOwnLease := o.repeated && previous != nil && previous.Lease() > 0
+	if !followsOwnLease {
+		o.leasedSince = o.seen
+	}
 	position := slices.Index(o.busy, head.Writer)
 	switch {
 	case position < 0:
-	case o.repeated && previous != nil && previous.Lease() > 0:
+	case followsOwnLease:
 		o.busy = slices.Delete(o.busy, position, position+1)
 	default: // those before it have let their slots pass
 		o.busy = slices.Delete(o.busy, 0, position+1)
@@ -75,6 +81,15 @@ func (w *Writer) ahead(waited time.Duration) (batches int, pause time.Duration) 
 	}
 	// Each earlier writer needs a round trip, so all but the last can be slept through.
 	return position, max(minPause, time.Duration(position-1)*w.trip-silence)
+}
+
+// isKeptWaiting reports whether another writer has renewed its lease although this one had waited for that for MaxWait.
+func (w *Writer) isKeptWaiting(began time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	o := &w.order
+	waited := min(o.seen.Sub(began), o.seen.Sub(o.leasedSince))
+	return w.MaxWait > 0 && waited >= w.MaxWait && o.isLeasedToOther(w.bucket.ID)
 }
 
 // expectsNoBatch reports whether reading the log before an append would likely find nothing.

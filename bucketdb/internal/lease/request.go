@@ -58,7 +58,8 @@ func (r *requests) observe(previous, head *batchlog.Batch, own bucketformat.Nonc
 	}
 }
 
-// noteLease has the owner of long leases list the requests, although it writes few batches.
+// noteLease makes a listing due once this writer has held leases for starvedWait in all.
+// Long leases take few batches, so listEvery alone would come too late.
 func (r *requests) noteLease(held time.Duration) {
 	r.leased += held
 	r.due = r.due || r.leased >= starvedWait

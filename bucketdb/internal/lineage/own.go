@@ -43,8 +43,9 @@ func (c *comparison) findOwn(ctx context.Context, r *Relation, rows replica.Read
 	if err != nil {
 		return err
 	}
-	// A commit stands for the payloads before it, as far as its batch reaches: a push that stops at a
-	// revision ends with the last payload that still has a name. Another file does not tell where that was.
+	// A common commit proves that the log has had the earlier payloads, but only up to the end of its batch.
+	// For a push that stops at a revision ends with the last payload that has a name. A file that serves as
+	// the log has no batches, so it gives that proof only up to the bookmark.
 	batch, err := c.firstBatch(ctx, func(end replica.Position) bool { return end.Transaction >= common.Transaction })
 	if err != nil {
 		return err
@@ -105,7 +106,7 @@ func (c *comparison) lacksUnnamed(ctx context.Context) (bool, error) {
 	return len(lacked) > 0, err
 }
 
-// dropNamed removes the payloads that one side's commits name up to one, and returns the last of their rows.
+// dropNamed removes the payloads that one side's commits name, up to the commit last. It returns the highest of their rows.
 // The other side has had these, or has forgotten their names.
 func dropNamed(ctx context.Context, side replica.Reader, rowOf map[digest.Digest]int64, last int64) (row int64, _ error) {
 	err := replica.RecordsOf(ctx, side, 0, last).Each(func(r *replica.Record) error {
@@ -147,7 +148,8 @@ func (c *comparison) showsPayload(ctx context.Context, l *batchlog.Batch, row, n
 	if l.Rows.Removal == nil || named < row || named > l.After.Payload {
 		return false, nil
 	}
-	// A writer that used these rows anew would bring or remove each. One that skips a row had it before the earlier push.
+	// Had the writer given these row numbers to other payloads, its batch would add or remove the row named.
+	// If it does neither, the rows are the same as the file's.
 	_, brings := find(named)
 	_, removes := slices.BinarySearch(l.Rows.Removal.Payloads, named)
 	return !brings && !removes, nil

@@ -12,10 +12,10 @@ import (
 )
 
 // The revision of a backup or a tag also has the edits of forgotten commits before it. They may come back before
-// the backup does, or after it. These endings of its run's id say so in noteRescued.
+// the backup does, or after it. In noteRescued, a suffix of the run's id says which.
 const (
-	editsCame = "+"
-	editsOwed = "-"
+	editsCame = "+" // the edits are restored
+	editsOwed = "-" // they are not restored yet
 )
 
 // bringEdits replays what has changed between a lost revision and a state, except in the places of
