@@ -148,6 +148,9 @@ func (v *evictor) forget(path objectstore.Path, keep string) {
 
 func (v *evictor) remove(e *eviction) (bool, error) {
 	path := e.turn.Path
+	if e.binding && v.local.Disk.Trails() && !v.local.Index.HasFiles(path) {
+		return false, nil // or the writes of one key could queue removals faster than a slow disk makes them
+	}
 	if e.guarded && v.local.Contains(path) {
 		return false, nil
 	}

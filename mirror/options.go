@@ -112,6 +112,7 @@ type Options struct {
 	// full for so long, the copy is given up and downloaded later. If the copy is not installed so long
 	// after the remote has a write, the write returns, and reads miss until it is. No call waits for a removal.
 	// A delete takes no turn on its path, and a write whose turn has not come by then goes on without a copy.
+	// A crash can so leave a stale copy, which ConfirmRecovered finds.
 	MaxCopyDelay time.Duration
 	// ConfirmRecovered has the remote confirm each copy that Open has found, since the last mirror may have
 	// ended before it could remove a stale one. The scan does that, or else the first [ReadThrough]

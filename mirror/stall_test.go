@@ -112,7 +112,7 @@ func TestFewCallsAreStuckInAFrozenDisk(t *testing.T) {
 			}
 			e.within(diskTimeout/4, writers.Wait)
 		}
-		time.Sleep(2 * diskTimeout)
+		_ = mirror.SystemClock{}.Sleep(e.Context(), 2*diskTimeout)
 		if n := stuck.Load(); n == 0 || n > 64 || !errors.Is(e.h.DiskErr(), mirror.ErrDiskStalled) {
 			t.Errorf("%d calls are stuck: %v", n, e.h.DiskErr())
 		}

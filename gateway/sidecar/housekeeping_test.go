@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -142,12 +143,16 @@ func TestNoRequestWaitsForHousekeeping(t *testing.T) {
 		"write-once":    func(s *scene) { s.overS3(); s.given.WriteOnce = true },
 		"another store": func(s *scene) { s.given.WriteOnce = true },
 	}
-	for name, setUp := range setups {
-		for _, kind := range diskCalls {
-			for _, delay := range []time.Duration{DefaultCopyDelay * 4 / 5, DefaultDiskTimeout * 3 / 4, time.Hour} {
+	delays := []time.Duration{DefaultCopyDelay * 4 / 5, DefaultDiskTimeout * 3 / 4, time.Hour}
+	for i, name := range slices.Sorted(maps.Keys(setups)) {
+		for j, kind := range diskCalls {
+			for k, delay := range delays {
+				if testing.Short() && (i+j)%len(delays) != k {
+					continue // each kind still meets each setup and each delay
+				}
 				t.Run(fmt.Sprint(name, "/", kind, "/", delay), func(t *testing.T) {
 					inScene(t, func(s *scene) {
-						setUp(s)
+						setups[name](s)
 						s.sendEveryRequest(kind, delay)
 					})
 				})
@@ -320,7 +325,7 @@ func TestADownloadThatHasBegunBringsItsWholeVersion(t *testing.T) {
 					replaced := make(chan struct{})
 					defer close(replaced)
 					for range c.readers {
-						answer, err := s.client.Get("http://localhost/mirror/k") //nolint:bodyclose // its reader does
+						answer, err := s.client.Get("http://localhost/mirror/k")
 						kit.Must(s, err)
 						readers.Go(func() {
 							defer answer.Body.Close()
@@ -335,4 +340,21 @@ func TestADownloadThatHasBegunBringsItsWholeVersion(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestWritesOfOneKeyPileUpNoWorkForASlowDisk(t *testing.T) {
+	inScene(t, func(s *scene) {
+		begin, end := s.slowDisk(vfs.OpRemove, time.Second)
+		defer end()
+		s.startForChanges()
+		begin()
+		for range 30 {
+			s.deleteMany("other")
+			s.put("other", nil)
+		}
+		pass(time.Minute)
+		if now := s.Status(); now.BusyPaths > 0 {
+			s.Errorf("%+v", now.Gauges)
+		}
+	})
 }

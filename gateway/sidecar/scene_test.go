@@ -199,8 +199,12 @@ type pipes struct {
 
 func (p *pipes) dial(context.Context, string, string) (net.Conn, error) {
 	client, server := net.Pipe()
-	p.accepted <- server
-	return client, nil
+	select {
+	case p.accepted <- server:
+		return client, nil
+	case <-p.closed: // a dial outlives a request that was canceled
+		return nil, net.ErrClosed
+	}
 }
 
 func (p *pipes) Accept() (net.Conn, error) {

@@ -61,7 +61,7 @@ func (d *Draft) Install(ctx context.Context) (*local.Entry, error) {
 	}
 	// If the copy is installed slowly or not at all, this lets the readers finish all the same.
 	var spare vfs.File
-	if d.IsRead() {
+	if d.IsRead() || d.table.Dir.Disk.Trails() { // a reader may come until the next step
 		spare, _ = d.table.Dir.FS.Open(d.files.staged.Temp) // without it they go on in the remote
 	}
 	var md local.Metadata
@@ -91,7 +91,7 @@ func (d *Draft) Install(ctx context.Context) (*local.Entry, error) {
 	}
 	d.change(func() {
 		d.files.copy = opened
-		if opened == nil && (spare == nil || err == nil) {
+		if opened == nil && spare == nil {
 			d.failure = cmp.Or(err, unopened)
 			d.enter(failed)
 			return

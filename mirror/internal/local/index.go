@@ -220,6 +220,13 @@ func (x *Index) hide(path objectstore.Path, only *Entry) *Entry {
 	return old
 }
 
+// HasFiles reports whether a path has a copy, or a hidden one.
+func (x *Index) HasFiles(path objectstore.Path) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.entries[path] != nil || x.hidden[path] != nil
+}
+
 // takeHidden removes and returns the hidden entry of path, or nil.
 func (x *Index) takeHidden(path objectstore.Path) *Entry {
 	x.mu.Lock()
