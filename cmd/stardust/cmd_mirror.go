@@ -135,7 +135,7 @@ func (f *mirrorFlags) openWith(ctx context.Context, e *env, policy mirror.Policy
 	options.Identity, options.DownloadConcurrency, options.MaxRetries = f.identity, f.downloads, open.CommandRetries
 	options.StorePieceSums, options.Inspector = true, slatedb.Inspector{}
 	return e.WithStore(ctx, f.upstream, func(store objectstore.Store) (err error) {
-		m, err := mirror.Open(ctx, f.dir, store, policy, &options)
+		m, err := awaitMirrorDir(ctx, f.dir, func() (*mirror.Mirror, error) { return mirror.Open(ctx, f.dir, store, policy, &options) })
 		if err != nil {
 			return open.AboutStore(f.dir, err)
 		}

@@ -154,7 +154,7 @@ func serveMirror(ctx context.Context, e *env, f *serveFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	s, err := sidecar.New(ctx, options)
+	s, err := awaitMirrorDir(ctx, f.dir, func() (*sidecar.Sidecar, error) { return sidecar.New(ctx, options) })
 	if err != nil {
 		return open.AboutStore(f.dir, err)
 	}

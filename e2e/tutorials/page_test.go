@@ -77,13 +77,15 @@ func shellSteps(code string, line int) (all []step) {
 	return all
 }
 
-// inBackground makes a server's command return once that listens. It changes no other command.
+// inBackground makes a server's command return once that answers: it may listen before it has made its files.
+// It changes no other command.
 func inBackground(command string) string {
 	address := listens.FindStringSubmatch(command)
 	if address == nil {
 		return command
 	}
-	return fmt.Sprintf("%s &\nuntil (: </dev/tcp/%s/%s) 2>/dev/null; do kill -0 $! || exit; sleep 0.05; done", command, address[1], address[2])
+	ask := fmt.Sprintf(`exec 3<>/dev/tcp/%s/%s && printf 'OPTIONS * HTTP/1.0\r\n\r\n' >&3 && read -r <&3`, address[1], address[2])
+	return fmt.Sprintf("%s &\nuntil (%s) 2>/dev/null; do kill -0 $! || exit; sleep 0.05; done", command, ask)
 }
 
 // programStep runs a program, which must print what its "prints" comments say.
