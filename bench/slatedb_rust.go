@@ -30,8 +30,7 @@ func slateRust(b *bench) error {
 	if !b.installed(peer{name: "cargo"}) {
 		return nil
 	}
-	target := cmp.Or(os.Getenv("CARGO_TARGET_DIR"), "bin/_cargo")
-	_, err := timedCommand(b.command("cargo", "build", "--release", "--locked", "--manifest-path", "bench/rust/Cargo.toml", "--target-dir", target))
+	program, err := b.buildRust()
 	if err != nil {
 		return err
 	}
@@ -40,7 +39,6 @@ func slateRust(b *bench) error {
 		return err
 	}
 	defer upstream.close()
-	program := filepath.Join(target, "release", "slatedb-bench")
 	var sides []rustSide
 	for _, way := range []string{"crate", "http", "own_mirror"} {
 		side, err := b.startRust(program, upstream, way, way)
@@ -63,10 +61,14 @@ func slateRust(b *bench) error {
 			return err
 		}
 	}
-	if err := b.rustRanges(sides[2]); err != nil {
-		return err
-	}
-	return b.rustFills(program, upstream)
+	return b.rustRanges(sides[2])
+}
+
+// buildRust builds the program that runs a SlateDB, and returns its path.
+func (b *bench) buildRust() (string, error) {
+	target := cmp.Or(os.Getenv("CARGO_TARGET_DIR"), "bin/_cargo")
+	_, err := timedCommand(b.command("cargo", "build", "--release", "--locked", "--manifest-path", "bench/rust/Cargo.toml", "--target-dir", target))
+	return filepath.Join(target, "release", "slatedb-bench"), err
 }
 
 // startRust starts a SlateDB and opens a database, whose SSTs are then local.

@@ -12,9 +12,21 @@ import (
 // fillRows is how many rows of 1,000 bytes are loaded, and then downloaded by a new node.
 const fillRows = 200_000
 
-// rustFills compares how long it takes to fill a directory: by writing a database, and by opening it
+// slateFills compares how long it takes to fill a directory: by writing a database, and by opening it
 // on a new node until every SST is local.
-func (b *bench) rustFills(program string, upstream *slateUpstream) error {
+func slateFills(b *bench) error {
+	if !b.installed(peer{name: "cargo"}) {
+		return nil
+	}
+	program, err := b.buildRust()
+	if err != nil {
+		return err
+	}
+	upstream, err := b.openUpstream()
+	if err != nil {
+		return err
+	}
+	defer upstream.close()
 	var loads, warms []step
 	for _, way := range []string{"crate", "own_mirror"} {
 		var node rustSide
