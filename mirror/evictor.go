@@ -15,6 +15,7 @@ type evictor struct {
 	local    *local.Dir
 	ordering *order.Lines
 	stats    *counters
+	marker   *marker
 	discard  func(objectstore.Path, reason) discarded
 
 	wg     sync.WaitGroup
@@ -52,15 +53,19 @@ func (v *evictor) evict(path objectstore.Path) {
 // may be in line that began before the write. So it either keeps that from installing its copy, or waits.
 func (v *evictor) supersede(ctx context.Context, path objectstore.Path, etag string) {
 	done := make(chan struct{})
-	e := &eviction{binding: true, keep: etag}
+	e := &eviction{binding: true, keep: etag, done: func(bool, error) { close(done) }}
 	if v.local.Disk.Trails() {
 		e.begins = v.local.Index.Overtake(path)
-		close(done)
-	} else {
-		e.done = func(bool, error) { close(done) }
 	}
 	v.forget(path, etag)
 	v.enqueue(path, e)
+	if v.local.Disk.Trails() {
+		if v.marker.refused.Load() { // only the removal then keeps the copy from being found after a crash
+			wait := v.local.Disk.Background(func() { <-done })
+			wait()
+		}
+		return
+	}
 	select {
 	case <-done:
 	case <-ctx.Done():

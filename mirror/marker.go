@@ -19,6 +19,9 @@ import (
 // So the first such call creates an empty file, the marker, which is removed once the disk has caught up.
 // A mirror that finds a marker reads no copy until the remote has confirmed it. Each marker has a name of
 // its own, so that a late removal cannot take the next.
+//
+// A full disk may refuse the marker. Calls then wait for their removals instead, which need no room, and
+// the marker is tried again for as long as the disk is behind.
 
 // markerInterval is how often a mirror looks whether the disk has caught up.
 const markerInterval = time.Second
@@ -27,14 +30,15 @@ const markerInterval = time.Second
 type marker struct {
 	mu      sync.Mutex
 	name    string
-	made    *atomic.Bool    // its creation has ended
+	made    *atomic.Bool    // the file exists
 	awaited <-chan struct{} // closed when no call is to wait for that any more
 	used    bool            // since the last look
+	refused atomic.Bool     // the last creation has failed
 }
 
 // mark makes sure that there is a marker, if the disk may have files of a path whose object changes. It
-// reports whether the disk was too slow for that.
-func (m *Mirror) mark(path objectstore.Path) (late bool) {
+// reports whether the disk has refused that, or was too slow.
+func (m *Mirror) mark(path objectstore.Path) (unmarked bool) {
 	if !m.local.Disk.Trails() || !m.confirms(path) {
 		return false
 	}
@@ -45,22 +49,33 @@ func (m *Mirror) mark(path objectstore.Path) (late bool) {
 	k.mu.Lock()
 	k.used = true
 	if k.name == "" {
-		name, made := m.local.Join(local.MarkerPrefix+rand.Text()), new(atomic.Bool)
-		awaited, end := context.WithTimeout(context.Background(), m.options.MaxCopyDelay)
-		k.name, k.made, k.awaited = name, made, awaited.Done()
-		go func() { // like a late call to the disk, it is not waited for
-			defer end()
-			defer made.Store(true)
-			file, err := m.options.VFS.Create(name) // also while other calls are stalled
-			if err == nil {
-				_ = file.Close() // nothing was written
-			}
-		}()
+		m.createMarker()
 	}
 	made, awaited := k.made, k.awaited
 	k.mu.Unlock()
 	<-awaited
 	return !made.Load()
+}
+
+// createMarker begins to create a marker. marker.mu is held.
+func (m *Mirror) createMarker() {
+	k := &m.marker
+	name, made := m.local.Join(local.MarkerPrefix+rand.Text()), new(atomic.Bool)
+	awaited, end := context.WithTimeout(context.Background(), m.options.MaxCopyDelay)
+	k.name, k.made, k.awaited = name, made, awaited.Done()
+	go func() { // like a late call to the disk, it is not waited for
+		defer end()
+		file, err := m.options.VFS.Create(name) // also while other calls are stalled
+		k.refused.Store(err != nil)
+		if err != nil {
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			k.name = ""
+			return
+		}
+		_ = file.Close() // nothing was written
+		made.Store(true)
+	}()
 }
 
 // owesRemovals reports whether the disk may have files that neither the index nor a line knows.
@@ -69,7 +84,7 @@ func (m *Mirror) owesRemovals() bool {
 }
 
 // unmark removes the marker if the disk has caught up. Before the close, it must also have been unused
-// since the last call.
+// since the last call. If the disk is behind, it tries a refused marker again.
 func (m *Mirror) unmark(closing bool) {
 	k, name := &m.marker, ""
 	k.mu.Lock()
@@ -79,6 +94,9 @@ func (m *Mirror) unmark(closing bool) {
 	caughtUp := turns[order.Write]+turns[order.Delete] == 0 && !m.owesRemovals()
 	if k.name != "" && k.made.Load() && caughtUp && !inUse {
 		name, k.name = k.name, ""
+	}
+	if k.name == "" && k.refused.Load() && !caughtUp && !closing {
+		m.createMarker()
 	}
 	k.mu.Unlock()
 	if name != "" {
@@ -100,7 +118,7 @@ func (m *Mirror) clearMarkers(ctx context.Context, names []string) {
 	for _, x := range m.local.Index.All() {
 		for try := 0; m.local.Index.TrustOf(x.Path) == local.Suspect; try++ {
 			err := m.confirmForRead(ctx, x.Path, objectstore.Extensions{}, m.options.StallTimeout)
-			if isGone(err) {
+			if err == nil || errors.Is(err, objectstore.ErrNotFound) {
 				break
 			}
 			if ctx.Err() == nil && !objectstore.IsTransient(err) && !errors.Is(err, objectstore.ErrUnauthenticated) {

@@ -110,7 +110,7 @@ type Options struct {
 	// MaxCopyDelay is how long a write or a miss waits for its copy; zero means as long as the disk
 	// answers. It needs DiskTimeout, with which a copy follows its transfer through a queue. If that stays
 	// full for so long, the copy is given up and downloaded later. If the copy is not installed so long
-	// after the remote has a write, the write returns, and reads miss until it is. No call waits for a removal.
+	// after the remote has a write, the write returns, and reads miss until it is. No call waits longer for a removal.
 	// A delete takes no turn on its path, and a write whose turn has not come by then goes on without a copy.
 	// A crash can so leave a stale copy, which ConfirmRecovered finds.
 	MaxCopyDelay time.Duration

@@ -65,7 +65,8 @@ func (m *Mirror) lacks(path objectstore.Path, options *objectstore.GetOptions) b
 	case d != nil:
 		coming := isWhole(options) && d.IsAsked()
 		offered, _ := d.Offers(options)
-		return options.Version != "" || (!coming && !offered)
+		available := coming || offered
+		return options.Version != "" || !available
 	}
 	return !m.ordering.Idle(path)
 }

@@ -25,7 +25,10 @@ func (r *reservation) GrowTo(bytes int64) bool {
 	if !ok {
 		return true
 	}
-	return r.reserve(limiter, bytes) || r.m.drafts.RetireIdle() && r.reserve(limiter, bytes)
+	if r.reserve(limiter, bytes) {
+		return true
+	}
+	return r.m.drafts.RetireIdle() && r.reserve(limiter, bytes)
 }
 
 // reserve asks the limiter, which may evict the copies of paths that have no operation.

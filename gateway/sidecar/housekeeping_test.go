@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -258,6 +259,45 @@ func TestACrashBeforeTheDiskHasCaughtUpServesNothingStale(t *testing.T) {
 					s.fail("", errDown)
 					s.crash() // the disk has caught up this time
 					s.read("other")
+				})
+			})
+		}
+	}
+}
+
+func TestACrashOnADiskThatRefusesTheMarkerServesNothingStale(t *testing.T) {
+	for _, removal := range []time.Duration{DefaultCopyDelay / 10, time.Hour} {
+		for _, change := range changes {
+			t.Run(fmt.Sprint(removal, "/", change.name), func(t *testing.T) {
+				inScene(t, func(s *scene) {
+					s.overS3()
+					s.given.WriteOnce = true
+					begin, end := s.slowDisk(vfs.OpRemove, removal)
+					defer end()
+					var full atomic.Bool
+					s.given.Mirror.VFS = vfs.NewFaulty(s.given.Mirror.VFS, func(op vfs.Op, _ string) error {
+						if op == vfs.OpCreate && full.Load() {
+							return syscall.ENOSPC
+						}
+						return nil
+					})
+					s.startForChanges()
+					begin()
+					full.Store(true)
+					change.send(s, change.name)
+					if removal == time.Hour { // only a second try of the marker can help
+						full.Store(false)
+						pass(5 * time.Second)
+					}
+					s.fail("", errDown)
+					s.crash()
+					got := s.call(http.MethodGet, "/mirror/"+change.name, nil, nil)
+					if got.status == http.StatusOK {
+						s.Errorf("in an outage, a read gets %q", got.body)
+					}
+					s.fail("", nil)
+					pass(time.Minute)
+					s.wantCurrent(change.name)
 				})
 			})
 		}

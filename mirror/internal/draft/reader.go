@@ -123,8 +123,9 @@ func (r *Reader) read(p []byte) (int, error) {
 func (r *Reader) available() int64 {
 	d := r.d
 	owns := r.feed != nil && r.feed.owner == r
+	keepsBytes := d.state == failed && owns && sparesBytes(d.failure)
 	switch {
-	case d.state == failed && (!owns || !sparesBytes(d.failure)), d.state == installing && d.files.spare == nil:
+	case d.state == failed && !keepsBytes, d.state == installing && d.files.spare == nil:
 		return 0
 	default:
 		return d.content.present.skip(r.at) - r.at

@@ -136,7 +136,10 @@ const (
 
 // meets reports whether the draft has what a caller needs. d.mu is held.
 func (d *Draft) meets(need Need) bool {
-	return need == AllBytes && d.offers(Span{0, d.object.Meta.Size}) || need == Begun && d.usable()
+	if need == AllBytes {
+		return d.offers(Span{0, d.object.Meta.Size})
+	}
+	return need == Begun && d.usable()
 }
 
 // Join is Acquire for a caller that wants the whole object. It first waits for the answer to another
@@ -164,7 +167,11 @@ func (t *Table) Join(ctx context.Context, path objectstore.Path, need Need) (d *
 			t.Release(d)
 			return t.Acquire(path), false
 		}
-		if limit <= 0 || !d.await(ctx, limit, func() bool { return d.retired || d.askedAt.IsZero() && !d.willBeInstalledSoon() }) {
+		waitIsOver := func() bool {
+			pending := !d.askedAt.IsZero() || d.willBeInstalledSoon()
+			return d.retired || !pending
+		}
+		if limit <= 0 || !d.await(ctx, limit, waitIsOver) {
 			return d, lead
 		}
 	}

@@ -77,7 +77,9 @@ func (f *FS) IsSlow() bool {
 	return f.overdue.Load() > 0 || (at != nil && time.Since(*at) < f.limit)
 }
 
-// noteWrite adds up by how much writes are slower than a disk that empties a full queue within the patience.
+// noteWrite finds out whether the disk is slow. Each write is allowed the patience divided by the length of
+// a full queue. Slower writes add to the excess, and faster ones reduce it. The disk is slow once the
+// excess reaches the patience.
 func (f *FS) noteWrite(began time.Time, took time.Duration) {
 	excess := time.Duration(f.excess.Load()) + took - f.patience/maxQueuedEach
 	f.excess.Store(int64(min(max(excess, 0), f.patience))) // a lost update only delays the verdict
