@@ -173,6 +173,18 @@ func (s exportSource) writeContent(n *exporter.Node, to io.Writer) (err error) {
 	return err
 }
 
+// Prefetch reads payloads that only the file's bucket has into memory, with few requests. It stops at an
+// eighth of the memory budget, and returns how many to read before calling it for the rest. Unknown digests
+// are skipped, and errors are left to the reads. It is safe for concurrent use.
+func (v Tree) Prefetch(digests []Digest) int {
+	ctx, end, err := v.db.task(v.context())
+	if err != nil {
+		return len(digests)
+	}
+	defer func() { _ = end(nil) }()
+	return v.db.engine().Payloads.Prefetch(ctx, digests)
+}
+
 // WriteReusing writes a payload, and returns how many bytes that was. A file that leaves its content to a
 // bucket fetches only the chunks that old lacks, which is a similar local file or nil. Each chunk is verified.
 // It returns the errors of [Tree.Open] and [Reader.WriteTo], and is safe for concurrent use.

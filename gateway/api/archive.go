@@ -19,6 +19,9 @@ import (
 const (
 	typeTar = "application/x-tar"
 	typeZip = "application/zip"
+
+	// The content of up to so many entries is fetched from a bucket together.
+	groupEntries = 2048
 )
 
 // archive streams everything beneath a directory as it is at one revision.
@@ -85,7 +88,7 @@ type archiveEntry struct {
 // writeArchive writes everything beneath a directory, or only some paths there.
 func (h *Handler) writeArchive(ctx context.Context, tree stardust.Tree, directory stardust.Record, only []string, archive archiveWriter) error {
 	if len(only) == 0 {
-		return h.writeTree(ctx, tree, directory.Entity, "", archive)
+		return h.writeTrees(ctx, tree, []int64{directory.Entity}, []string{""}, archive)
 	}
 	// All are looked up first: once the answer has begun, an error can only break it off.
 	names, entities, seen := make([]string, 0, len(only)), make([]int64, 0, len(only)), make(map[int64]bool)
@@ -98,12 +101,7 @@ func (h *Handler) writeArchive(ctx context.Context, tree stardust.Tree, director
 			names, entities, seen[node.Entity] = append(names, trim(name)), append(entities, node.Entity), true
 		}
 	}
-	for i, name := range names {
-		if err := h.writeTree(ctx, tree, entities[i], name, archive); err != nil {
-			return err
-		}
-	}
-	return nil
+	return h.writeTrees(ctx, tree, entities, names, archive)
 }
 
 // lookUp returns the node at a path beneath a directory.
@@ -116,15 +114,37 @@ func lookUp(tree stardust.Tree, node stardust.Record, path string) (_ stardust.R
 	return node, err
 }
 
-// writeTree writes a node and what is beneath it under a name; the empty one leaves
+// writeTrees writes nodes and what is beneath them, each under a name; the empty one leaves
 // the node itself out.
-func (h *Handler) writeTree(ctx context.Context, tree stardust.Tree, entity int64, name string, archive archiveWriter) error {
-	for entry, err := range tree.Walk(entity) {
-		if err != nil {
-			return err
+func (h *Handler) writeTrees(ctx context.Context, tree stardust.Tree, entities []int64, names []string, archive archiveWriter) error {
+	var group []stardust.Entry
+	for i, name := range names {
+		for entry, err := range tree.Walk(entities[i]) {
+			if err == nil && len(group) == groupEntries {
+				err = h.writeGroup(ctx, tree, group, archive)
+				group = group[:0]
+			}
+			if err != nil {
+				return err
+			}
+			entry.Path = path.Join(name, entry.Path)
+			if entry.Path != "" {
+				group = append(group, entry)
+			}
 		}
-		if entry.Path = path.Join(name, entry.Path); entry.Path == "" {
-			continue
+	}
+	return h.writeGroup(ctx, tree, group, archive)
+}
+
+func (h *Handler) writeGroup(ctx context.Context, tree stardust.Tree, group []stardust.Entry, archive archiveWriter) error {
+	contents := make([]stardust.Digest, len(group))
+	for i, entry := range group {
+		contents[i] = entry.Record.Digest
+	}
+	fetched := 0
+	for i, entry := range group {
+		if i == fetched {
+			fetched += tree.Prefetch(contents[i:])
 		}
 		if err := h.writeEntry(ctx, tree, entry, archive); err != nil {
 			return err

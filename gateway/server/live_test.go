@@ -1,8 +1,12 @@
 package server_test
 
 import (
+	"context"
 	"fmt"
+	"math/rand/v2"
 	"path/filepath"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/gateway/server"
 	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
@@ -48,5 +53,52 @@ func TestWritesAndConditionsSeeWhatAnotherMachineWrote(t *testing.T) {
 		directory := fmt.Sprint("new", i)
 		there.put(directory+"/f", "content")
 		here.want(c.status, c.method, fmt.Sprintf(c.path, directory), "", c.header...)
+	}
+}
+
+// packReads counts the requests for content.
+type packReads struct {
+	objectstore.Store
+	count atomic.Int64
+}
+
+func (s *packReads) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	if strings.Contains(fmt.Sprint(path), "packs/") {
+		s.count.Add(1)
+	}
+	return s.Store.Get(ctx, path, options)
+}
+
+func TestADownloadFromABucketJoinsAndKeepsItsReads(t *testing.T) {
+	store := &packReads{Store: memory.New(nil)}
+	options := stardust.Options{MemoryBudget: 32 << 20, Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}
+	db, err := stardust.Open(filepath.Join(t.TempDir(), "db"), &options)
+	kit.Must(t, err)
+	defer db.Close()
+	w, noise := &world{t: t, db: db}, make([]byte, 18<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	w.put("large", string(noise))
+	for i := range 40 {
+		w.put(fmt.Sprint("small/", i), string(noise[i:][:5000]))
+	}
+	_, err = bucketdb.Push(t.Context(), db, store, nil)
+	kit.Must(t, err)
+	options.ReadOnly = true
+	from := func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }
+	reader, err := bucketdb.OpenReplica(t.Context(), from, bucketdb.ReplicaOptions{Cache: bucketdb.Cache{Dir: filepath.Join(t.TempDir(), "cache")}, Database: options})
+	kit.Must(t, err)
+	defer reader.Close()
+	w.base = kit.Serve(t, server.NewSite(reader.DB, nil))
+	requests := func(path string) int64 {
+		before := store.count.Load()
+		w.want(200, "GET", "/v1/files/"+path, "")
+		return store.count.Load() - before
+	}
+	if n := requests("small?format=zip"); n == 0 || n > 4 {
+		t.Errorf("40 files took %d requests", n)
+	}
+	requests("large")
+	if n := requests("?format=tar"); n != 0 {
+		t.Errorf("a second reading took %d requests", n)
 	}
 }

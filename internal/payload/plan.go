@@ -85,14 +85,23 @@ type plannedPiece struct {
 	window *window
 }
 
-// NewPlan starts a Plan, which the caller closes. It returns nil if the file needs none.
-func (s *Store) NewPlan(ctx context.Context) *Plan {
+// bulkUpstream returns nil unless the file leaves content to one.
+func (s *Store) bulkUpstream() BulkUpstream {
 	attached := s.upstream.Load()
 	if attached == nil {
 		return nil
 	}
 	upstream, ok := attached.Upstream.(BulkUpstream)
 	if !ok || !upstream.Bulk() {
+		return nil
+	}
+	return upstream
+}
+
+// NewPlan starts a Plan, which the caller closes. It returns nil if the file needs none.
+func (s *Store) NewPlan(ctx context.Context) *Plan {
+	upstream := s.bulkUpstream()
+	if upstream == nil {
 		return nil
 	}
 	p := &Plan{store: s, upstream: upstream, written: make(map[int64]localCopy)}

@@ -66,7 +66,7 @@ const (
 // expect says that a chunk is about to be read, and then the chunks that follow it.
 func (s *Store) expect(ctx context.Context, at span) {
 	r := s.upstream.Load()
-	if r == nil {
+	if r == nil || s.cache.has(at.row) {
 		return
 	}
 	room := min(max(at.start, leastExpected), mostExpected)

@@ -64,7 +64,11 @@ func (r *Reader) makeWay(size int64) {
 		return
 	}
 	s := r.store
-	goal := max(s.memory.limit/downloadShare, s.cache.size()-classSize(size))
+	share := s.memory.limit / downloadShare
+	if s.bulkUpstream() != nil {
+		share = s.memory.limit / 4 * 3 // a second read would cost requests
+	}
+	goal := max(share, s.cache.size()-classSize(size))
 	for s.cache.size() > goal && s.uncache() {
 	}
 }
