@@ -25,7 +25,7 @@ type Link struct {
 	// Entity is the node that was shared. Zero means the one that was at Root when the link
 	// was made.
 	Entity int64 `json:"entity,omitempty"`
-	// Revision is the database's latest when the link was made. Zero means that Made tells.
+	// Revision is the database's latest when the link was made or passed on. Zero means that Made tells.
 	Revision int64 `json:"revision,omitempty"`
 	// Ended says that a server has seen its target deleted or moved; see [File.EndLinks].
 	Ended bool `json:"ended,omitempty"`
@@ -135,6 +135,19 @@ func (f *File) BindLink(id string, entity int64) error {
 			return nil
 		}
 		return ErrLink
+	})
+}
+
+// PassLink gives a stored link the Entity and Revision of a save. It returns [ErrLink] unless there
+// is one with an earlier Revision.
+func (f *File) PassLink(id string, entity, revision int64) error {
+	return f.change(func(c *content) error {
+		i := slices.IndexFunc(c.Links, func(s storedLink) bool { return s.ID == id && s.Revision < revision })
+		if i < 0 {
+			return ErrLink
+		}
+		c.Links[i].Entity, c.Links[i].Revision = entity, revision
+		return nil
 	})
 }
 

@@ -103,14 +103,15 @@ func (s *Site) linkGrant(text string, now time.Time) *grant.Grant {
 	if err != nil {
 		return nil
 	}
-	fate := s.fatesOf([]accounts.Link{*link})[0]
+	links := []accounts.Link{*link}
+	fate := s.fatesOf(links)[0]
 	if fate.ended && link.ID == "" {
 		_ = s.options.Accounts.RevokeLink(text) // a signed one; if this fails, the next request tries again
 	}
 	if fate.gone {
 		return nil
 	}
-	g, err := s.openLink(link)
+	g, err := s.openLink(&links[0])
 	if err := cmp.Or(fate.err, err); err != nil {
 		s.options.Logger.Error("cannot check share link", "error", err)
 		return nil

@@ -6,12 +6,14 @@ package server
 // forget may erase that part of it. So the end is read from the history, and then noted:
 //
 //   - A link has ended if a kept revision since its making lacks its target at its path.
+//   - A save that replaces the node passes the link on to the new one, as if it were made then.
 //   - An end is noted in the accounts file. Until that has succeeded, the revision that proves it
 //     is kept from being forgotten.
 //   - Only a target that was seen to leave counts. One that is merely absent may be yet to reach
 //     this replica, or belong to another database whose server has the same accounts.
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -20,6 +22,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/accounts"
+	"github.com/stardustdb/stardust/history"
 )
 
 // fate is what the history says of a link.
@@ -28,11 +31,17 @@ type fate struct {
 	gone, ended bool
 	// proof is a revision that lacks the target, if that could come back; otherwise zero.
 	proof int64
+	// left is the first kept revision without the target of a link to the present.
+	left int64
+	// displaced is the node of a link to one revision, if that is not at the link's path.
+	displaced int64
 	// err says why the rest is not known.
 	err error
 
 	// latest is the revision at which this was found, and stamp the [pathStamp] of the target then.
 	latest, stamp int64
+	// saves has the last save that passed the link on, which the accounts file may lack.
+	saves history.Saves
 }
 
 // linkFates remembers the fates of stored links, by their IDs. It is safe for concurrent use.
@@ -71,7 +80,8 @@ func (l *linkFates) keepOnly(links []accounts.Link) {
 	maps.DeleteFunc(l.known, func(id string, _ fate) bool { return !ids[id] })
 }
 
-// fatesOf returns the fate of each link, and notes new ends in the accounts file.
+// fatesOf returns the fate of each link, and notes new ends in the accounts file. It updates
+// the links that saves have passed on.
 func (s *Site) fatesOf(links []accounts.Link) []fate {
 	fates := make([]fate, len(links))
 	now, err := s.db.Snapshot()
@@ -82,10 +92,8 @@ func (s *Site) fatesOf(links []accounts.Link) []fate {
 		case f.ended:
 		case err != nil:
 			f.err = err
-		case link.At != 0:
-			f = s.pinnedFate(link, now, f)
 		default:
-			f = s.followingFate(link, now, f)
+			f = s.fateAfterSaves(link, now, f)
 		}
 		if s.fates.set(link.ID, f) {
 			ended = append(ended, link.ID)
@@ -105,6 +113,42 @@ func (s *Site) fatesOf(links []accounts.Link) []fate {
 		}
 	}
 	return fates
+}
+
+// fateAfterSaves is the fate of a link once it has been passed on through the saves of its file.
+func (s *Site) fateAfterSaves(link *accounts.Link, now *stardust.Snapshot, known fate) fate {
+	if known.saves.Revision > link.Revision {
+		link.Entity, link.Revision = known.saves.Entity, known.saves.Revision
+	}
+	find := s.followingFate
+	if link.At != 0 {
+		find = s.pinnedFate
+	}
+	f := find(link, now, known)
+	f.saves = known.saves
+	hasLeft := f.ended || f.displaced != 0
+	if !hasLeft || f.err != nil {
+		return f
+	}
+	shared, errShared := s.sharedEntity(link)
+	made, errMade := s.madeAt(link)
+	saves, errSaves := history.FollowSaves(s.db, link.Root, cmp.Or(f.displaced, shared), made, s.options.Now())
+	now, errNow := s.db.Snapshot() // which has those saves
+	err := cmp.Or(errShared, errMade, errSaves, errNow)
+	switch {
+	case err != nil:
+		return fate{err: err}
+	case link.At == 0 && saves.Left > f.left: // it had been away before
+		return f
+	case saves.Entity != 0:
+		if link.ID != "" {
+			_ = s.options.Accounts.PassLink(link.ID, saves.Entity, saves.Revision) // the history tells, too
+		}
+		return s.fateAfterSaves(link, now, fate{saves: saves})
+	case saves.Pending && f.ended:
+		return fate{gone: true, proof: f.proof, saves: known.saves}
+	}
+	return f
 }
 
 // pinnedFate is that of a link to one revision. It ends if its node is deleted after the link was
@@ -129,6 +173,13 @@ func (s *Site) pinnedFate(link *accounts.Link, now *stardust.Snapshot, known fat
 		f.gone, f.err = shared == noEntity, err
 		return f
 	}
+	shared = cmp.Or(link.Entity, shared)
+	occupant, err := entityAt(now.Tree(), link.Root)
+	if err != nil || occupant == shared {
+		f.err = err
+		return f
+	}
+	f.displaced = shared
 	if _, err := now.Tree().Get(shared); !isAbsent(err) {
 		f.err = err
 		return f
@@ -165,7 +216,7 @@ func (s *Site) followingFate(link *accounts.Link, now *stardust.Snapshot, known 
 	if f.proof == 0 {
 		return f
 	}
-	f.gone, f.ended = true, true
+	f.gone, f.ended, f.left = true, true, f.proof
 	if link.Entity == 0 {
 		return f
 	}

@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -172,4 +173,72 @@ func TestTheServerOfAnotherDatabaseEndsNoLink(t *testing.T) {
 	other.restart(server.Options{Accounts: w.people})
 	other.wantAll(http.StatusNotFound, links, "v1/files/")
 	w.wantAll(200, links, "v1/files/")
+}
+
+// play runs steps such as "put a text", "mv a b" and "rm a".
+func (w *world) play(steps string, afterEach func()) {
+	for step := range strings.SplitSeq(steps, ", ") {
+		switch words := strings.Fields(step); words[0] {
+		case "put":
+			w.put(words[1], words[2])
+		case "mv":
+			_, err := w.db.Tree().Rename(words[1], words[2], nil)
+			w.must(err)
+		case "rm":
+			_, err := w.db.Tree().DeleteAll(words[1:], nil)
+			w.must(err)
+		}
+		afterEach()
+	}
+}
+
+func TestASaveKeepsALink(t *testing.T) {
+	for _, save := range []string{
+		"put tmp new, mv tmp f",
+		"mv f f~, put f new, rm f~",
+		"mv f f~, put f new",
+		"put tmp new, mv f aside, mv tmp f, rm aside",
+	} {
+		t.Run(save, func(t *testing.T) {
+			w := run(t, false, server.Options{}, server.ServerOptions{})
+			pinned := w.linksTo("f", w.put("f", "old").Revision)
+			links := w.linksTo("f", 0)
+			w.play(save, func() { w.listed("ann") })
+			w.play(save+", "+save, func() {})
+			w.wantAll(200, slices.Concat(links, pinned), "v1/files/")
+			w.play(save, func() {})
+			w.forget()
+			w.restart(server.Options{Accounts: w.people})
+			for link, want := range map[string]string{links[0]: "new", links[1]: "new", pinned[0]: "old", pinned[1]: "old"} {
+				if _, got := w.want(200, "GET", link+"v1/files/", ""); got != want {
+					t.Errorf("a link shows %q, want %q", got, want)
+				}
+			}
+			w.play("rm f, put f unrelated", func() {})
+			w.wantAll(404, slices.Concat(links, pinned), "v1/files/")
+		})
+	}
+}
+
+func TestALinkPassesToNoUnrelatedFile(t *testing.T) {
+	for _, steps := range []string{
+		"mv d/older d/f",
+		"put d/g 1, put d/g 2, mv d/g d/f",
+		"rm d/f, put tmp 1, mv tmp d/f",
+		"mv d/f d/g, put d/f 1",
+		"mv d/f d/g, rm d/g, put d/f 1",
+		"mv d e, put d/f 1, rm e/f",
+		"mv d/f d/g, mv d/g d/f, put tmp 1, mv tmp d/f",
+		"mv d/f d/f~, put d/f/inner 1",
+	} {
+		t.Run(steps, func(t *testing.T) {
+			w := run(t, false, server.Options{}, server.ServerOptions{})
+			w.play("put d/f shared, put d/older secret", func() {})
+			links := w.linksTo("d/f", 0)
+			w.play(steps, func() {})
+			w.wantAll(404, links, "v1/files/")
+			w.forget()
+			w.wantAll(404, links, "v1/files/")
+		})
+	}
 }

@@ -1,0 +1,116 @@
+package history
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/stardustdb/stardust"
+)
+
+// saveTime is the longest pause between two steps of a save.
+const saveTime = time.Minute
+
+// Saves says what became of a file that programs have saved as new nodes.
+type Saves struct {
+	// Left is the revision that took the first node from the path; zero if none has.
+	Left int64
+	// Entity is the node of the last save, which came to the path at Revision. Both are zero without a save.
+	Entity, Revision int64
+	// Pending says that the file was just renamed within its directory, as a save may begin.
+	Pending bool
+}
+
+// FollowSaves follows a node at a path through its saves after a revision. A save renames a file that was
+// just written over the old one. Or it sets the old one aside, puts a new one in its place, and then
+// deletes the old one or keeps it under a backup's name. It stops where the history is forgotten.
+//
+// It returns the errors of reading a tree, and is safe for concurrent use.
+func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Time) (saves Saves, _ error) {
+	past, err := db.Tree().PathHistory(0, path)
+	if err != nil {
+		return saves, err
+	}
+	all := stays(past.Versions())
+	i := slices.IndexFunc(all, func(s stay) bool { return s[0].Record.Entity == entity && s[len(s)-1].Until > after })
+	for ; i >= 0; i++ {
+		left := all[i][len(all[i])-1]
+		if left.Until == 0 || isDirectory(left) {
+			break
+		}
+		saves.Left = cmp.Or(saves.Left, left.Until)
+		check := saveCheck{db: db}
+		if i+1 == len(all) || !check.isSave(left, all[i+1][0], after) {
+			saves.Pending = check.isAside(left) && now.Sub(check.time(left.Until)).Abs() < saveTime
+			return saves, check.err
+		}
+		saves.Entity, saves.Revision = all[i+1][0].Record.Entity, all[i+1][0].Since
+	}
+	return saves, nil
+}
+
+// saveCheck looks at one change of the node at a path. It keeps its first error.
+type saveCheck struct {
+	db  *stardust.DB
+	err error
+}
+
+func (c *saveCheck) time(revision int64) time.Time {
+	at, err := timeOf(c.db, revision)
+	c.err = cmp.Or(c.err, err)
+	return at
+}
+
+func (c *saveCheck) versions(of stardust.PathVersion) []stardust.Version {
+	own, err := c.db.Tree().History(of.Record.Entity)
+	c.err = cmp.Or(c.err, err)
+	return own
+}
+
+// areClose reports whether two revisions may be steps of one save.
+func (c *saveCheck) areClose(a, b int64) bool {
+	at := c.time(a)
+	return !at.IsZero() && c.time(b).Sub(at).Abs() < saveTime
+}
+
+// isAside reports whether a node left its path for another name in the same directory.
+func (c *saveCheck) isAside(left stardust.PathVersion) bool {
+	return slices.ContainsFunc(c.versions(left), func(v stardust.Version) bool {
+		return v.Revision == left.Until && v.Parent == left.Record.Parent
+	})
+}
+
+func (c *saveCheck) isSave(left, came stardust.PathVersion, after int64) bool {
+	// Entities and revisions come from one sequence.
+	isYounger := came.Record.Entity > max(after, left.Record.Entity)
+	if !isYounger || isDirectory(came) || came.Record.Parent != left.Record.Parent || !c.isJustWritten(came) {
+		return false
+	}
+	if left.Removed {
+		return left.Until == came.Since
+	}
+	own := c.versions(left)
+	if len(own) == 0 || !c.areClose(left.Until, came.Since) {
+		return false
+	}
+	end := own[len(own)-1]
+	isDiscarded := end.Removed && end.Until >= came.Since && c.areClose(left.Until, end.Until)
+	return isDiscarded || isBackupName(end.Name, left.Record.Name)
+}
+
+// isJustWritten reports whether a node was no file of its own before it came to a path.
+func (c *saveCheck) isJustWritten(came stardust.PathVersion) bool {
+	_, err := c.db.AsOf(came.Since - 1)
+	if errors.Is(err, stardust.StatusNotFound) { // where it came from is forgotten
+		return false
+	}
+	c.err = cmp.Or(c.err, err)
+	hadOwnContent := slices.ContainsFunc(c.versions(came), func(v stardust.Version) bool {
+		if v.Revision >= came.Since || v.Size == 0 {
+			return false
+		}
+		return v.Digest != came.Record.Digest || !c.areClose(v.Revision, came.Since)
+	})
+	return !hadOwnContent && c.err == nil
+}
