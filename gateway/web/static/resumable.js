@@ -1,9 +1,7 @@
-// Uploads that go on after a break, by the tus protocol 1.0: a broken connection is
-// tried again by itself, and after a reload the same file continues where it was.
+// Uploads that go on after a break or a reload, by the tus protocol 1.0.
 import { canceled, client, send } from './api.js';
 
 const pieceSize = 32 << 20;
-const waits = [500, 1000, 2000, 4000, 8000, 15000, 30000]; // in milliseconds, between tries
 const version = { 'Tus-Resumable': '1.0.0' };
 
 // smallest is the size from which an upload is worth more than one request.
@@ -29,17 +27,13 @@ export function put(path, file, tell, id) {
   let stopped = false, arrived = 0, stop = () => {};
   const upload = {
     get id() { return id; },
+    get arrived() { return arrived; },
     async cancel() {
       stopped = true;
       stop();
       if (id) await discard(id).catch(() => {});
     },
   };
-  const pause = wait => new Promise(resolve => {
-    const timer = setTimeout(resolve, wait);
-    stop = () => { clearTimeout(timer); resolve(); };
-    addEventListener('online', resolve, { once: true });
-  });
   const piece = async () => {
     const answer = await client.request(address(id), { method: 'HEAD', headers: version });
     for (let offset = Number(answer.headers.get('Upload-Offset')); offset < file.size && !stopped;) {
@@ -49,9 +43,10 @@ export function put(path, file, tell, id) {
       stop = sending.cancel;
       offset = Number((await sending.done).getResponseHeader('Upload-Offset'));
     }
+    if (stopped) throw canceled();
   };
   const run = async () => {
-    for (let failed = 0, known = Boolean(id), before = 0; ;) {
+    for (let known = Boolean(id); ;) {
       try {
         if (!id) id = await client.beginUpload(path, file.size, { modified: new Date(file.lastModified), metadata: { modified: String(file.lastModified) } });
         if (stopped) throw canceled();
@@ -60,11 +55,7 @@ export function put(path, file, tell, id) {
       } catch (error) {
         if (stopped) throw canceled();
         if (error.http === 404 && known) { id = undefined; known = false; continue; } // it has expired: begin again
-        const passes = !error.http || error.http === 409 || error.http === 423 || error.http === 429 || error.http >= 500;
-        if (!passes || failed === waits.length) throw error;
-        if (arrived > before) failed = 0; // it comes forward between the breaks
-        before = arrived;
-        await pause(waits[failed++]);
+        throw error;
       }
     }
   };

@@ -3,6 +3,7 @@ import { $, h, put, attempt, count, facts, size } from './dom.js';
 import * as api from './api.js';
 import { explain } from './errors.js';
 import { iconButton } from './icons.js';
+import { isBusy, mayPass, obstacle, pause } from './outage.js';
 import * as resumable from './resumable.js';
 import { addressOf, join } from './state.js';
 
@@ -10,6 +11,8 @@ const atOnce = 3;
 const mostDone = 20; // rows of finished uploads
 const mostReplaced = 1000; // rows of those that replaced a file
 const rateWindow = 5000; // in milliseconds
+const firstPause = 500, longestPause = 4000; // likewise
+const mostTries = 5; // without progress, while the server answers other requests
 
 const active = new Set();
 let waiting = [], can = false, unfinished = [];
@@ -35,8 +38,10 @@ function summarize() {
   const [then, before] = batch.samples[0], rate = now - then > 200 ? 1000 * (batch.moved - before) / (now - then) : 0;
   const seconds = Math.ceil((batch.bytes - sent) / rate), left = seconds < 90 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
   overall.value = sent / Math.max(1, batch.bytes);
+  const waitsFor = [...active].find(one => one.waitsFor)?.waitsFor;
+  const pace = waitsFor ? `Paused until ${waitsFor}` : rate > 0 && `${size(rate)}/s · ${left} left`;
   summary.textContent = busy
-    ? facts(`${batch.done.toLocaleString()} of ${count(batch.files, 'file')}`, `${size(sent)} of ${size(batch.bytes)}`, rate > 0 && `${size(rate)}/s`, rate > 0 && `${left} left`)
+    ? facts(`${batch.done.toLocaleString()} of ${count(batch.files, 'file')}`, `${size(sent)} of ${size(batch.bytes)}`, pace)
     : facts(`${count(batch.done, 'file')} uploaded`, size(sent), batch.replaced > 0 && `${count(batch.replaced, 'file')} replaced`, batch.done < batch.files && `${(batch.files - batch.done).toLocaleString()} not`);
 }
 
@@ -102,6 +107,37 @@ function tellReplaced(one) {
   rows.querySelectorAll('.replaced')[mostReplaced]?.remove();
 }
 
+// send uploads a file, and returns whether it replaced one. In an outage it keeps its place among the
+// active ones, so the queue behind it pauses.
+async function send(one, tell) {
+  const stop = new AbortController(), { signal } = stop, inPieces = can && one.file.size >= resumable.smallest;
+  for (let tries = 1, arrived = 0, wait = firstPause; ; tries++) {
+    const upload = inPieces ? resumable.put(one.path, one.file, tell, one.id) : api.put(one.path, one.file, tell);
+    one.cancel = () => {
+      stop.abort(api.canceled());
+      upload.cancel();
+    };
+    try {
+      return await upload.done;
+    } catch (error) {
+      one.id = upload.id;
+      signal.throwIfAborted();
+      if (!mayPass(error)) throw error;
+      one.waitsFor = isBusy(error) ? 'the server takes uploads again' : await obstacle(signal);
+      const isHeldByLostConnection = error.http === 423;
+      if (one.waitsFor || isHeldByLostConnection || upload.arrived > arrived) tries = 0;
+      if (tries === mostTries) throw error;
+      arrived = Math.max(arrived, upload.arrived ?? 0);
+    }
+    do {
+      await pause(wait, signal);
+      wait = Math.min(2 * wait, longestPause);
+      one.waitsFor = await obstacle(signal);
+    } while (one.waitsFor);
+    signal.throwIfAborted();
+  }
+}
+
 async function run(one) {
   row(one, h('button', { 'aria-label': `Cancel ${one.path}`, onclick: () => one.cancel() }, 'Cancel'));
   const tell = done => {
@@ -110,11 +146,8 @@ async function run(one) {
     one.progress.value = done;
     one.sent = sent;
   };
-  let upload;
   try {
-    upload = can && one.file.size >= resumable.smallest ? resumable.put(one.path, one.file, tell, one.id) : api.put(one.path, one.file, tell);
-    one.cancel = upload.cancel;
-    const replaced = await upload.done;
+    const replaced = await send(one, tell);
     tell(1);
     batch.done++;
     batch.doneBytes += one.file.size;
@@ -129,7 +162,7 @@ async function run(one) {
     one.detail.textContent = explain(error);
     one.detail.className = 'bad';
     one.row.classList.add('failed');
-    const again = () => { clear(one); add([{ ...one, id: upload?.id }]); };
+    const again = () => { clear(one); add([one]); };
     one.buttons.replaceChildren(h('button', { 'aria-label': `Upload ${one.path} again`, onclick: again }, 'Again'),
       iconButton('close', `Remove ${one.path} from the list`, () => clear(one), 'quiet bare'));
   }
