@@ -208,6 +208,30 @@ func (db *DB) FinishedRuns() (runs []FinishedRun, err error) {
 	return slices.CompactFunc(runs, func(a, b FinishedRun) bool { return a.Revision == b.Revision }), withOp("runs", err)
 }
 
+// RunRevisions returns, for each kept revision of a run, all kept revisions of that
+// run in order. They share one slice. It returns StatusClosed after Close, and is safe for concurrent use.
+func (db *DB) RunRevisions() (map[int64][]int64, error) {
+	byID, runs := make(map[string][]int64), make(map[int64][]int64)
+	err := db.viewLatest(context.Background(), true, func(v *catalog.View) error {
+		rows, err := tree.RunRows(v)
+		gaps, failed := v.Gaps()
+		for _, row := range rows {
+			if !gaps.Has(row.Revision) {
+				byID[row.ID] = append(byID[row.ID], row.Revision)
+			}
+		}
+		return cmp.Or(err, failed)
+	})
+	for _, run := range byID {
+		slices.Sort(run)
+		run = slices.Compact(run)
+		for _, revision := range run {
+			runs[revision] = run
+		}
+	}
+	return runs, withOp("runs", err)
+}
+
 // UnfinishedRun is a run that was cut short, or is still under way.
 type UnfinishedRun struct {
 	// Destination is the directory that may lack files, or hold a mix of old and new ones.

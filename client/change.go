@@ -32,12 +32,27 @@ type Commit struct {
 	Changes  []Change
 	More     int    // changes that were left out
 	Author   string // the user or token that made it, if that is known
+
+	// Only [Client.Runs] sets these.
+	First         int64 // the revision of the run's first commit
+	Command, Host string
+	Tags          []string
+	Incomplete    bool // a run at the path was unfinished at Revision
 }
 
 // Commits returns the changes committed beneath a path before a revision (zero: now),
 // newest first: at most limit (zero: 100), and fewer after thousands that changed nothing there.
 func (c *Client) Commits(ctx context.Context, path string, before int64, limit int) (commits []Commit, err error) {
-	query := url.Values{}
+	return c.commits(ctx, path, before, limit, url.Values{})
+}
+
+// Runs is [Client.Commits] with one entry for all commits of a run, and one for each tagged revision.
+// It also returns fewer after large runs.
+func (c *Client) Runs(ctx context.Context, path string, before int64, limit int) ([]Commit, error) {
+	return c.commits(ctx, path, before, limit, url.Values{"runs": {"true"}})
+}
+
+func (c *Client) commits(ctx context.Context, path string, before int64, limit int, query url.Values) (commits []Commit, err error) {
 	setRevision(query, "before", before)
 	if limit > 0 {
 		query.Set("limit", strconv.Itoa(limit))

@@ -172,6 +172,8 @@ type Found struct {
 	Record stardust.Record
 	// Modified is its modification time; Largest leaves it zero.
 	Modified time.Time
+	// Symlink says that it is a symbolic link; Largest leaves it false.
+	Symlink bool
 }
 
 // Search finds nodes beneath a path by a part of their names. complete reports

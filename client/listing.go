@@ -17,6 +17,7 @@ import (
 type Entry struct {
 	stardust.Record
 	Modified time.Time
+	Symlink  bool
 }
 
 // UnmarshalJSON reads an entry.
@@ -24,7 +25,10 @@ func (e *Entry) UnmarshalJSON(text []byte) error {
 	if err := json.Unmarshal(text, &e.Record); err != nil {
 		return err
 	}
-	return json.Unmarshal(text, &struct{ Modified *time.Time }{&e.Modified})
+	return json.Unmarshal(text, &struct {
+		Modified *time.Time
+		Symlink  *bool
+	}{&e.Modified, &e.Symlink})
 }
 
 // Listing is a part of a sorted directory.
@@ -33,6 +37,7 @@ type Listing struct {
 	Node               Entry // what is at the path; a file has no entries
 	Count, Directories int   // all children, and the directories, which come first
 	Bytes              int64 // of the files among them
+	Incomplete         bool  // with At, and no Offset: a run at the path was unfinished then
 	Entries            []Entry
 	Names              []string // in place of Entries, if they were asked for
 	Position           *int     // the offset of the child to find; nil if there is none

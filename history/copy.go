@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
@@ -18,6 +20,9 @@ type CopyOptions struct {
 	Merge bool
 	// Parents makes the directories above the copy that are missing.
 	Parents bool
+	// Exact, with Merge, first removes what the source lacks or has as another kind. It applies to a
+	// copy that goes to the path of its source.
+	Exact bool
 }
 
 // CopyReport says what a copy did. It is valid after an error, too.
@@ -88,6 +93,9 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 			return new(CopyReport), &stardust.Error{Status: stardust.StatusInvalidArgument, Message: "a " + string(top.Kind) + " cannot take the place of the root directory"}
 		}
 		jobs[i] = copyJob{to: to, inPlace: to == absolute(pair.From), originals: walkOriginals(source, top.Entity)}
+		if o.Exact && o.Merge && jobs[i].inPlace {
+			jobs[i].differences = db.Tree().WithContext(ctx).Compare(source, to)
+		}
 	}
 	return runCopies(ctx, db, jobs, o)
 }
@@ -98,6 +106,8 @@ type copyJob struct {
 	inPlace bool   // the copy goes where the source was, and so keeps its hard links
 	// originals yields the node and its contents, in the order of [stardust.Tree.Walk].
 	originals iter.Seq2[original, error]
+	// differences compares the source with the present, for an exact copy.
+	differences iter.Seq2[stardust.EntryPair, error]
 }
 
 // original is a node to copy, and a tree that has it.
@@ -145,10 +155,14 @@ type copier struct {
 	report  *CopyReport
 
 	pending map[string]stardust.Record // the originals of new nodes that wait for their commit, by the copy's path
+	removed map[string]bool            // the paths that an exact copy has freed
 	made    []int64                    // the jobs' own nodes, once they are committed
 }
 
 func (c *copier) walk(job *copyJob, first bool) error {
+	if err := c.removeSurplus(job); err != nil {
+		return err
+	}
 	skipped := "/" // begins the paths beneath the last conflict; no relative path begins so
 	for node, err := range job.originals {
 		if err != nil {
@@ -180,11 +194,37 @@ func (c *copier) walk(job *copyJob, first bool) error {
 	return nil
 }
 
+// removeSurplus adds the edits that remove what an exact copy must not leave, children first.
+func (c *copier) removeSurplus(job *copyJob) error {
+	if job.differences == nil {
+		return nil
+	}
+	c.removed = make(map[string]bool)
+	for pair, err := range job.differences {
+		if err != nil {
+			return err
+		}
+		stays := pair.Before != nil && pair.After != nil && pair.Before.Kind == pair.After.Kind
+		if pair.After != nil && !stays {
+			c.removed[absolute(job.to+"/"+pair.Path)] = true
+		}
+	}
+	for _, at := range slices.Backward(slices.Sorted(maps.Keys(c.removed))) {
+		c.add(func(b *stardust.Batch) error { return b.Delete(at, nil) })
+		c.nodes++
+		c.bytes += len(at)
+		if err := c.commitIfFull(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // occupant returns the node that a merging copy finds at a path, or the zero Record.
 func (c *copier) occupant(at string) (stardust.Record, error) {
 	there, isPending := c.pending[at]
 	_, inNewDirectory := c.pending[path.Dir(at)]
-	if isPending || inNewDirectory || !c.options.Merge {
+	if isPending || inNewDirectory || c.removed[at] || !c.options.Merge {
 		return there, nil
 	}
 	there, err := c.now.Resolve(at)

@@ -57,7 +57,7 @@ func Log(ctx context.Context, db *stardust.DB, options *LogOptions) iter.Seq2[En
 				}
 			}
 			entry.Transaction, entry.Run, entry.Next = t, run, time.Time{}
-			err = entry.add(ctx, db, o.Limit)
+			err = entry.add(ctx, db, &entry.Transaction, ChangesOptions{Limit: o.Limit})
 		}
 		if err != nil {
 			yield(Entry{}, err)
@@ -72,15 +72,19 @@ func (o *LogOptions) joins(before, run *stardust.Run) bool {
 	return !o.Commits && before != nil && run != nil && before.ID == run.ID
 }
 
-// add adds the changes of the entry's last transaction.
-func (e *Entry) add(ctx context.Context, db *stardust.DB, limit int) error {
+// add adds the changes of one of the entry's transactions.
+func (e *Entry) add(ctx context.Context, db *stardust.DB, t *stardust.Transaction, o ChangesOptions) error {
+	limit := o.Limit
 	room := limit - len(e.Changes.List)
 	if limit != 0 {
 		room = max(room, 1)
 	}
-	more, err := ChangesOf(ctx, db, &e.Transaction, &ChangesOptions{Limit: max(room, 0)})
-	if _, gone := db.AsOf(e.Transaction.ID); errors.Is(gone, stardust.StatusNotFound) {
-		e.Transaction.Forgotten = true // since it was read, so the changes may be only what remains
+	more, err := ChangesOf(ctx, db, t, &ChangesOptions{Scope: o.Scope, Limit: max(room, 0)})
+	if err != nil {
+		return err
+	}
+	if _, gone := db.AsOf(t.ID); errors.Is(gone, stardust.StatusNotFound) {
+		t.Forgotten = true // since it was read, so the changes may be only what remains
 	}
 	for action, n := range e.Changes.Counts {
 		more.Counts[action] += n
@@ -90,7 +94,7 @@ func (e *Entry) add(ctx context.Context, db *stardust.DB, limit int) error {
 		more.List = more.List[:min(limit, len(more.List))]
 	}
 	e.Changes = more
-	return err
+	return nil
 }
 
 // narrow raises From to the first commit of the last entries. It looks further and further

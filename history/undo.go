@@ -27,6 +27,8 @@ type UndoOptions struct {
 	// Path, which is relative to the scope's, selects the changes at and beneath it. A move
 	// into or out of it is taken back whole.
 	Path string
+	// Run takes back all commits of the revision's run. Those of others that came between them stay.
+	Run bool
 }
 
 // Undo takes back what the commit of a revision did, in one new commit. A directory that it made
@@ -49,19 +51,7 @@ func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOpt
 		return err
 	}
 	defer unpin()
-	after, err := db.AsOf(revision)
-	if err != nil {
-		return err
-	}
-	before, err := db.AsOf(max(revision-1, 0))
-	if err != nil {
-		return err
-	}
-	t, err := transaction(db, revision)
-	if err != nil || t.ID == 0 {
-		return cmp.Or(err, nothingToUndo(revision))
-	}
-	changes, err := ChangesOf(ctx, db, &t, &ChangesOptions{Scope: o.Scope})
+	before, after, changes, err := undoneChanges(ctx, db, revision, &o)
 	if err != nil {
 		return err
 	}
@@ -70,7 +60,7 @@ func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOpt
 		freed: make(map[string]bool), moved: make(map[string]string), restored: make(map[string]bool),
 		before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), now: db.Tree().WithContext(ctx),
 	}
-	selected := slices.DeleteFunc(changes.List, func(c Change) bool {
+	selected := slices.DeleteFunc(changes, func(c Change) bool {
 		_, to := Scope{Path: o.Path}.beneath(c.Path)
 		_, from := Scope{Path: o.Path}.beneath(c.From)
 		return !to && !from || c.Path == "" // the scope's own node is its owner's to change
@@ -88,6 +78,75 @@ func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOpt
 		return &stardust.Error{Status: stardust.StatusConflict, Code: CodeChangedSince, Message: "another write came in between"}
 	}
 	return err
+}
+
+// undoneChanges returns the changes of a commit or of its run, and the trees around them.
+func undoneChanges(ctx context.Context, db *stardust.DB, revision int64, o *UndoOptions) (before, after *stardust.Snapshot, _ []Change, err error) {
+	var runs runIndex
+	if o.Run {
+		runs, err = db.RunRevisions()
+	}
+	run := runs.with(revision)
+	after, errAfter := db.AsOf(run[len(run)-1])
+	before, errBefore := db.AsOf(max(run[0]-1, 0))
+	first, errFirst := transaction(db, run[0])
+	err = cmp.Or(err, errAfter, errBefore, errFirst)
+	if err != nil || first.ID == 0 {
+		return nil, nil, nil, cmp.Or(err, nothingToUndo(revision))
+	}
+	if o.Run && first.Run() != nil {
+		changes, err := changesOfRun(ctx, db, run, before, after, o.Scope)
+		return before, after, changes, err
+	}
+	changes, err := ChangesOf(ctx, db, &first, &ChangesOptions{Scope: o.Scope})
+	return before, after, changes.List, err
+}
+
+// joinRun returns the facts of a run's revisions as one transaction, and the entities that others wrote between them.
+func joinRun(db *stardust.DB, run []int64) (joined stardust.Transaction, ofOthers map[int64]bool, _ error) {
+	ofOthers = make(map[int64]bool)
+	for t, err := range between(db, run[0]-1, run[len(run)-1]) {
+		if err != nil {
+			return joined, nil, err
+		}
+		mark := t.Run()
+		_, isOwn := slices.BinarySearch(run, t.ID)
+		if isOwn && mark != nil && mark.Commits > int64(len(run)) {
+			return joined, nil, &stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Message: "a part of the run is forgotten"}
+		}
+		if isOwn {
+			joined.Facts = append(joined.Facts, t.Facts...)
+			continue
+		}
+		for _, fact := range t.Facts {
+			ofOthers[fact.Entity] = true
+		}
+	}
+	return joined, ofOthers, nil
+}
+
+// changesOfRun returns one change for each node. It refuses a node whose state before the run is not the run's to bring back.
+func changesOfRun(ctx context.Context, db *stardust.DB, run []int64, before, after *stardust.Snapshot, scope Scope) (changes []Change, _ error) {
+	joined, ofOthers, errJoin := joinRun(db, run)
+	old, errOld := scope.view(ctx, before)
+	now, errNow := scope.view(ctx, after)
+	if err := cmp.Or(errJoin, errOld, errNow); err != nil {
+		return nil, err
+	}
+	for _, c := range actions(&joined, before.Revision()) {
+		seen, errSeen := c.locate(old, now, true)
+		was, errWas := old.find(c.Record.Entity)
+		switch {
+		case errSeen != nil, errWas != nil:
+			return nil, cmp.Or(errSeen, errWas)
+		case !seen:
+		case ofOthers[c.Record.Entity], was == nil && c.Action != Created:
+			return nil, changedSince(c.Path)
+		default:
+			changes = append(changes, c)
+		}
+	}
+	return changes, nil
 }
 
 func nothingToUndo(revision int64) error {

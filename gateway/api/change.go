@@ -25,6 +25,12 @@ type Commit struct {
 	Author   string    `json:"author,omitempty" doc:"The user or token that made it. Links are not told."`
 	Changes  []Change  `json:"changes"`
 	More     int       `json:"more,omitempty" doc:"How many changes are left out."`
+
+	First      int64    `json:"first,omitempty" doc:"With runs=true: the revision of the run's first commit."`
+	Command    string   `json:"command,omitempty" doc:"With runs=true: what made the run, such as import."`
+	Host       string   `json:"host,omitempty" doc:"With runs=true: the machine that made the run."`
+	Tags       []string `json:"tags,omitempty" nullable:"false" doc:"With runs=true: the revision's tags, for those who see the whole database."`
+	Incomplete bool     `json:"incomplete,omitempty" doc:"With runs=true: a run at this path was unfinished at the revision."`
 }
 
 // maxChanges bounds how many changes of a commit are listed.

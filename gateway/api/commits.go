@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strconv"
@@ -23,6 +24,7 @@ func (h *Handler) addCommits() {
 			pathParam(),
 			queryParam("before", revisionSchema(), "Only commits before this revision; 0 begins with the latest."),
 			queryParam("limit", integerSchema(1), "The most to return; the default is 100."),
+			queryParam("runs", &huma.Schema{Type: "boolean"}, "Join the commits of each run under its last revision, and list tagged revisions too."),
 		},
 		Responses: h.responses(h.schema([]Commit{}), "200"),
 	}, h.commits)
@@ -56,12 +58,16 @@ func (h *Handler) commitsPage(r *http.Request) (page []Commit, next int64, err e
 	if err != nil {
 		return nil, 0, err
 	}
-	if before == 0 || before > latest.Revision() {
-		before = latest.Revision() + 1
+	if before > latest.Revision() {
+		before = 0
 	}
 	if at := grant.From(r.Context()).At; at != 0 {
-		before = min(before, at+1)
+		before = min(cmp.Or(before, at+1), at+1)
 	}
+	if flag(r, "runs") {
+		return h.runsBefore(r.Context(), trim(pathOf(r)), before, limit)
+	}
+	before = cmp.Or(before, latest.Revision()+1)
 	return h.commitsBefore(r.Context(), trim(pathOf(r)), before, limit)
 }
 

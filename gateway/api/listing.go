@@ -11,12 +11,14 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
 )
 
 // Entry is a record with its modification time.
 type Entry struct {
 	Record
 	Modified time.Time `json:"modified,omitzero" required:"false" doc:"The time that was stored with it, or else that of its revision."`
+	Symlink  bool      `json:"symlink,omitempty" doc:"It is a symbolic link, whose content is its target."`
 }
 
 // Listing is a part of a directory in an order for people.
@@ -29,6 +31,7 @@ type Listing struct {
 	Entries     []Entry  `json:"entries" nullable:"false" doc:"Those from offset on; empty with names=true."`
 	Names       []string `json:"names,omitempty" nullable:"false" doc:"Their names, with names=true."`
 	Position    *int     `json:"position,omitempty" doc:"The offset of the child that find names, if there is one."`
+	Incomplete  bool     `json:"incomplete,omitempty" doc:"With at, and offset 0: a run at this path was unfinished at the revision."`
 }
 
 func (h *Handler) addListings() {
@@ -77,6 +80,12 @@ func (h *Handler) listing(r *http.Request) (*Listing, error) {
 		return nil, err
 	}
 	out := &Listing{Revision: snapshot.Revision(), Entries: []Entry{}}
+	if offset == 0 && r.URL.Query().Has("at") {
+		out.Incomplete, err = history.IsIncomplete(h.db, out.Revision, pathOf(r))
+		if err != nil {
+			return nil, err
+		}
+	}
 	if out.Node, err = h.entry(tree, node); err != nil || node.Kind == stardust.KindFile {
 		return out, err
 	}
@@ -114,5 +123,5 @@ func (h *Handler) entry(tree stardust.Tree, record stardust.Record) (Entry, erro
 		return Entry{}, err
 	}
 	modified, err := h.times.Modified(h.db, &kept, record.Revision)
-	return Entry{newRecord(record), modified.UTC()}, err
+	return Entry{newRecord(record), modified.UTC(), kept.Symlink}, err
 }

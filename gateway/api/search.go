@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"path"
 	"strings"
 	"time"
 
@@ -22,6 +23,7 @@ type Found struct {
 	Path     string    `json:"path" doc:"From where the search began, with a leading slash."`
 	Record   Record    `json:"record"`
 	Modified time.Time `json:"modified,omitzero" required:"false" doc:"Its modification time; largest leaves it out."`
+	Symlink  bool      `json:"symlink,omitempty" doc:"It is a symbolic link, whose content is its target."`
 }
 
 // Findings are what a search found.
@@ -37,7 +39,7 @@ func (h *Handler) addSearch() {
 		Description: "Upper and lower case are the same, as are composed and decomposed accents. It stops at limit, or after ten seconds, and says so.",
 		Parameters: []*huma.Param{
 			pathParam(), atParam(),
-			{Name: "name", In: "query", Required: true, Schema: &huma.Schema{Type: "string"}, Description: "A part of the name."},
+			{Name: "name", In: "query", Required: true, Schema: &huma.Schema{Type: "string"}, Description: "A part of the name, or a pattern with * or ? for all of it, such as *.jpg."},
 			queryParam("limit", integerSchema(1), "The most to return; the default is 100."),
 		},
 		Responses: h.responses(h.schema(Findings{}), "200"),
@@ -48,6 +50,7 @@ type found struct {
 	Path     string    `json:"path"`
 	Record   any       `json:"record"`
 	Modified time.Time `json:"modified,omitzero"`
+	Symlink  bool      `json:"symlink,omitempty"`
 }
 
 type findings struct {
@@ -76,7 +79,7 @@ func (h *Handler) search(r *http.Request) (*findings, error) {
 	result := &findings{Found: []found{}}
 	var failed error
 	result.Complete, err = walk(r.Context(), tree, record, func(entry stardust.Entry) bool {
-		if entry.Path == "" || !strings.Contains(searchable(entry.Record.Name), part) {
+		if entry.Path == "" || !matches(searchable(entry.Record.Name), part) {
 			return true
 		}
 		if len(result.Found) == limit {
@@ -84,10 +87,19 @@ func (h *Handler) search(r *http.Request) (*findings, error) {
 		}
 		var timed Entry
 		timed, failed = h.entry(tree, entry.Record)
-		result.Found = append(result.Found, found{"/" + entry.Path, entry.Record, timed.Modified})
+		result.Found = append(result.Found, found{"/" + entry.Path, entry.Record, timed.Modified, timed.Symlink})
 		return failed == nil
 	})
 	return result, cmp.Or(err, failed)
+}
+
+// matches reports whether a name contains a text, or fits it as a pattern.
+func matches(name, text string) bool {
+	fits := false
+	if strings.ContainsAny(text, "*?") {
+		fits, _ = path.Match(text, name) // a malformed pattern is only text
+	}
+	return fits || strings.Contains(name, text)
 }
 
 // searchable returns a name in one case, and with accents in one form: macOS writes them apart.

@@ -37,6 +37,7 @@ type CopyIntoRequest struct {
 type RestoreRequest struct {
 	Paths []string `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of files and directories; an empty one is the root."`
 	At    int64    `json:"at" minimum:"1" doc:"The revision whose state they get."`
+	Exact bool     `json:"exact,omitempty" doc:"Also remove what was added beneath them since."`
 }
 
 // revisionOutput is the answer of a write that is one commit.
@@ -86,7 +87,7 @@ func (h *Handler) addSeveral() {
 			return nil, problemOrNil(h.copyInto(ctx, &in.Body))
 		})
 	huma.Register(h.api, h.withoutAnswer(h.operation("restore", "/v1/restore", RestoreRequest{}, "Give paths the state that they had at a revision.",
-		"Missing directories above them are made. Files that exist get a new version, and what was added since stays.")),
+		"Missing directories above them are made. Files that exist get a new version, and what was added since stays, unless exact is set.")),
 		func(ctx context.Context, in *struct{ Body RestoreRequest }) (*struct{}, error) {
 			return nil, problemOrNil(h.restore(ctx, &in.Body))
 		})

@@ -12,6 +12,7 @@ import (
 type UndoRequest struct {
 	Revision int64  `json:"revision" minimum:"1" doc:"The commit's revision."`
 	Path     string `json:"path,omitempty" doc:"Take back only what it did at and beneath this path."`
+	Run      bool   `json:"run,omitempty" doc:"Take back all commits of its run."`
 }
 
 func (h *Handler) addUndo() {
@@ -30,5 +31,7 @@ func (h *Handler) undo(ctx context.Context, in *UndoRequest) error {
 	if in.Revision <= since {
 		return hiddenRevision(in.Revision - 1)
 	}
-	return history.Undo(ctx, h.db, in.Revision, &history.UndoOptions{Scope: top.scope(top.path), Path: in.Path})
+	scope := top.scope(top.path)
+	scope.Since = since
+	return history.Undo(ctx, h.db, in.Revision, &history.UndoOptions{Scope: scope, Path: in.Path, Run: in.Run})
 }

@@ -1,7 +1,9 @@
 package api_test
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -9,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 func driveUndo(t *testing.T, c *client.Client) {
@@ -98,5 +101,35 @@ func TestThePastBeyondARootStaysOutOfReach(t *testing.T) {
 	}
 	if deleted, _, err := link.Deleted(ctx, "", 0); err != nil || len(deleted) != 0 {
 		t.Errorf("a link sees %+v, %v", deleted, err)
+	}
+}
+
+func TestRunsTellOnlyWhatAGrantShows(t *testing.T) {
+	db := openDB(t)
+	var revisions []int64
+	kit.Must(t, db.Run(t.Context(), &stardust.RunOptions{Command: "import"}, func(ctx context.Context) error {
+		for _, path := range []string{"home/early", "secret", "home/late"} {
+			record, err := db.Tree().WithContext(ctx).Put(path, strings.NewReader(path), &stardust.PutOptions{Parents: true})
+			kit.Must(t, err)
+			revisions = append(revisions, record.Revision)
+		}
+		return nil
+	}))
+	kit.Must(t, db.SetTag(t.Context(), "midway", revisions[1]))
+	for want, g := range map[string]*grant.Grant{
+		"4 [] false;0 [midway] true;": {Name: "ann"},
+		"3 [] false;":                 {Name: "bob", Root: "home"},
+		"1 [] false;":                 {Name: "link", Root: "home", Since: revisions[0]},
+		"":                            {Name: "link", Root: "home", Since: revisions[0], At: revisions[0]},
+	} {
+		c, _ := client.New(serve(t, api.New(db, nil), g), nil)
+		runs, err := c.Runs(t.Context(), "", 0, 0)
+		var got strings.Builder
+		for _, run := range runs {
+			fmt.Fprintf(&got, "%d %v %v;", len(run.Changes), run.Tags, run.Incomplete)
+		}
+		if err != nil || got.String() != want {
+			t.Errorf("%+v sees %q, want %q: %v", g, &got, want, err)
+		}
 	}
 }

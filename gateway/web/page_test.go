@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/server"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -41,6 +42,32 @@ func TestUploadsGoOnAfterABreak(t *testing.T) {
 func TestThePageBringsThingsBack(t *testing.T) {
 	t.Parallel()
 	drive(t, "back.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// The backup before a bad one is found and restored: see e2e/page/backups.mjs.
+func TestThePageKnowsBackups(t *testing.T) {
+	t.Parallel()
+	drive(t, "backups.mjs", func(db *stardust.DB, _ string) (*server.Options, []string) {
+		put := func(ctx context.Context, path, text string) {
+			options := &stardust.PutOptions{Parents: true, File: &stardust.FileAttributes{Symlink: path == "latest.jpg"}}
+			_, err := db.Tree().WithContext(ctx).Put(path, strings.NewReader(text), options)
+			kit.Must(t, err)
+		}
+		put(t.Context(), "latest.jpg", "pictures/star.png")
+		for _, text := range []string{"old", "good", "spoiled"} {
+			kit.Must(t, db.Run(t.Context(), &stardust.RunOptions{Command: "import", Host: "laptop", Destinations: []string{"/backup"}}, func(run context.Context) error {
+				put(run, "backup/a.txt", text)
+				put(t.Context(), "other.txt", text)
+				put(run, "backup/b.txt", text)
+				put(run, "backup/"+text+".txt", text)
+				return nil
+			}))
+		}
+		runs, err := db.FinishedRuns()
+		kit.Must(t, err)
+		kit.Must(t, db.SetTag(t.Context(), "last-night", runs[1].Revision))
+		return new(server.Options), nil
+	})
 }
 
 // Two people work with it at once, and neither loses anything: see

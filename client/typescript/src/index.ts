@@ -184,14 +184,14 @@ export class Stardust {
   /** Copies files and directories into a directory, also from the past. */
   async copyInto(into: string, paths: string[], at = 0): Promise<void> { await this.#send('v1/copy-into', { paths, into, at }); }
 
-  /** Gives paths the state that they had at a revision. What was added since stays. */
-  async restore(paths: string[], at: number): Promise<void> { await this.#send('v1/restore', { paths, at }); }
+  /** Gives paths the state that they had at a revision. What was added since stays, unless exact is set. */
+  async restore(paths: string[], at: number, options: { exact?: boolean } = {}): Promise<void> { await this.#send('v1/restore', { paths, at, exact: options.exact }); }
 
   /** Brings deleted files and directories back, a directory with what was deleted from it just before. */
   async restoreDeleted(paths: string[]): Promise<void> { await this.#send('v1/restore-deleted', { paths }); }
 
-  /** Takes back what a commit did at and beneath a path, unless that has changed since. */
-  async undo(revision: number, path = ''): Promise<void> { await this.#send('v1/undo', { revision, path }); }
+  /** Takes back what a commit, or its whole run, did at and beneath a path, unless that has changed since. */
+  async undo(revision: number, path = '', options: { run?: boolean } = {}): Promise<void> { await this.#send('v1/undo', { revision, path, run: options.run }); }
 
   /** What was deleted beneath a directory, the latest first. */
   async deleted(path: string, options: { limit?: number; signal?: AbortSignal } = {}): Promise<Schemas['Deletions']> {
@@ -237,6 +237,12 @@ export class Stardust {
       if (!before) break;
     }
     return all;
+  }
+
+  /** A page of the runs and tags beneath a path, the newest first. Pass next as before for more; it is 0 at the end. */
+  async runs(path: string, options: { before?: number; limit?: number; signal?: AbortSignal } = {}): Promise<{ runs: Commit[]; next: number }> {
+    const answer = await this.request(address('commits', path, { runs: true, before: options.before, limit: options.limit }), signalOf(options));
+    return { runs: await answer.json() as Commit[], next: Number(answer.headers.get('Link')?.match(/before=(\d+)/)?.[1] ?? 0) };
   }
 
   /** The facts of each commit from a revision on, the oldest first. */

@@ -713,7 +713,7 @@ export interface paths {
         put?: never;
         /**
          * Give paths the state that they had at a revision.
-         * @description Missing directories above them are made. Files that exist get a new version, and what was added since stays.
+         * @description Missing directories above them are made. Files that exist get a new version, and what was added since stays, unless exact is set.
          */
         post: operations["restore"];
         delete?: never;
@@ -966,6 +966,17 @@ export interface components {
             /** @description The user or token that made it. Links are not told. */
             author?: string;
             changes: components["schemas"]["Change"][] | null;
+            /** @description With runs=true: what made the run, such as import. */
+            command?: string;
+            /**
+             * Format: int64
+             * @description With runs=true: the revision of the run's first commit.
+             */
+            first?: number;
+            /** @description With runs=true: the machine that made the run. */
+            host?: string;
+            /** @description With runs=true: a run at this path was unfinished at the revision. */
+            incomplete?: boolean;
             /**
              * Format: int64
              * @description How many changes are left out.
@@ -973,6 +984,8 @@ export interface components {
             more?: number;
             /** Format: int64 */
             revision: number;
+            /** @description With runs=true: the revision's tags, for those who see the whole database. */
+            tags?: string[];
             /**
              * Format: date-time
              * @description By the writer's clock; nothing is ordered by it.
@@ -1083,6 +1096,8 @@ export interface components {
              * @description A file's size in bytes.
              */
             size?: number;
+            /** @description It is a symbolic link, whose content is its target. */
+            symlink?: boolean;
         };
         ErrorDetail: {
             /** @description Where the error occurred, e.g. 'body.items[3].tags' or 'path.thing-id' */
@@ -1149,6 +1164,8 @@ export interface components {
             /** @description From where the search began, with a leading slash. */
             path: string;
             record: components["schemas"]["Record"];
+            /** @description It is a symbolic link, whose content is its target. */
+            symlink?: boolean;
         };
         Growth: {
             /** @description The last point is the present. Ask again for what follows. */
@@ -1244,6 +1261,8 @@ export interface components {
             directories: number;
             /** @description Those from offset on; empty with names=true. */
             entries: components["schemas"]["Entry"][];
+            /** @description With at, and offset 0: a run at this path was unfinished at the revision. */
+            incomplete?: boolean;
             /** @description Their names, with names=true. */
             names?: string[];
             /** @description What is at the path. A file has no entries. */
@@ -1447,6 +1466,8 @@ export interface components {
              * @description The revision whose state they get.
              */
             at: number;
+            /** @description Also remove what was added beneath them since. */
+            exact?: boolean;
             /** @description The paths of files and directories; an empty one is the root. */
             paths: string[] | null;
         };
@@ -1561,6 +1582,8 @@ export interface components {
              * @description The commit's revision.
              */
             revision: number;
+            /** @description Take back all commits of its run. */
+            run?: boolean;
         };
         Unfinished: {
             /** @description Bytes are arriving now. */
@@ -1921,6 +1944,8 @@ export interface operations {
                 before?: number | string;
                 /** @description The most to return; the default is 100. */
                 limit?: number;
+                /** @description Join the commits of each run under its last revision, and list tagged revisions too. */
+                runs?: boolean;
             };
             header?: never;
             path: {
@@ -3240,7 +3265,7 @@ export interface operations {
             query: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
                 at?: number | string;
-                /** @description A part of the name. */
+                /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. */
                 name: string;
                 /** @description The most to return; the default is 100. */
                 limit?: number;

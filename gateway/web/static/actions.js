@@ -113,9 +113,9 @@ export async function copy(chosen) {
 }
 
 /** Gives paths the state that they had at a revision. @param {string[]} chosen @param {number} at */
-export function restore(chosen, at) {
+export function restore(chosen, at, exact = false) {
   const paths = outermost(chosen);
-  return each('Restored', paths, batches(paths), part => client.restore(part, at));
+  return each('Restored', paths, batches(paths), part => client.restore(part, at, { exact }));
 }
 
 /** Brings deleted files and folders back. @param {string[]} chosen */

@@ -1,6 +1,6 @@
 // The rows of a folder. Only those in view are in the document, and of a large folder only
 // the pages near them in memory, so that a million entries cost no more than a screen of them.
-import { $, h, size, when, kindOf, ending } from './dom.js';
+import { $, h, size, when, kindOf, ending, facts } from './dom.js';
 import { icon } from './icons.js';
 
 /**
@@ -10,6 +10,7 @@ import { icon } from './icons.js';
  * @property {string} name
  * @property {string} [href]
  * @property {number} [size]
+ * @property {boolean} [symlink]
  * @property {string} [time]
  * @property {string} [note] stands beside the name
  * @property {() => unknown} [restore] has a button, in place of the details
@@ -156,10 +157,11 @@ export class List {
       if (event.shiftKey) { event.preventDefault(); this.pick(i, true); } else if (!modified(event)) then(this.on.open)(event);
     };
     const ondblclick = event => { if (!item.restore && !event.target.closest('button, .pick') && !(folder && event.target.closest('a'))) this.on.enlarge(item); };
+    const glyph = folder ? 'folder' : item.symlink && 'link', note = facts(item.symlink && 'symbolic link', item.note);
     return h('div', { ...row, class: `row${this.fresh.has(item.path) ? ' new' : ''}`, onclick, ondblclick },
       cell('pick', h('input', { type: 'checkbox', tabindex: '-1', 'aria-label': `Select ${item.name}`, onclick: event => this.pick(i, event.shiftKey) })),
-      cell('name', h('i', { class: `icon ${folder ? 'folder' : kindOf(item.name)}`, 'aria-hidden': 'true' }, folder ? icon('folder') : ending(item.name).slice(0, 3)),
-        h('a', { href: item.href, title: item.name, tabindex: '-1', onclick: onlink }, item.name), item.note && h('small', {}, item.note)),
+      cell('name', h('i', { class: `icon ${glyph || kindOf(item.name)}`, 'aria-hidden': 'true' }, glyph ? icon(glyph) : ending(item.name).slice(0, 3)),
+        h('a', { href: item.href, title: item.name, tabindex: '-1', onclick: onlink }, item.name), note && h('small', {}, note)),
       cell('size', folder ? '' : size(item.size)), cell('time', when(item.time)),
       cell('act', item.restore
         ? h('button', { tabindex: '-1', 'aria-label': `Restore ${item.name}`, onclick: item.restore }, 'Restore')

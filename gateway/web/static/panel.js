@@ -92,10 +92,10 @@ export async function details(path) {
   let listing;
   try { listing = await client.listing(path, { at, limit: 1 }); } catch (error) { return waiting.after(h('p', { class: 'notice' }, explain(error))); }
   if (!waiting.isConnected) return;
-  const { node } = listing, isFile = node.kind === 'file', file = { path, at, name: node.name, size: node.size };
+  const { node } = listing, isFile = node.kind === 'file', file = { path, at, name: node.name, size: node.size, symlink: node.symlink };
   const versions = h('ul', { class: 'entries versions', 'aria-label': 'Versions' }), sharing = h('div', { class: 'sharing' });
   const figures = [['Size', isFile && count(node.size, 'byte')], ['Revision', String(node.revision)], ['SHA-256', node.digest?.['#sha256']]].filter(([, value]) => value);
-  show(title(node.name, facts(isFile ? size(node.size) : count(listing.count, 'item'), when(node.modified))),
+  show(title(node.name, facts(node.symlink && 'Symbolic link', isFile ? size(node.size) : count(listing.count, 'item'), when(node.modified))),
     isFile && h('div', { class: 'frame', onclick: event => { if (event.target.matches('.preview > img')) enlarge(file); } },
       preview(file), iconButton('expand', 'Large view', () => enlarge(file), 'bare expand')),
     tools(path, node), h('h3', {}, 'Versions'), versions, sharing,

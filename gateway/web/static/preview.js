@@ -68,11 +68,12 @@ async function fillText(place, file) {
   await draw(Boolean(render));
 }
 
-/** Returns an element that shows a file. @param {{path: string, at: number, name: string, size: number}} file */
+/** Returns an element that shows a file. @param {{path: string, at: number, name: string, size: number, symlink?: boolean}} file */
 export function preview(file) {
   const url = api.address('files', file.path, { at: file.at, inline: true }), kind = kindOf(file.name), label = `Preview of ${file.name}`;
   const place = h('div', { class: 'preview' }), onerror = () => put(place, notice('This browser cannot show it.'));
-  if (kind === 'image') put(place, h('img', { src: url, alt: label, onerror }));
+  if (file.symlink) api.text(file.path, file.at, mostText).then(target => `It points to ${target}`, explain).then(text => put(place, notice(text)));
+  else if (kind === 'image') put(place, h('img', { src: url, alt: label, onerror }));
   else if (kind === 'audio' || kind === 'video') put(place, h(kind, { src: url, controls: true, preload: 'metadata', 'aria-label': label, onerror }));
   else if (kind === 'pdf') put(place, h('iframe', { src: url, title: label }));
   else if (kind === 'text' || file.size <= 64 << 10) fillText(place, file).catch(error => put(place, notice(explain(error))));

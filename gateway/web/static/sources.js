@@ -23,7 +23,7 @@ const mostFound = 1000, mostDeleted = 10_000;
 /** @param {import('./state.js').Place} place @param {Order} order @param {Part} part @returns {Promise<Content>} */
 export async function folder({ path, at }, order, { offset, find, signal }) {
   /** @param {import('../../../client/typescript/src/index.js').Listing} listing @returns {Item[]} */
-  const items = listing => listing.entries.map(({ name, kind, size, modified }) => ({ name, kind, size, time: modified, path: join(path, name), href: addressOf(join(path, name), at) }));
+  const items = listing => listing.entries.map(({ name, kind, size, modified, symlink }) => ({ name, kind, size, symlink, time: modified, path: join(path, name), href: addressOf(join(path, name), at) }));
   const first = await client.listing(path, { ...order, at, offset, limit: pageSize, find: parentOf(find) === path ? nameOf(find) : '', signal });
   if (first.node.kind === 'file') throw new Error('This is a file, not a folder.');
   const same = { ...order, at: first.revision }, files = first.count - first.directories;
@@ -64,9 +64,9 @@ const where = (path, top) => parentOf(path) !== top && `in ${join(parentOf(path)
 /** @param {import('./state.js').Place} place @param {Order} order @param {Part} part */
 export async function search({ path: top, at, query }, order, part) {
   const { found, complete } = await client.search(top, query, { at, limit: mostFound });
-  const all = (found ?? []).map(({ path: beneath, record, modified }) => {
+  const all = (found ?? []).map(({ path: beneath, record, modified, symlink }) => {
     const path = join(top, beneath);
-    return { path, name: record.name, kind: record.kind, size: record.size, time: modified, note: facts(where(path, top)), href: addressOf(path, at) };
+    return { path, name: record.name, kind: record.kind, size: record.size, symlink, time: modified, note: facts(where(path, top)), href: addressOf(path, at) };
   });
   return inMemory(all, order, part, `${all.length.toLocaleString()} found${complete ? '' : ', and there may be more'}`);
 }

@@ -1,22 +1,50 @@
-// History: the commits that changed the folder, and the banner of a view of the past.
+// History: the runs that changed the folder, and the banner of a view of the past. A commit that
+// stands alone counts as a run, and so does a revision with a tag.
 import { restore } from './actions.js';
 import { client } from './api.js';
-import { $, attempt, coalesced, confirmed, count, facts, field, h, put, say, when } from './dom.js';
+import { $, attempt, cancelButton, coalesced, confirmed, count, facts, field, h, modal, put, say, when } from './dom.js';
 import { explain } from './errors.js';
 import { addressOf, go, join, nameOf, place, user, within } from './state.js';
 
-const pageSize = 200, mostListed = 50;
+const pageSize = 50, mostListed = 50;
+const rowsAround = 100; // of the list, on each side of the current one
 
 /** @type {Record<string, string>} Within a folder, what moved in or out counts as added or removed. */
 const words = { created: 'added', changed: 'changed', moved: 'moved', removed: 'removed', patched: 'attributes' };
 
 /** @type {import('./api.js').Commit[]} The latest that changed the folder, the newest first. */
-let commits = [];
+let runs = [];
+let next = 0; // the revision before which the unread ones end
 let complete = false, reading = new AbortController(), queue = Promise.resolve();
 
-/** The index of the commit that the place shows the result of; -1 if it is earlier than all. */
-const current = () => commits.findIndex(commit => !place.at || commit.revision <= place.at);
-const picked = () => commits.length - 1 - Number(field('slider').value);
+/** The index of the run that the place shows the result or a part of; -1 if it is earlier than all. */
+function current() {
+  const exact = runs.findIndex(run => !place.at || run.revision === place.at);
+  return exact >= 0 ? exact : runs.findIndex(run => (run.first ?? run.revision) <= place.at);
+}
+
+const picked = () => runs.length - 1 - Number(field('slider').value);
+/** @param {import('./api.js').Commit} run */
+const total = run => (run.changes?.length ?? 0) + (run.more ?? 0);
+
+/** Reports whether an entry is another writer's, in the middle of a run. @param {number} i */
+const isInside = i => runs[i].incomplete && runs.slice(0, i).some(later => (later.first ?? later.revision) <= runs[i].revision);
+
+/** The index that a step leads to, or -1. @param {1 | -1} direction 1 for an earlier one */
+function step(direction) {
+  let i = (current() < 0 ? runs.length : current()) + direction;
+  while (runs[i] && isInside(i)) i += direction;
+  return runs[i] ? i : -1;
+}
+
+/** @param {import('./api.js').Commit} run */
+async function undo(run) {
+  const { path } = place, isLarge = run.first !== run.revision || total(run) > mostListed;
+  if (isLarge && !await confirmed(`Undo ${count(total(run), 'change')}?`, 'This takes back all that the run did in this folder.', 'Undo')) return;
+  await client.undo(run.revision, path, { run: true });
+  go({ at: 0, open: '' });
+  say('Undone');
+}
 
 /** Leads to the folder's earlier history, if a commit moved it here. @param {number} revision @param {HTMLElement} line */
 async function tellOrigin(revision, line) {
@@ -29,28 +57,53 @@ async function tellOrigin(revision, line) {
 
 /** @param {import('./api.js').Commit | undefined} commit */
 function tell(commit) {
-  const nothing = !complete ? '' : commits.length ? 'Before the first change here' : 'Nothing has changed here';
+  const nothing = !complete ? '' : runs.length ? 'Before the first change here' : 'Nothing has changed here';
   $('when').textContent = commit ? facts(String(commit.revision), when(commit.time), commit.author && `by ${commit.author}`) : nothing;
   $('when').classList.toggle('revision', Boolean(commit));
   $('slider').setAttribute('aria-valuetext', $('when').textContent);
-  $('undo').hidden = !commit || !user.write;
-  $('undo').onclick = () => commit && attempt(async () => { await client.undo(commit.revision, place.path); go({ at: 0, open: '' }); say('Undone'); });
+  $('undo').hidden = !commit || !total(commit) || !user.write;
+  $('undo').onclick = () => commit && attempt(() => undo(commit));
   const changes = commit?.changes ?? [], more = Math.max(0, changes.length - mostListed) + (commit?.more ?? 0);
   const lines = changes.slice(0, mostListed).map(({ action, from, path }) => {
-    const line = h('li', { class: action }, h('b', {}, words[action]), ` ${from ? `${from} → ` : ''}${path || 'this folder'}`);
+    const name = action === 'changed' ? h('a', { href: addressOf(join(place.path, path), commit?.revision), title: 'Compare its versions' }, path) : path;
+    const line = h('li', { class: action }, h('b', {}, words[action]), from ? ` ${from} → ` : ' ', name || 'this folder');
     if (commit && action === 'created' && !path) tellOrigin(commit.revision, line);
     return line;
   });
   put($('commit'), ...lines, more > 0 && h('li', {}, `and ${count(more, 'more change')}`));
 }
 
+/** @param {import('./api.js').Commit} run @param {number} i @param {boolean} isCurrent */
+function row(run, i, isCurrent) {
+  const origin = facts(run.command, run.author ? `by ${run.author}` : run.host && `on ${run.host}`);
+  return h('li', {}, h('button', { type: 'button', 'aria-current': String(isCurrent), tabindex: isCurrent ? '0' : '-1', onclick: () => goTo(i) },
+    h('time', {}, when(run.time)), origin && h('span', {}, origin), ...(run.tags ?? []).map(tag => h('span', { class: 'tag' }, tag)),
+    run.incomplete && h('b', { class: 'bad' }, 'incomplete'), h('small', {}, count(total(run), 'change'))));
+}
+
+let revealed = 0; // the revision that the list was last scrolled to
+
+/** @param {number} i the current one */
+function drawList(i) {
+  const list = $('runs'), hadFocus = list.contains(document.activeElement);
+  const from = Math.max(0, i - rowsAround), to = Math.min(runs.length, i + rowsAround), hasMore = !complete || to < runs.length;
+  put(list, ...runs.slice(from, to).map((run, k) => row(run, from + k, from + k === i)),
+    to > 0 && hasMore && h('li', {}, h('button', { type: 'button', tabindex: '-1', onclick: () => goTo(to - 1) }, 'Earlier…')));
+  const button = list.querySelector('[aria-current=true]');
+  if (!(button instanceof HTMLElement)) return;
+  if (hadFocus) button.focus({ preventScroll: true });
+  if (revealed !== runs[i].revision) button.scrollIntoView({ block: 'nearest' });
+  revealed = runs[i].revision;
+}
+
 function draw() {
   const i = current();
-  field('slider').max = String(Math.max(0, commits.length - 1));
-  field('slider').value = String(i < 0 ? 0 : commits.length - 1 - i);
-  field('earlier').disabled = i < 0 || i === commits.length - 1;
-  field('later').disabled = i === 0 || !commits.length;
-  tell(commits[i]);
+  field('slider').max = String(Math.max(0, runs.length - 1));
+  field('slider').value = String(i < 0 ? 0 : runs.length - 1 - i);
+  field('earlier').disabled = step(1) < 0;
+  field('later').disabled = step(-1) < 0;
+  drawList(i);
+  tell(runs[i]);
 }
 
 /** Reads more of the history, one reading at a time. @param {(signal: AbortSignal) => Promise<void>} read */
@@ -70,25 +123,32 @@ function reads(read) {
 
 /** Reads back to before the place's revision, so that there is always a step to take. @param {AbortSignal} signal */
 async function readEarlier(signal) {
-  for (let limit = pageSize; !complete && (current() < 0 || current() === commits.length - 1); limit = Math.min(2 * limit, 5000)) {
+  for (let limit = pageSize; !complete && step(1) < 0; limit = Math.min(2 * limit, 5000)) {
     $('reading').textContent = 'Reading the history…';
-    const page = await client.commits(place.path, { before: commits.at(-1)?.revision ?? 0, limit, signal });
+    const page = await client.runs(place.path, { before: next, limit, signal });
     signal.throwIfAborted();
-    [commits, complete] = [commits.concat(page), page.length < limit];
+    [runs, next, complete] = [runs.concat(page.runs), page.next, !page.next];
+    draw();
   }
 }
 
-/** Has the commits that are new read soon. */
+/** Has the runs that are new read soon. */
 export const refresh = coalesced(() => !$('time').hidden && reads(async signal => {
-  const page = await client.commits(place.path, { limit: pageSize / 4, signal }), known = page.findIndex(commit => commit.revision === commits[0]?.revision);
+  const page = await client.runs(place.path, { limit: pageSize, signal });
   signal.throwIfAborted();
-  if (known < 0) [commits, complete] = [page, page.length < pageSize / 4];
-  else commits = page.slice(0, known).concat(commits);
+  const meetsKnown = page.next > 0 && page.next <= runs[0]?.revision && page.next >= next;
+  const begun = new Set(page.runs.map(run => run.first)); // a run that went on has another revision now
+  if (meetsKnown) runs = page.runs.concat(runs.filter(run => run.revision < page.next && !begun.has(run.first)));
+  else [runs, next, complete] = [page.runs, page.next, !page.next];
   await readEarlier(signal);
 }));
 
+/** @param {string} path @param {number} at */
+const isIncomplete = async (path, at) => (await client.listing(path, { at, limit: 1, names: true })).incomplete;
+
 async function drawBanner() {
-  const { at } = place;
+  const { path, at } = place;
+  $('incomplete').hidden = true;
   $('then').hidden = !at && !place.deleted;
   $('present').hidden = Boolean(user.bound);
   $('present').textContent = place.deleted ? 'Back to the files' : 'Back to now';
@@ -96,6 +156,8 @@ async function drawBanner() {
   $('then-text').textContent = at ? `The past: revision ${at}.` : 'Deleted from this folder and the folders in it.';
   const [last] = at ? await client.commits('', { before: at + 1, limit: 1 }).catch(() => []) : []; // what is said holds
   if (last && at === place.at) $('then-text').textContent = `The past: ${when(last.time)}, revision ${at}.`;
+  const incomplete = at && await isIncomplete(path, at).catch(() => false); // the folder's view says why
+  if (at === place.at && path === place.path) $('incomplete').hidden = !incomplete;
 }
 
 /** Shows the place. @param {boolean} elsewhere it is another folder */
@@ -103,7 +165,7 @@ export function show(elsewhere) {
   drawBanner();
   if (elsewhere) {
     reading.abort();
-    [commits, complete, reading] = [[], false, new AbortController()];
+    [runs, next, complete, reading] = [[], 0, false, new AbortController()];
   }
   if ($('time').hidden) return;
   draw();
@@ -111,7 +173,7 @@ export function show(elsewhere) {
 }
 
 /** @param {number} i */
-const goTo = i => go({ at: i ? commits[i].revision : 0, deleted: false, open: '' }, { replace: place.at > 0 });
+const goTo = i => go({ at: i ? runs[i].revision : 0, deleted: false, open: '' }, { replace: place.at > 0 });
 
 $('past').onclick = () => {
   $('time').hidden = !$('time').hidden;
@@ -119,10 +181,10 @@ $('past').onclick = () => {
   if ($('time').hidden && place.at) go({ at: 0, open: '' });
   show(true);
 };
-$('slider').oninput = () => tell(commits[picked()]);
+$('slider').oninput = () => tell(runs[picked()]);
 $('slider').onchange = () => goTo(picked());
-$('earlier').onclick = () => goTo(current() + 1);
-$('later').onclick = () => goTo(current() < 0 ? commits.length - 1 : current() - 1);
+$('earlier').onclick = () => goTo(step(1));
+$('later').onclick = () => goTo(step(-1));
 $('present').onclick = () => go({ at: 0, deleted: false, open: '' });
 $('day').onchange = () => attempt(async () => {
   const end = new Date(`${field('day').value}T23:59:59.999`);
@@ -133,6 +195,13 @@ $('day').onchange = () => attempt(async () => {
   go({ at: listing.revision, deleted: false, open: '' });
 });
 $('restore-all').onclick = () => attempt(async () => {
-  const { path, at } = place, text = 'Its files get the content that they had then, and those deleted since come back. What was added since stays.';
-  if (await confirmed(`Restore ${nameOf(path) || 'everything'}?`, text, 'Restore') && await restore([path], at)) go({ at: 0, open: '' });
+  const { path, at } = place;
+  const choice = await modal(`Restore ${nameOf(path) || 'everything'}?`,
+    await isIncomplete(path, at) && h('p', { class: 'bad' }, $('incomplete').textContent),
+    h('p', {}, 'Its files get the content that they had then, and those deleted since come back.'),
+    h('p', {}, '“Restore” keeps what was added since. “Restore exactly” moves that to Deleted.'),
+    h('div', { class: 'buttons' }, cancelButton(), h('button', { value: 'exact' }, 'Restore exactly'), h('button', { class: 'primary', value: 'merge' }, 'Restore')));
+  if (choice !== 'exact' && choice !== 'merge') return;
+  const done = await restore([path], at, choice === 'exact');
+  if (done) go({ at: 0, open: '' });
 });

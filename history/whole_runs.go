@@ -1,0 +1,171 @@
+package history
+
+// The log by whole runs.
+//
+// The problem: other writers' commits may come between those of a run. A run may end far from the
+// last commit that a scope sees. And a forgotten commit has no state that could be shown.
+//
+// So each commit belongs to the entry of one kept revision, its end. That is the first kept revision from
+// the commit on or, if that is in a run, the last of the run. Entries are ordered and paged by their ends.
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+)
+
+// RunEntry is a whole run, a commit that stands alone, or a revision with a tag. Its Next is not set.
+type RunEntry struct {
+	Entry
+	// First is the revision of its first commit.
+	First int64
+	// Tags name its last revision, if the scope's node was there then.
+	Tags []string
+}
+
+// Runs is [Commits] with one entry for all commits of a run. It yields those that end before a revision,
+// or all for zero. What remains of forgotten commits is counted with the next kept one.
+func Runs(ctx context.Context, db *stardust.DB, before int64, options *ChangesOptions) iter.Seq2[RunEntry, error] {
+	return func(yield func(RunEntry, error) bool) {
+		l := runLog{db: db, options: *cmp.Or(options, new(ChangesOptions)), tags: make(map[int64][]string)}
+		ends, err := l.candidates(ctx, before)
+		if err != nil {
+			yield(RunEntry{}, err)
+			return
+		}
+		for t, err := range ends {
+			entry := RunEntry{Entry: Entry{Transaction: t, Run: t.Run()}, First: t.ID}
+			if err == nil && !t.Forgotten {
+				err = cmp.Or(l.addChanges(ctx, &entry), l.addTags(ctx, &entry))
+			}
+			if !yield(entry, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// runLog is a call of Runs.
+type runLog struct {
+	db      *stardust.DB
+	options ChangesOptions
+	runs    runIndex
+	tags    map[int64][]string
+}
+
+// runIndex is the result of [stardust.DB.RunRevisions].
+type runIndex map[int64][]int64
+
+// with returns the revisions of the run that has one, or else that one alone.
+func (r runIndex) with(revision int64) []int64 {
+	if r[revision] == nil {
+		return []int64{revision}
+	}
+	return r[revision]
+}
+
+// candidates reads the runs and tags, and returns the transactions that may have an entry, the last first.
+func (l *runLog) candidates(ctx context.Context, before int64) (iter.Seq2[stardust.Transaction, error], error) {
+	latest, errLatest := l.db.Snapshot()
+	tags, errTags := l.db.Tags()
+	runs, errRuns := l.db.RunRevisions()
+	if err := cmp.Or(errLatest, errTags, errRuns); err != nil {
+		return nil, err
+	}
+	l.runs = runs
+	for _, tag := range tags {
+		l.tags[tag.Revision] = append(l.tags[tag.Revision], tag.Name)
+	}
+	if before == 0 { // a run may have gone on since the snapshot
+		before = slices.Max(slices.AppendSeq([]int64{latest.Revision()}, maps.Keys(runs))) + 1
+	}
+	if absolute(l.options.Scope.Path) == "" {
+		return backward(ctx, l.db, before), nil
+	}
+	revisions, all, err := revisionsBeneath(l.db.Tree().WithContext(ctx), l.options.Scope.Path)
+	if err != nil || !all {
+		return backward(ctx, l.db, before), err
+	}
+	ends := slices.Collect(maps.Keys(l.tags))
+	for _, revision := range revisions {
+		kept, err := l.db.KeptFrom(revision)
+		if err != nil {
+			return nil, err
+		}
+		run := l.runs.with(kept.Revision())
+		ends = append(ends, run[len(run)-1])
+	}
+	slices.Sort(ends)
+	n, _ := slices.BinarySearch(ends, before)
+	return backwardAmong(l.db, slices.Compact(ends[:n])), nil
+}
+
+// addChanges adds those of all commits whose end is the entry's transaction.
+func (l *runLog) addChanges(ctx context.Context, e *RunEntry) error {
+	run := l.runs.with(e.Transaction.ID)
+	if run[len(run)-1] != e.Transaction.ID {
+		return nil
+	}
+	for _, revision := range run {
+		previous, err := l.db.KeptBefore(revision)
+		if err != nil {
+			return err
+		}
+		for t, err := range between(l.db, max(previous.Revision(), l.options.Scope.Since), revision) {
+			if err == nil {
+				err = e.add(ctx, l.db, &t, l.options)
+			}
+			if err != nil {
+				return err
+			}
+			e.First = min(e.First, t.ID)
+		}
+	}
+	return nil
+}
+
+func (l *runLog) addTags(ctx context.Context, e *RunEntry) error {
+	tags := l.tags[e.Transaction.ID]
+	if tags == nil {
+		return nil
+	}
+	then, err := l.db.KeptFrom(e.Transaction.ID)
+	if err != nil {
+		return err
+	}
+	view, err := l.options.Scope.view(ctx, then)
+	if err != nil {
+		return err
+	}
+	top, err := view.top()
+	if top != nil {
+		e.Tags = tags
+	}
+	return err
+}
+
+// between yields the transactions after one revision, up to and including another.
+func between(db *stardust.DB, after, last int64) iter.Seq2[stardust.Transaction, error] {
+	return func(yield func(stardust.Transaction, error) bool) {
+		for t, err := range db.Transactions(after + 1) {
+			if t.ID > last || !yield(t, err) || t.ID == last {
+				return
+			}
+		}
+	}
+}
+
+// IsIncomplete reports whether a run at, above or beneath a path was unfinished at a revision.
+// It returns the errors of [stardust.DB.AsOf], and is safe for concurrent use.
+func IsIncomplete(db *stardust.DB, revision int64, path string) (bool, error) {
+	runs, err := db.UnfinishedRuns(revision)
+	return slices.ContainsFunc(runs, func(run stardust.UnfinishedRun) bool {
+		_, above := Scope{Path: run.Destination}.beneath(absolute(path))
+		_, beneath := Scope{Path: path}.beneath(absolute(run.Destination))
+		return above || beneath
+	}), err
+}

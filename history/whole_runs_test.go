@@ -1,0 +1,92 @@
+package history_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/testing/kit"
+)
+
+// backUp makes a run into /d, with another writer's steps after its first commit, and returns its last revision.
+func backUp(t *testing.T, db *stardust.DB, text string, others ...string) int64 {
+	t.Helper()
+	kit.Must(t, db.Run(t.Context(), &stardust.RunOptions{Command: text, Destinations: []string{"/d"}}, func(ctx context.Context) error {
+		for _, path := range []string{"d/sub/a", "d/b", "d/" + text} {
+			_, err := db.Tree().WithContext(ctx).Put(path, strings.NewReader(text), &stardust.PutOptions{Parents: true})
+			kit.Must(t, err)
+			play(t, db, others...)
+			others = nil
+		}
+		return nil
+	}))
+	now, err := db.Snapshot()
+	kit.Must(t, err)
+	return now.Revision()
+}
+
+// runsAt lists the runs that changed a path, in pages of one.
+func runsAt(t *testing.T, db *stardust.DB, path string, before int64) []string {
+	t.Helper()
+	for run, err := range history.Runs(t.Context(), db, before, &history.ChangesOptions{Scope: history.Scope{Path: path}, Limit: 1}) {
+		kit.Must(t, err)
+		if run.Changes.Total == 0 {
+			continue
+		}
+		line := fmt.Sprint(run.Changes.Total)
+		if run.Run != nil {
+			line += " " + run.Run.Command
+		}
+		incomplete, err := history.IsIncomplete(db, run.Transaction.ID, path)
+		kit.Must(t, err)
+		if incomplete {
+			line += " incomplete"
+		}
+		return append([]string{line}, runsAt(t, db, path, run.Transaction.ID)...)
+	}
+	return nil
+}
+
+func TestARunIsOneEntry(t *testing.T) {
+	db := empty(t)
+	backUp(t, db, "good")
+	backUp(t, db, "bad", "put d/other 1", "put elsewhere 1")
+	want(t, runsAt(t, db, "", 0)[:4], "3 bad", "1 incomplete", "1 incomplete", "5 good")
+	want(t, runsAt(t, db, "d", 0), "3 bad", "1 incomplete", "5 good")
+	want(t, runsAt(t, db, "d/sub", 0), "1 bad", "2 good")
+	want(t, runsAt(t, db, "elsewhere", 0), "1")
+}
+
+func TestARunWithForgottenCommitsIsListedButNotHalfUndone(t *testing.T) {
+	db := empty(t)
+	backUp(t, db, "good")
+	bad := backUp(t, db, "bad")
+	_, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 2})
+	kit.Must(t, err)
+	want(t, runsAt(t, db, "d", 0), "3 bad", "5 good")
+	want(t, []string{codeOf(history.Undo(t.Context(), db, bad, &history.UndoOptions{Run: true}))}, stardust.CodeForgotten)
+}
+
+func TestUndoOfARunKeepsOthersWork(t *testing.T) {
+	db, whole := empty(t), &history.UndoOptions{Run: true}
+	backUp(t, db, "good")
+	kit.Must(t, history.Undo(t.Context(), db, backUp(t, db, "bad", "put d/other 1"), whole))
+	want(t, []string{contents(t, db)}, "d/ d/b=good d/good=good d/other=1 d/sub/ d/sub/a=good")
+	err := history.Undo(t.Context(), db, backUp(t, db, "bad", "put d/sub/a theirs"), whole)
+	want(t, []string{codeOf(err)}, history.CodeChangedSince)
+}
+
+func TestAnExactCopyLeavesNothingElse(t *testing.T) {
+	for path, beside := range map[string]string{"": "", "d": " e=1"} {
+		db := empty(t)
+		good := treeAt(t, db, backUp(t, db, "good"))
+		then := contents(t, db)
+		play(t, db, "mv d/sub d/moved", "put d/sub file", "rm d/b", "put d/b/deep/er 1", "put d/good bad", "put e 1")
+		_, err := history.Copy(t.Context(), db, good, path, path, &history.CopyOptions{Merge: true, Exact: true})
+		kit.Must(t, err)
+		want(t, []string{contents(t, db)}, then+beside)
+	}
+}
