@@ -18,6 +18,9 @@ func Interleaves() bool { return (hasSHA() || hasLanes()) && !fips140.Enabled() 
 func hasSHA() bool   { return cpuid.CPU.Has(cpuid.SHA) && cpuid.CPU.Has(cpuid.AVX) }
 func hasLanes() bool { return cpuid.CPU.Supports(cpuid.AVX2, cpuid.AVX512F, cpuid.AVX512VL) }
 
+// isQuickerInLanes reports whether one message of so many bytes is best hashed by [OfBoth], which wastes a lane.
+func isQuickerInLanes(size int) bool { return size >= 8<<10 && !hasSHA() && Interleaves() }
+
 // Assembly cannot be preempted, so it gets at most mostBlocks at a time. With fewer than
 // leastBlocks, moving the states costs more than interleaving saves.
 const leastBlocks, mostBlocks = 16, 1024

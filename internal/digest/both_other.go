@@ -8,3 +8,5 @@ import "hash"
 func Interleaves() bool { return false }
 
 func interleave(_ hash.Hash, x []byte, _ hash.Hash, y []byte) (restX, restY []byte) { return x, y }
+
+func isQuickerInLanes(int) bool { return false }

@@ -32,7 +32,13 @@ func (m malformedError) Error() string     { return string(m) }
 func (m malformedError) Is(err error) bool { return err == ErrMalformed }
 
 // Of returns the digest of data.
-func Of(data []byte) Digest { return sha256.Sum256(data) }
+func Of(data []byte) Digest {
+	if isQuickerInLanes(len(data)) {
+		d, _ := OfBoth(data, data)
+		return d
+	}
+	return sha256.Sum256(data)
+}
 
 // Parse reads a digest from 64 hexadecimal digits in either case. The error of
 // anything else wraps [ErrMalformed].

@@ -2,7 +2,6 @@ package heap
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -13,21 +12,21 @@ import (
 
 // Read fills data, which must be of the chunk's size, and compares it with the
 // digest. The error wraps ErrCorrupt when the record is not that chunk.
-func (h *Heap) Read(loc Location, digest digest.Digest, data []byte) error {
+func (h *Heap) Read(loc Location, name digest.Digest, data []byte) error {
 	if h.isShort(loc.Size) && loc.check(data, loc.Size) == nil {
 		// A short record has no digest in it, so reading it hashes it.
 		head, err := h.readHeader(loc, nil)
 		if err != nil {
 			return err
 		}
-		if head.chunk != nil && head.digest == digest {
+		if head.chunk != nil && head.digest == name {
 			copy(data, head.chunk)
 			return nil
 		}
 	}
-	err := h.ReadUnhashed(loc, digest, data)
-	if err == nil && sha256.Sum256(data) != digest {
-		return at(loc, mismatch(digest))
+	err := h.ReadUnhashed(loc, name, data)
+	if err == nil && digest.Of(data) != name {
+		return at(loc, mismatch(name))
 	}
 	return err
 }
@@ -140,8 +139,8 @@ func (h *Heap) Copy(loc Location, digest digest.Digest, buffer []byte, to *Heap)
 // ReadAt fills p from the bytes at off of the chunk with the given digest. The record
 // must name that digest before any of its checksums is trusted, so the record of
 // another chunk there is damage. The blocks that p touches are compared with their
-// checksums, which detect accidents, not tampering: the chunk must have been read with
-// Read before. p must lie within the chunk.
+// checksums, which detect accidents, not tampering.
+// p must lie within the chunk.
 func (h *Heap) ReadAt(loc Location, digest digest.Digest, p []byte, off int64) error {
 	if !loc.valid() || off < 0 || off > loc.Size || int64(len(p)) > loc.Size-off {
 		return at(loc, fmt.Errorf("%w: bytes %d to %d are out of range", ErrCorrupt, off, off+int64(len(p))))
