@@ -121,8 +121,8 @@ func (f *logFile) changing(p []byte, off int64) error {
 	return nil
 }
 
-// follow keeps loose up to date. A frame is written header first, unless its page is
-// overwritten; then SQLite writes the headers once more.
+// follow keeps loose up to date. A page without its header is loose until that is written, and so is all that follows.
+// After it has overwritten a page, SQLite writes the headers once more.
 func (f *logFile) follow(p []byte, off int64) {
 	page, isPage := framePage(off)
 	header, isHeader := framePage(off + frameHeader)

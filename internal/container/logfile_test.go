@@ -83,3 +83,24 @@ func logPages(o Options) (first, step int) {
 	u := unitAt(logHeader + frameHeader)
 	return int(u.at) + seal.SaltSize, sealedFrame
 }
+
+func TestACommitIsOneWriteOfTheLog(t *testing.T) {
+	inBothForms(t, func(t *testing.T, o Options) {
+		writes := 0
+		o.Create = true
+		o.Hook = func(op Op, do func() error) error {
+			if op.WAL && op.Kind == OpWrite {
+				writes++
+			}
+			return do()
+		}
+		conn := connect(t, openTest(t, filepath.Join(t.TempDir(), "db"), o))
+		defer conn.Close()
+		run(t, conn, `CREATE TABLE t (b BLOB)`)
+		writes = 0
+		run(t, conn, `INSERT INTO t VALUES (zeroblob(50000))`)
+		if writes != 1 {
+			t.Errorf("%d writes", writes)
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/ncruces/go-sqlite3"
 	"github.com/ncruces/go-sqlite3/vfs"
@@ -21,6 +22,9 @@ type sideLog struct {
 	// SQLite writes each frame in two pieces. Adjacent ones wait here, to be written together.
 	pending   []byte
 	pendingAt int64
+	// last is the latest piece. It waits apart, since a page may come before the header that precedes it.
+	last   []byte
+	lastAt int64
 }
 
 // mostPending bounds those, in bytes.
@@ -81,20 +85,41 @@ func (l *sideLog) WriteAt(p []byte, off int64) (int, error) {
 
 // write writes bytes of the file, at the latest with the next flush.
 func (l *sideLog) write(p []byte, off int64) (int, error) {
-	if off != l.pendingAt+int64(len(l.pending)) || len(l.pending) >= mostPending {
-		if err := l.flush(); err != nil {
-			return 0, err
-		}
+	precedes := len(l.last) > 0 && off+int64(len(p)) == l.lastAt
+	if precedes {
+		l.last, l.lastAt = slices.Insert(l.last, 0, p...), off
+		return len(p), nil
 	}
-	if len(l.pending) == 0 {
-		l.pendingAt = off
+	if err := l.queueLast(); err != nil {
+		return 0, err
 	}
-	l.pending = append(l.pending, p...)
+	l.last, l.lastAt = append(l.last, p...), off
 	return len(p), nil
 }
 
-// flush writes what is pending, or drops it if that fails: SQLite then gives up its transaction.
+// queueLast adds the latest piece to the pending ones, which it writes first unless they are adjacent.
+func (l *sideLog) queueLast() error {
+	p := l.last
+	l.last = l.last[:0]
+	if l.lastAt != l.pendingAt+int64(len(l.pending)) || len(l.pending) >= mostPending {
+		if err := l.writePending(); err != nil {
+			return err
+		}
+		l.pendingAt = l.lastAt
+	}
+	l.pending = append(l.pending, p...)
+	return nil
+}
+
+// flush writes all that waits, or drops it if that fails: SQLite then gives up its transaction.
 func (l *sideLog) flush() error {
+	if err := l.queueLast(); err != nil {
+		return err
+	}
+	return l.writePending()
+}
+
+func (l *sideLog) writePending() error {
 	if len(l.pending) == 0 {
 		return nil
 	}
@@ -136,7 +161,7 @@ func (l *sideLog) writeSealed(f *os.File, p []byte, off int64) (n int, err error
 
 // Truncate implements vfs.File.
 func (l *sideLog) Truncate(size int64) error {
-	l.pending = l.pending[:0] // of a transaction that was rolled back, if anything: a commit is written at once
+	l.pending, l.last = l.pending[:0], l.last[:0] // of a transaction that was rolled back, if anything: a commit is written at once
 	f, err := l.open(false)
 	if f == nil || err != nil {
 		return err
