@@ -98,7 +98,7 @@ func (s *PluginStream) detach() (d *payload.Draft, err error) {
 
 // draftOf is detach within a call of the stream.
 func (s *PluginStream) draftOf(u *payload.Upload) (*payload.Draft, error) {
-	if s.db.engine().SendsContent() {
+	if s.db.engine().SendsContent() && !payload.IsAppend(s.ctx) { // a holder would cut it as an upload
 		held := u.Hold()
 		if held != nil {
 			return held, nil
@@ -117,6 +117,9 @@ func (b *Batch) addFile(path string, options *PutOptions, store func() (*payload
 		d, err := store()
 		if err != nil {
 			return file, nil, err
+		}
+		if payload.IsRewrite(b.tree.context()) {
+			d.OfferRecords(b.tree.context())
 		}
 		engine.Bring(&file, d)
 		return file, d, nil

@@ -37,6 +37,9 @@ type readKey struct {
 // peek is the verb of a Stat that the commit does not check.
 const peek commit.Verb = 0
 
+// fewEdits is below how many edits a read of one node counts as short. It may have to plan them first.
+const fewEdits = 16
+
 // read makes a read a part of the batch, and calls use with what it has found. b.mu is held meanwhile.
 func (b *Batch) read(verb commit.Verb, path string, use func(*catalog.View, *commit.Found) error) error {
 	return b.readAs(commit.Edit{Verb: verb}, path, use)
@@ -50,7 +53,12 @@ func (b *Batch) readAs(read commit.Edit, path string, use func(*catalog.View, *c
 	}
 	var answer error // which does not end the batch
 	err = b.reading(func() error {
-		return b.view.snapshot.read(func(view *catalog.View) error {
+		tables := b.tree.db.engine().Catalog
+		inView := tables.Read
+		if cmp.Or(read.Verb, commit.Stat) == commit.Stat && len(b.edits) < fewEdits {
+			inView = tables.ReadFew
+		}
+		return inView(b.tree.context(), b.view.snapshot.at, func(view *catalog.View) error {
 			err := b.view.staging.CheckPurges(view, b.edits)
 			if err != nil {
 				return err
@@ -333,6 +341,9 @@ func (b *Batch) open(verb commit.Verb, open opener, path string) (reader *payloa
 		}
 		return cmp.Or(err, checkFile(path, &info.Record))
 	})
+	if verb != peek { // the caller of a peek stores the content again, so its digest is verified
+		snapshot = snapshot.byPath()
+	}
 	if err == nil && reader == nil {
 		reader, err = snapshot.newReader(open, func(*catalog.Lookup) (Digest, error) { return info.Record.Digest, nil })
 	}

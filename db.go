@@ -239,6 +239,8 @@ type Info struct {
 	Compression Compression `json:"compression"`
 	// Encrypted reports whether the file is encrypted.
 	Encrypted bool `json:"encrypted,omitempty"`
+	// FastCommits reports whether that option is on; see [DB.SetFastCommits].
+	FastCommits bool `json:"fastCommits,omitempty"`
 }
 
 // Info describes the database and its contents. It works without the objects plugin. It
@@ -264,6 +266,10 @@ func (db *DB) Info() (Info, error) {
 			return err
 		}
 		info.Compression = Compression(compression)
+		info.FastCommits, err = v.FastCommits()
+		if err != nil {
+			return err
+		}
 		info.FileSize, err = db.engine().Size()
 		return err
 	})

@@ -63,6 +63,9 @@ func Open(path string, options *Options) (*DB, error) {
 		open = openOrJoin
 	}
 	db, err := open(path, o)
+	if err == nil && !o.ReadOnly {
+		db.applyFastCommits()
+	}
 	if err == nil && (o.Shared || o.ReadOnly) {
 		db.reopening.blank.Store(db.isBlank())
 	}

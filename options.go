@@ -47,6 +47,15 @@ type Options struct {
 	// keeps the current setting: CompressionZstd for a new file, and CompressionNone
 	// for one that predates the setting. It is ignored when read-only.
 	Compression Compression
+	// FastCommits turns on that stored option of the file; see [DB.SetFastCommits]. If that fails, as
+	// beside a process of release 0.7, the Logger gets a warning and the database works without it.
+	// False leaves the file as it is. It is ignored when read-only.
+	FastCommits bool
+	// ChecksumReads lets this handle's reads by path go by the stored checksums of blocks of 64 KiB. They then need
+	// not hash a whole chunk first, which is far quicker for a part of a large file. They notice damage by accident,
+	// but not a block that was replaced together with its checksum. Reads by digest, checks, exports, backups and
+	// pushes always verify digests; see also [Reader.VerifyDigests].
+	ChecksumReads bool
 	// Encryption, if not nil, encrypts a new file, and has the keys of an existing one.
 	// Nil creates and opens only unencrypted files.
 	Encryption *Encryption
@@ -88,6 +97,8 @@ type Options struct {
 	// the database. The Logger gets a warning in any case.
 	Upgraded func(Upgrade)
 
+	// endsFastCommits turns that option off. A document has it as fastCommits false.
+	endsFastCommits bool
 	// succeeds is the guest that takes over by this open, or nil.
 	succeeds *engine.Engine
 	// hook, for tests, sees every change on its way to the disk.
@@ -148,7 +159,7 @@ func (c Compression) check() error {
 
 // ParseOptions reads options from a document such as plugins {objects {}}.
 // Besides plugins it takes memoryBudget (bytes), readOnly, mustExist, temporary, guest, shared, sharedOnly, maintain,
-// acceptMissingLog, lockTimeout (milliseconds), compression (none or zstd) and
+// fastCommits (false turns it off), checksumReads, acceptMissingLog, lockTimeout (milliseconds), compression (none or zstd) and
 // encryption, an object of passphrase, identities, recipients, optional and remember. It returns an error of
 // StatusInvalidArgument that names an unknown member or a wrong value, and of
 // StatusClosed for a closed document.
@@ -180,6 +191,9 @@ func ParseOptions(document *Document) (*Options, error) {
 	options.SharedOnly, _ = r.Boolean("sharedOnly")
 	options.Maintain, _ = r.Boolean("maintain")
 	options.AcceptMissingLog, _ = r.Boolean("acceptMissingLog")
+	options.ChecksumReads, _ = r.Boolean("checksumReads")
+	fast, given := r.Boolean("fastCommits")
+	options.FastCommits, options.endsFastCommits = fast, given && !fast
 	timeout, _ := r.Integer("lockTimeout")
 	if timeout < 0 || timeout > int64(24*time.Hour/time.Millisecond) {
 		r.Fail("lockTimeout: %d milliseconds; it can be 0 to one day", timeout)

@@ -172,7 +172,7 @@ func (v Tree) OpenFile(path string) (*File, error) {
 
 // openFile also describes the directory that it refuses.
 func (v Tree) openFile(path string) (_ *Reader, info FileInfo, _ error) {
-	stream, err := v.Waiting().openFound(func(view *catalog.Lookup) (_ Digest, err error) {
+	stream, err := v.byPath().openFound(func(view *catalog.Lookup) (_ Digest, err error) {
 		info, err = infoAt(view, path)
 		return info.Record.Digest, cmp.Or(err, checkFile(path, &info.Record))
 	})

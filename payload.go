@@ -209,6 +209,7 @@ func (v Tree) newReader(open opener, find func(*catalog.Lookup) (Digest, error))
 		discard()
 	} else if v.waits {
 		r.SetWaiting()
+		r.SetByChecksum(v.byChecksum)
 	}
 	return r, err
 }
@@ -219,6 +220,14 @@ func (r *Reader) plugin() *PluginStream {
 		return nil
 	}
 	return r.stream
+}
+
+// VerifyDigests makes all later reads verify digests, in spite of [Options.ChecksumReads]. It is for a
+// caller that stores the content again, which would give any wrong bytes a right digest.
+func (r *Reader) VerifyDigests() {
+	if r.plugin() != nil {
+		r.stream.reader.SetByChecksum(false)
+	}
 }
 
 // Read is [PluginStream.Read].

@@ -15,8 +15,8 @@ import (
 const readFileTrust = 64 << 20
 
 // ReadFile returns the verified content of the file at a path. The caller owns the result.
-// A file of one chunk that is read repeatedly comes from memory, where it was verified. Every file of
-// up to 256 KiB has one chunk. [DB.Check] always reads the disk.
+// A file of up to 256 KiB that is read repeatedly comes from memory, where it was verified.
+// [DB.Check] always reads the disk.
 //
 // It returns the errors of [Tree.OpenFile] and [Reader.Read].
 func (v Tree) ReadFile(path string) ([]byte, error) {
@@ -65,7 +65,7 @@ func (v Tree) ReadInto(path string, buffer []byte) (Record, error) {
 
 // readWhole calls read with a reader of the file at a path. It needs no stream, since no caller keeps it.
 func (v Tree) readWhole(path string, read func(context.Context, *payload.Reader) error) (r Record, err error) {
-	reader, err := v.Waiting().newReader((*payload.Store).NewWholeReader, func(view *catalog.Lookup) (_ Digest, err error) {
+	reader, err := v.byPath().newReader((*payload.Store).NewWholeReader, func(view *catalog.Lookup) (_ Digest, err error) {
 		r, err = recordAt(view, path)
 		return r.Digest, cmp.Or(err, checkFile(path, &r))
 	})

@@ -28,11 +28,12 @@ import (
 // writes, and StatusUnavailable on a read-only database or a snapshot. These
 // come before any check of the arguments. Each method names its other errors.
 type Tree struct {
-	db      *DB
-	at      int64
-	ctx     context.Context //nolint:containedctx // see WithContext
-	waits   bool
-	isLocal bool // see local
+	db         *DB
+	at         int64
+	ctx        context.Context //nolint:containedctx // see WithContext
+	waits      bool
+	isLocal    bool // see local
+	byChecksum bool // see byPath
 }
 
 // WithContext returns the same operations bound to a context: they end with
@@ -53,6 +54,13 @@ func (v Tree) WithContext(ctx context.Context) Tree {
 func (v Tree) Waiting() Tree {
 	v.waits = true
 	return v
+}
+
+// byPath returns the tree for a program's read of a file, which waits and follows Options.ChecksumReads.
+// Whatever copies content opens it by its digest.
+func (v Tree) byPath() Tree {
+	v.byChecksum = v.db != nil && v.db.options.ChecksumReads
+	return v.Waiting()
 }
 
 func (v Tree) context() context.Context {

@@ -197,6 +197,7 @@ func (r *replaying) build(ctx context.Context, old *stardust.DB, common int64, o
 	}
 	r.pull.Encryption = &stardust.Encryption{Like: old}
 	r.database.Encryption, r.database.Compression = r.pull.Encryption, info.Compression
+	r.database.FastCommits = info.FastCommits
 	content, err := r.source.fetch(ctx, old)
 	if err != nil {
 		return err

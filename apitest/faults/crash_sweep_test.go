@@ -41,6 +41,7 @@ var sweepJobs = []sweepJob{
 	{name: "a guest's exclusive batch", lines: []string{"form exclusive", "write batch"}, byGuest: true},
 	{name: "a guest's second try", lines: []string{"form retrying", "write batch"}, byGuest: true},
 	{name: "a guest's put", lines: []string{"write large"}, byGuest: true},
+	{name: "a guest's small put", lines: []string{"write small"}, byGuest: true},
 	{name: "a checkpoint", lines: []string{"checkpoint", "write small"}},
 	{name: "a forget", lines: []string{"forget"}},
 	{name: "a close", lines: []string{"close"}},
@@ -227,6 +228,9 @@ func (t *trial) gather() (first, other *process) {
 		t.tell(first, false, "open shared", "write first")
 	} else {
 		t.tell(first, false, "open writer", "write first")
+	}
+	if wantsFastCommits() { // a log's first commit flushes its records too
+		t.tell(first, false, "write second")
 	}
 	lines := map[string][]string{
 		idleReader:     {"open reader", "look"},

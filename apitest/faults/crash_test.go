@@ -79,7 +79,7 @@ func recordCrashScript(t *testing.T) *recording {
 	for i := range 500 {
 		fmt.Fprintf(&many, "{name %q}", fmt.Sprintf("%03d-%s", i, strings.Repeat("n", 600)))
 	}
-	r := &recording{steps: []step{
+	return record(t, []step{
 		stepOpen(),
 		stepUpload(small),
 		stepCreate(`[{name dir} ` + file("a", small) + file("b", small) + `]`), // 1 to 3
@@ -113,7 +113,11 @@ func recordCrashScript(t *testing.T) *recording {
 		stepCompact(),
 		stepUpload(noise.Bytes(9, 300<<10)),
 		stepClose(),
-	}}
+	})
+}
+
+func record(t *testing.T, steps []step) *recording {
+	r := &recording{steps: steps}
 	var tape recorder
 	s := newSession(filepath.Join(need.FastDir(t), "db"))
 	access.SetHook(&s.options, tape.hook)

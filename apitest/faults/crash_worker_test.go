@@ -47,12 +47,13 @@ type fileChange struct {
 
 // sweepWrites are the commits of the sweep, by name. Each is refused if it is made twice.
 var sweepWrites = map[string][]fileChange{
-	"first": {{path: "/first", after: content{10, 500}}},
-	"small": {{path: "/small", after: content{11, 2000}}},
-	"large": {{"/doc", content{1, 9000}, content{12, 1500 << 10}}},
-	"batch": {{path: "/a", after: content{13, 70_000}}, {path: "/b", after: content{14, 10}}, {path: "/old", before: content{2, 300}}},
-	"next":  {{path: "/next", after: content{15, 20_000}}},
-	"open":  {{path: "/g", after: content{16, 30_000}}, {path: "/h", after: content{17, 100}}},
+	"first":  {{path: "/first", after: content{10, 500}}},
+	"second": {{path: "/second", after: content{18, 700}}},
+	"small":  {{path: "/small", after: content{11, 2000}}},
+	"large":  {{"/doc", content{1, 9000}, content{12, 1500 << 10}}},
+	"batch":  {{path: "/a", after: content{13, 70_000}}, {path: "/b", after: content{14, 10}}, {path: "/old", before: content{2, 300}}},
+	"next":   {{path: "/next", after: content{15, 20_000}}},
+	"open":   {{path: "/g", after: content{16, 30_000}}, {path: "/h", after: content{17, 100}}},
 }
 
 // addWrite adds a write of the sweep to a batch.

@@ -140,6 +140,7 @@ var longCalls = map[string]longCall{
 // optionsFor returns those of a process that makes a call, or holds its file.
 func optionsFor(call string) *stardust.Options {
 	options := &stardust.Options{Shared: !longCalls[call].holderOnly, LockTimeout: time.Minute}
+	options.Encryption, options.FastCommits = encryptionOfTests(), wantsFastCommits()
 	if call == "a change of keys" {
 		options.Encryption = &stardust.Encryption{Passphrase: "first"}
 		access.CheapenKeys(options)
@@ -170,7 +171,13 @@ func fileFor(t *testing.T, call string) (path string, bucket objectstore.Store) 
 		return path, nil
 	}
 	bucket = memory.New(nil)
-	kit.Must(t, errorOf(bucketdb.Push(t.Context(), db, bucket, nil)), errorOf(bucketdb.Clone(t.Context(), bucket, path+"2", nil)))
+	kit.Must(t, errorOf(bucketdb.Push(t.Context(), db, bucket, nil)))
+	source := bucket
+	if options.Encryption != nil {
+		source, err = bucketdb.Encrypt(t.Context(), bucket, options.Encryption)
+		kit.Must(t, err)
+	}
+	kit.Must(t, errorOf(bucketdb.Clone(t.Context(), source, path+"2", nil)))
 	for round := range uint64(2) {
 		change(round + 5)
 		kit.Must(t, errorOf(db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 3})), errorOf(bucketdb.Push(t.Context(), db, bucket, nil)))

@@ -99,6 +99,9 @@ func (in interruption) at(t *testing.T, last int64) int64 {
 		c.db = openUntilTheEnd(t, path, optionsFor(in.call))
 	}
 
+	if wantsFastCommits() && in.call != "pull" { // so that the call meets a copy
+		wantWrites(t, c.db)
+	}
 	counting.Store(true)
 	if in.how == killedGuest {
 		in.inChild(ctx, t, path, step)

@@ -39,7 +39,7 @@ func outageOf(e *env, cmd *cobra.Command) (*open.Outage, error) {
 // takesBuckets reports whether a command opens the database at a URL that is given in place of FILE.
 // The others are about a file itself, or work on the bucket's objects.
 func takesBuckets(cmd *cobra.Command) bool {
-	others := strings.Fields("backup salvage heal compression check compact push pull clone replicate fsck gc")
+	others := strings.Fields("backup salvage heal compression fast-commits check compact push pull clone replicate fsck gc")
 	return cmd.Parent() == cmd.Root() && !slices.Contains(others, cmd.Name())
 }
 

@@ -140,6 +140,9 @@ func printInfo(e *env, info *stardust.Info, size *sizes) {
 		}
 		e.Println(fmt.Sprintf("%-14s %s", line.label, line.value))
 	}
+	if info.FastCommits {
+		e.Println(fmt.Sprintf("%-14s %s", "fast commits", "on"))
+	}
 	if info.MissingChunks > 0 {
 		e.Println(fmt.Sprintf("%-14s %s (%s)", "in bucket only", ui.Plural(info.MissingChunks, "chunk", "chunks"), unit(size.format(e, info.MissingBytes))))
 	}

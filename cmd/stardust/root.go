@@ -111,7 +111,7 @@ func dailyCommands() []string {
 // commands are the constructors of all commands and groups of commands.
 func commands() []func(*env) *cobra.Command {
 	return []func(*env) *cobra.Command{
-		newCreateCommand, newCompressionCommand,
+		newCreateCommand, newCompressionCommand, newFastCommitsCommand,
 		newImportCommand, newExportCommand, newPutCommand, newGetCommand, newTarCommand, newUntarCommand, newWatchCommand, newMountCommand,
 		newLsCommand, newTreeCommand, newCatCommand, newStatCommand, newFindCommand, newDuCommand,
 		newMkdirCommand, newMvCommand, newRmCommand, newPatchCommand,

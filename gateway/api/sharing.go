@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"math/bits"
 	"net/http"
 	"path"
 	"slices"
@@ -90,6 +91,8 @@ type comparison struct {
 	order  []*ownChunk
 	left   int // nodes and chunks that may still be looked at; negative once one was refused
 	result Sharing
+	// appended says that the file has a small chunk of a size that appends cut. A small file may have the same among several.
+	appended bool
 }
 
 type ownChunk struct {
@@ -118,6 +121,9 @@ func newComparison(tree stardust.Tree, name string, effort int) (*comparison, er
 			break
 		}
 		own := cmp.Or(c.own[piece.Digest], new(ownChunk))
+		if piece.Size < chunk.Min && bits.OnesCount64(uint64(piece.Size)) == 1 {
+			c.appended = true
+		}
 		own.bytes += piece.Size
 		c.own[piece.Digest], c.order = own, append(c.order, own)
 		c.result.Chunks = append(c.result.Chunks, SharedChunk{Size: piece.Size})
@@ -187,7 +193,7 @@ func (c *comparison) sharedBytes(other stardust.Record) (shared int64, err error
 			shared += own.bytes
 		}
 	}
-	if other.Size <= chunk.Min {
+	if other.Size <= chunk.Min && !c.appended {
 		mark(other.Digest) // it is a single chunk, so its manifest need not be read
 		return shared, nil
 	}

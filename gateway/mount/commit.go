@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/payload"
 )
 
 // flush is commit for a program that closes a descriptor, unless more is to come.
@@ -121,6 +122,9 @@ func (f *file) publish(request context.Context) (*stardust.Digest, *stardust.Rea
 	ctx, cancel := interruptible(request)
 	defer cancel()
 	f.stopCommit = cancel
+	if f.draft.IsAppend() {
+		ctx = payload.Appending(ctx)
+	}
 	content := io.NewSectionReader(draftOf{f}, 0, f.draft.Size())
 	f.mu.Unlock()
 	defer func() { f.mu.Lock(); f.stopCommit = nil }()

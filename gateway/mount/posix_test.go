@@ -128,3 +128,13 @@ while not select.select([sys.stdin], [], [], 0)[0]:
 		t.Error(says)
 	}
 }
+
+func TestShortAppendsStoreLittle(t *testing.T) {
+	f := mounted(t, nil)
+	f.sh(`head -c 100000 /dev/urandom > log; for i in $(seq 20); do echo $i >> log; done`)
+	f.released()
+	info, err := f.db.Info()
+	if err != nil || info.Payloads < 10 || info.ChunkBytes > 250_000 {
+		t.Errorf("%+v, %v", info, err)
+	}
+}

@@ -165,6 +165,10 @@ func (t *Tx) putNode(old *Node, existed bool, now *Node) error {
 		return err
 	}
 	t.conn.uncommitted.countNode(old.File, -1)
+	if old.Parent == now.Parent && old.Name == now.Name { // SQLite rewrites the index of each column that is set
+		return t.conn.exec(`UPDATE node SET payload = ?, revision = ?, crc = ? WHERE entity = ?`,
+			payloadArg(now), now.Revision, now.sum().sum(), now.Entity)
+	}
 	return t.conn.exec(`UPDATE node SET parent = ?, name = ?, payload = ?, revision = ?, crc = ? WHERE entity = ?`,
 		now.Parent, []byte(now.Name), payloadArg(now), now.Revision, now.sum().sum(), now.Entity)
 }

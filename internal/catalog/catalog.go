@@ -39,6 +39,8 @@ type Options struct {
 	EraseFailed func(*sqlite3.Conn) error
 	// Upgraded, when not nil, is told when a commit has raised the tables' version.
 	Upgraded func(from, to int)
+	// Records is needed to write tables that have copies of records.
+	Records Records
 }
 
 // busyTimeout bounds the wait for locks that other processes hold briefly.
@@ -61,6 +63,10 @@ type Catalog struct {
 	sharers *sharers    // nil if it is read-only
 	live    atomic.Bool // see live.go
 	oldest  bool        // the tables were of version 1 when they were opened
+
+	warmLeft atomic.Int64 // see warm.go
+	fast     atomic.Bool  // see carried.go
+	carried  int64        // the bytes of the copies; only the writer uses it
 }
 
 // Open opens the tables behind a SQLite URI, and makes them when the database
@@ -122,6 +128,7 @@ func (c *Catalog) prepare() error {
 	case version < 1:
 		return corrupt("tables of version %d, want 1 to %d", version, newestVersion)
 	}
+	c.fast.Store(version >= carriedVersion)
 	c.oldest = version < removedVersion
 	return nil
 }
@@ -253,7 +260,7 @@ func (c *Catalog) Write(ctx context.Context, fn func(*Tx) error) error {
 func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	c.digests.refill(conn)
 	t := &Tx{View: View{conn, Live}, digests: &c.digests, live: &c.live}
-	if err := t.beginTotals(); err != nil {
+	if err := t.beginCounters(); err != nil {
 		return err
 	}
 	defer func() { conn.uncommitted = Totals{} }()
@@ -275,6 +282,9 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	t.changed.all = t.changed.all || conn.sq.TotalChanges()-changes != t.changed.accounted
 	if err == nil && !t.changed.all && t.changed.accounted > 0 {
 		err = t.countPlain()
+	}
+	if err == nil {
+		err = c.makeDurable(t)
 	}
 	commits := err == nil && (t.raisedTo != removedVersion || conn.sq.TotalChanges() != changes)
 	if commits {
@@ -318,8 +328,9 @@ func (c *Catalog) commit(t *Tx) error {
 	}
 	err := t.conn.exec(`COMMIT`)
 	if err == nil && t.keepsTotals && !t.changed.all {
-		t.conn.lastTotals = new(t.totals)
+		t.conn.known = new(t.counters)
 	}
+	c.warmLeft.Store(warmReads)
 	return err
 }
 

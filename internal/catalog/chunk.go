@@ -153,6 +153,9 @@ func (t *Tx) putChunk(c *Chunk, digestColumn []byte) error {
 		t.digests.add(c.Digest)
 	}
 	t.added += c.Kept()
+	if t.unflushed && c.Local() {
+		t.toCarry = append(t.toCarry, *c)
+	}
 	t.conn.uncommitted.countChunk(c, 1)
 	return t.conn.exec(`INSERT INTO chunk(id, digest, offset, size, crc) VALUES(?, ?, ?, ?, ?)`,
 		c.ID, digestColumn, c.Offset, c.sizes(), c.sum().sum())

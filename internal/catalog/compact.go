@@ -17,17 +17,17 @@ const vacuumPart = 8
 // Shorten gives tables of an older version the smaller indexes and rows, and leaves others as
 // they are. Earlier software refuses the file from then on.
 func (c *Catalog) Shorten(ctx context.Context) error {
-	return c.Write(ctx, func(t *Tx) error {
-		return t.conn.until(ctx, func() error {
-			if err := t.shorten(); err != nil {
-				return err
-			}
-			if err := t.raise(denseVersion, schemaSince5+setDenseVersion); err != nil {
-				return err
-			}
-			return t.raise(ownerVersion, setOwnerVersion)
-		})
-	})
+	return c.Write(ctx, func(t *Tx) error { return t.conn.until(ctx, t.raiseToOwner) })
+}
+
+func (t *Tx) raiseToOwner() error {
+	if err := t.shorten(); err != nil {
+		return err
+	}
+	if err := t.raise(denseVersion, schemaSince5+setDenseVersion); err != nil {
+		return err
+	}
+	return t.raise(ownerVersion, setOwnerVersion)
 }
 
 func (t *Tx) shorten() error {

@@ -24,8 +24,8 @@ type conn struct {
 	placed func() error
 	// uncommitted is what its open Tx has added to the totals.
 	uncommitted Totals
-	// lastTotals are those that its last Tx committed, or nil.
-	lastTotals *Totals
+	// known is what its last Tx has left, if that was committed and plain (follow.go). Otherwise it is nil.
+	known *counters
 }
 
 // translate is the function translate, but names the damaged page or the moved file

@@ -26,6 +26,7 @@ func lookInTables(t *testing.T, c *Catalog, fn func(*View) error) {
 	t.Helper()
 	for range expressPeriod {
 		err := c.Look(t.Context(), Live, func(l *Lookup) error {
+			c.warmLeft.Store(0) // as when the last commit was many reads ago
 			v, err := l.View()
 			if err != nil {
 				return err

@@ -50,15 +50,15 @@ func (v *View) plainCommits() (int64, error) {
 }
 
 // countPlain counts a Tx that is plain. Tables without totals count nothing.
-func (t *Tx) countPlain() error {
-	if !t.keepsTotals {
-		return nil
+func (t *Tx) countPlain() (err error) {
+	if t.keepsTotals && t.plain == 0 {
+		t.plain, err = t.plainCommits()
 	}
-	count, err := t.plainCommits()
-	if err != nil {
+	if err != nil || !t.keepsTotals {
 		return err
 	}
-	return t.putSetting(settingPlain, strconv.FormatInt(count+1, 10))
+	t.plain++
+	return t.putSetting(settingPlain, strconv.FormatInt(t.plain, 10))
 }
 
 // observe reports whether the cache is of the latest state. If not, it tries to bring it there for later lookups.
@@ -79,6 +79,7 @@ func (c *Catalog) observe(ctx context.Context) (current bool) {
 			to.counted = false
 		}
 	}
+	c.warmLeft.Store(warmReads)
 	c.cache.advance(&from, &to, dropped)
 	return false
 }

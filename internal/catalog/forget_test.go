@@ -135,7 +135,7 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 	need.SlowUnderWine(t)
 	for seed := range uint64(15) {
 		c := openTest(t)
-		made, forgets := int64(newestVersion), int64(newestVersion)
+		made, forgets := int64(ownerVersion), int64(ownerVersion)
 		if seed%2 == 1 {
 			write(t, c, older)
 			made, forgets = removedVersion, compressedVersion

@@ -32,6 +32,7 @@ type Lookup struct {
 	ctx     context.Context //nolint:containedctx // of the one call that it serves
 	view    View            // has no connection until a row is missing
 	pooled  *conn           // is borrowed beside the express too, so that Close waits
+	from    *pool           // which has lent that
 	cached  bool            // it may use the cache
 	last    *cachedRow      // of the node that it found last
 	read    []keyedRow      // from the tables
@@ -48,7 +49,7 @@ func AtOnce(ctx context.Context) context.Context { return context.WithValue(ctx,
 // IsAtOnce reports whether a context comes from AtOnce.
 func IsAtOnce(ctx context.Context) bool { return ctx.Value(atOnceKey{}) != nil }
 
-// Look is [Catalog.Read] for a few single rows. It calls fn a second time if a commit came in between,
+// Look is [Catalog.ReadFew] through the cache. It calls fn a second time if a commit came in between,
 // and then only that call counts. When it returns, what fn saw was either still the latest state after
 // fn, or was held by a read transaction during fn.
 func (c *Catalog) Look(ctx context.Context, at int64, fn func(*Lookup) error) error {
@@ -80,7 +81,7 @@ func (l *Lookup) run(fn func(*Lookup) error) (err error) {
 		} else {
 			l.catalog.express.giveBack()
 		}
-		l.catalog.readers.giveBack(l.pooled)
+		l.from.giveBack(l.pooled)
 	}()
 	if l.view.at != Live {
 		_, err = l.row(key{kind: ofRevision, a: l.view.at}, func(v *View, _ *cachedRow) (bool, error) { return true, v.readable() })
@@ -99,11 +100,15 @@ func (l *Lookup) View() (_ *View, err error) {
 	if IsAtOnce(l.ctx) {
 		return nil, ErrWouldWait
 	}
-	l.pooled, err = l.catalog.readers.borrow(l.ctx)
+	var early bool
+	l.pooled, l.from, early, err = l.catalog.borrowWarm(l.ctx)
 	if err != nil {
 		return nil, err
 	}
-	l.view.conn = cmp.Or(l.catalog.borrowExpress(), l.pooled)
+	l.view.conn = l.pooled
+	if !early {
+		l.view.conn = cmp.Or(l.catalog.borrowExpress(), l.pooled)
+	}
 	if !l.view.conn.sq.GetAutocommit() {
 		return &l.view, nil
 	}
@@ -189,6 +194,9 @@ func (l *Lookup) Content(d digest.Digest) (*Content, error) {
 func (l *Lookup) LastRevision() (int64, error) {
 	r, err := l.row(key{kind: ofLast}, func(v *View, r *cachedRow) (_ bool, err error) {
 		r.last, err = v.At(Live).LastRevision()
+		if err == nil && r.last != 0 { // the latest is never forgotten
+			l.read = append(l.read, keyedRow{key{kind: ofRevision, a: r.last}, r})
+		}
 		return true, err
 	})
 	if err != nil {

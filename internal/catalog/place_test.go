@@ -13,7 +13,7 @@ import (
 // TestOnlyWhatHasAPlaceLeavesAFile also checks that older tables have a distinct version
 // until the file has all its content again.
 func TestOnlyWhatHasAPlaceLeavesAFile(t *testing.T) {
-	onlyWhatHasAPlaceLeaves(t, openTest(t), newestVersion, newestVersion)
+	onlyWhatHasAPlaceLeaves(t, openTest(t), ownerVersion, ownerVersion)
 	c := openTest(t)
 	write(t, c, older)
 	onlyWhatHasAPlaceLeaves(t, c, partialVersion, shortVersion)

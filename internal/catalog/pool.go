@@ -43,6 +43,20 @@ func (p *pool) borrow(ctx context.Context) (*conn, error) {
 	return made, err
 }
 
+// borrowIdle is borrow that returns nil rather than wait, or open a connection.
+func (p *pool) borrowIdle() *conn {
+	select {
+	case p.lent <- struct{}{}:
+	default:
+		return nil
+	}
+	got := p.takeIdle()
+	if got == nil {
+		<-p.lent
+	}
+	return got
+}
+
 func (p *pool) takeIdle() *conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -21,6 +21,7 @@ type Remains struct {
 	Attributes map[int64][]AttributeRow
 	Log        map[int64]*Transaction
 	Gaps       Gaps // in no order
+	Copies     []Copy
 	// Digests are the entries of the indexes by digest: the digests of the chunk or of
 	// the payload that has a row id. They are verified by their page.
 	Digests map[int64][]digest.Digest
@@ -72,6 +73,11 @@ func (r *Remains) Add(kind btree.Kind, c *btree.Cell) {
 			r.addNode(c.Row, v)
 		case v.are("-bi"):
 			r.addLog(c.Row, v)
+		case v.are("-ibi"):
+			found := Copy{c.Row, v[1].Int, slices.Clone(v[2].Blob)}
+			if found.sum() == v.crc() {
+				r.Copies = append(r.Copies, found)
+			}
 		case v.are("-iii"):
 			g := gap{c.Row, v[1].Int, time.Unix(0, v[2].Int).UTC()}
 			if g.whole(v.crc()) {

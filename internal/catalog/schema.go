@@ -5,7 +5,7 @@ package catalog
 // the first Forget, since earlier software would read a past that no longer exists, and
 // by the first compressed chunk, which it could not read; and to ownerVersion by
 // Shorten. While a file may lack chunks, it has partialVersion in place of shortVersion.
-// No other version is ever lowered.
+// While it has fast commits, it has carriedVersion in place of ownerVersion. No other version is ever lowered.
 const (
 	removedVersion    = 2
 	compressedVersion = 3
@@ -13,7 +13,8 @@ const (
 	partialVersion    = 5
 	denseVersion      = 6
 	ownerVersion      = 7
-	newestVersion     = ownerVersion
+	carriedVersion    = 8
+	newestVersion     = carriedVersion
 
 	setRemovedVersion    = `PRAGMA user_version = 2;`
 	setCompressedVersion = `PRAGMA user_version = 3;`
@@ -21,6 +22,7 @@ const (
 	setPartialVersion    = `PRAGMA user_version = 5;`
 	setDenseVersion      = `PRAGMA user_version = 6;`
 	setOwnerVersion      = `PRAGMA user_version = 7;`
+	setCarriedVersion    = `PRAGMA user_version = 8;`
 )
 
 // schemaSince2 is what version 2 lacked: the revisions that were forgotten.

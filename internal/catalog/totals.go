@@ -116,12 +116,11 @@ func (v *View) addUp() (t Totals, err error) {
 	return t, err
 }
 
-// beginTotals is called before a Tx begins: a damaged page that was met within it would roll it back.
+// beginCounters is called before a Tx begins: a damaged page that was met within it would roll it back.
 // While the setting is damaged, commits leave it alone, and a check reports it.
-func (t *Tx) beginTotals() (err error) {
-	last := t.conn.lastTotals
-	if last != nil {
-		t.totals, t.keepsTotals, t.conn.lastTotals = *last, true, nil
+func (t *Tx) beginCounters() (err error) {
+	if t.conn.known != nil {
+		t.counters, t.conn.known = *t.conn.known, nil
 		return nil
 	}
 	t.totals, t.keepsTotals, err = t.keptTotals()

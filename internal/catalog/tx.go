@@ -11,14 +11,10 @@ import (
 // and is valid only within the call that received it.
 type Tx struct {
 	View
-	live   *atomic.Bool // the catalog's
-	tables int64        // their version, zero while not looked up
+	counters
+	live *atomic.Bool // the catalog's
 	// raisedFrom and raisedTo are the versions before and after this Tx, if it raised them.
 	raisedFrom, raisedTo int64
-	// last is the newest transaction, or an id after it; zero while that is not known.
-	last int64
-	// rows are the largest ids that rows of each kind ever had, zero while not looked up.
-	rows [kindUnnamed + 1]int64
 	// added counts the stored bytes of the chunks that this Tx inserted.
 	added int64
 	// counted has the chunks that CountChunk added to that.
@@ -30,6 +26,19 @@ type Tx struct {
 	committed []func()
 	changed   changed
 	digests   *digestFilter // nil in a Tx that only plans
+	// unflushed is set by SkipFlush, and toCarry has the chunks that were added since.
+	unflushed bool
+	toCarry   []Chunk
+}
+
+// counters are the numbers that a Tx needs of the tables. Each is zero until it is looked up.
+// There is only one writer, so a plain commit hands them on to the next Tx.
+type counters struct {
+	tables int64 // their version
+	last   int64 // the newest transaction, or an id after it
+	plain  int64 // see settingPlain
+	// rows are the largest ids that rows of each kind ever had.
+	rows [kindUnnamed + 1]int64
 	// totals are those from before the Tx, if it keeps them.
 	totals      Totals
 	keepsTotals bool

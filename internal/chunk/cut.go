@@ -1,5 +1,7 @@
 package chunk
 
+import "math/bits"
+
 // The sizes of chunks, in bytes. A payload's last chunk may be shorter than Min.
 const (
 	Min    = 256 << 10
@@ -26,6 +28,19 @@ func Cut(window []byte, final bool) int {
 		return 0 // the window's end alone is not a cut
 	}
 	return cut
+}
+
+// MinAppended is Min for [CutAppended].
+const MinAppended = 1 << 10
+
+// CutAppended is [Cut] for a payload that grows at its end. It divides the last chunk at falling powers of two.
+// The next version then has most of the same chunks, and a byte is stored again only when its chunk doubles.
+func CutAppended(window []byte, final bool) int {
+	n := Cut(window, final)
+	if !final || n < len(window) || n <= MinAppended {
+		return n
+	}
+	return 1 << (bits.Len(uint(n)) - 1)
 }
 
 // Worthwhile is a window's size from which Cut nearly always finds a cut. Calling

@@ -14,6 +14,14 @@ import (
 // except from the attributes that the same write changes. described says that it changes attributes.NameFile.
 func (p *Plan) setContent(entity int64, d digest.Digest, given []Change, described bool) error {
 	p.add(catalog.Digest(entity, catalog.AttributeDigest, d))
+	hasAttributes := false // most files have none, which spares the queries below
+	err := p.state().Attributes(entity, func(string, []byte) bool {
+		hasAttributes = true
+		return false
+	})
+	if err == nil && !hasAttributes { // an error counts only if those queries meet it too
+		return nil
+	}
 	outdated, err := p.outdated(entity, given)
 	if err != nil {
 		return err

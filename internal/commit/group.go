@@ -83,6 +83,9 @@ func (q *Queue) refuses(r *request) bool {
 // beginFlush begins to make the chunks that a group publishes durable. The disk does that while the
 // rows are prepared, and their commit waits for it.
 func (q *Queue) beginFlush(group []*request) (wait func()) {
+	if q.carries(group) {
+		return func() {}
+	}
 	flushed, needed := sync.OnceValue(q.syncChunks), false
 	for _, r := range group {
 		if r.Chunks {
@@ -96,6 +99,21 @@ func (q *Queue) beginFlush(group []*request) (wait func()) {
 	go wait()
 	runtime.Gosched() // the disk takes longer, so it starts first
 	return wait
+}
+
+// mostCarried is how many bytes of records a commit carries. Beyond that, writing them twice costs more than a fast disk's flush.
+const mostCarried = 16 << 10
+
+// carries reports whether a group's commit is to carry its records, in place of their flush.
+// With an upstream it never does: the records must be safe before that gets the commit.
+func (q *Queue) carries(group []*request) bool {
+	var bytes int64
+	for _, r := range group {
+		if r.Chunks {
+			bytes += cmp.Or(r.RecordBytes, mostCarried)
+		}
+	}
+	return bytes < mostCarried && q.catalog.HasFastCommits() && !q.HasUpstream()
 }
 
 // awaitFlush returns nil once the chunks that a group publishes are durable.
@@ -123,6 +141,9 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 		now, judged := q.now(), false
 		for _, r := range group {
 			r.revision, r.err = 0, nil
+			if r.Chunks && r.flushed == nil {
+				tx.SkipFlush()
+			}
 			p := &Plan{tx: tx, next: next}
 			bytes, changes := tx.AddedBytes(), tx.Changes()
 			if err := q.plan(p, &r.Write); err != nil {

@@ -67,6 +67,8 @@ type Write struct {
 	Plan func(*Plan) error
 	// Chunks says that Plan publishes chunks, which must be durable before it is committed.
 	Chunks bool
+	// RecordBytes is the size of their new records, or zero if that is not known.
+	RecordBytes int64
 	// Local says that no write of others can conflict with what Plan does, such as
 	// moving bytes within the file. It waits for no turn, and an upstream is not asked
 	// about it when it adds no rows.

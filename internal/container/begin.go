@@ -55,7 +55,7 @@ func (c *Container) Begin() error {
 	}
 	if size, err := c.disk.size(); err != nil {
 		return err
-	} else if c.tail < size {
+	} else if c.tail < size || size < c.extended {
 		if err := c.cut(c.tail); err != nil {
 			return err
 		}
@@ -68,6 +68,7 @@ func (c *Container) Begin() error {
 	if err := c.finishSlots(); err != nil {
 		return err
 	}
+	c.extended = 0
 	c.begun.Store(true)
 	return c.locks.Set(readyByte, true)
 }

@@ -38,11 +38,13 @@ type Container struct {
 	log       *slog.Logger
 	upgraded  func(from, to int)
 
+	opened  fs.FileInfo // the file as it was then; nil in a Wreck
 	mode    os.FileMode // of the file, and so of its side files
 	damaged bool        // one slot was damaged when the file was opened
 	settled bool        // see Settled
 	// voidsLast is Options.WithoutLastCommit.
 	voidsLast bool
+	extended  int64 // see Extend
 
 	// side is set when the file is opened, and does not change after.
 	side side
@@ -54,11 +56,12 @@ type Container struct {
 	// nextLook is when WarnIfStale looks again, in nanoseconds since processStart.
 	nextLook atomic.Int64
 
-	notes       sync.Mutex // guards log0, behind and notesOwed, and the writing of notes
-	log0        note       // the note as it is at the head
-	behind      mark       // the log recorded in the trailer's note
-	notesOwed   bool       // the last attempt to write both notes failed
-	trailerNote atomic.Int64
+	notes        sync.Mutex // guards log0, behind and notesOwed, and the writing of notes
+	log0         note       // the note as it is at the head
+	behind       mark       // the log recorded in the trailer's note
+	notesOwed    bool       // the last attempt to write both notes failed
+	trailerNote  atomic.Int64
+	flushesFirst atomic.Bool // see FlushFirstMarks
 
 	// logged is where the log's last commit ends, in frames, whether or not the index has it.
 	logged atomic.Uint64

@@ -43,8 +43,8 @@ func (d *disk) readAt(p []byte, off int64) (int, error) {
 	return d.file.ReadAt(p, off)
 }
 
-// readEach fills the pieces from consecutive bytes, with one read for each.
-func readEach(file io.ReaderAt, off int64, pieces [][]byte) error {
+// ReadEach fills the pieces from consecutive bytes, with one read for each.
+func ReadEach(file io.ReaderAt, off int64, pieces [][]byte) error {
 	for _, p := range pieces {
 		if _, err := file.ReadAt(p, off); err != nil {
 			return err

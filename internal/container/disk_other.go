@@ -15,5 +15,5 @@ func writePieces(f *os.File, off int64, pieces [][]byte) error {
 }
 
 func readPieces(f *os.File, off int64, pieces [][]byte) error {
-	return readEach(f, off, pieces)
+	return ReadEach(f, off, pieces)
 }

@@ -47,11 +47,20 @@ func (c *Container) reachLog(m mark) {
 	if m.frames == c.log0.log.frames && m.sum == c.log0.log.sum {
 		return
 	}
+	first := c.log0.log.frames == 0
 	c.log0.log.frames, c.log0.log.sum = m.frames, m.sum
-	if err := c.writeNote(holderOff); err != nil {
+	err := c.writeNote(holderOff)
+	if err == nil && first && c.flushesFirst.Load() {
+		err = c.disk.sync(SyncLog)
+	}
+	if err != nil {
 		c.log.Warn("cannot record last commit marker", "path", c.path, "error", err)
 	}
 }
+
+// FlushFirstMarks says whether the note of each log's first commit is flushed. It is for a writer that seldom
+// flushes the file. After a power cut, nothing would otherwise show that a missing log had commits.
+func (c *Container) FlushFirstMarks(on bool) { c.flushesFirst.Store(on) }
 
 // beginCheckpoint is called before pages of the file change: the trailer's note, which
 // follows them, first records how much of the log they may hold.

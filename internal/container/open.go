@@ -94,13 +94,14 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 	if err != nil {
 		return nil, err
 	}
-	f, mode, err := openFile(path, o.ReadOnly)
+	f, info, err := openFile(path, o.ReadOnly)
 	if err != nil {
 		return nil, errors.Join(err, claim.release())
 	}
 	c := &Container{
 		path: path, vfsName: "stardust-" + randomHex(), readOnly: o.ReadOnly,
-		disk: &disk{file: f, hook: o.Hook, claim: claim}, hook: o.Hook, voidsLast: o.WithoutLastCommit, log: o.logger(), upgraded: o.upgraded, mode: mode,
+		disk: &disk{file: f, hook: o.Hook, claim: claim}, hook: o.Hook, voidsLast: o.WithoutLastCommit, log: o.logger(), upgraded: o.upgraded,
+		opened: info, mode: info.Mode().Perm(),
 	}
 	defer func() {
 		if err != nil {
@@ -159,9 +160,9 @@ func (c *Container) examineAlone(o Options) error {
 
 // openFile opens the database's file. It checks the type first: opening a pipe may wait
 // forever, and a device may do anything.
-func openFile(path string, readOnly bool) (*os.File, os.FileMode, error) {
+func openFile(path string, readOnly bool) (*os.File, fs.FileInfo, error) {
 	if info, err := os.Stat(path); err == nil && !system.IsRegular(info) {
-		return nil, 0, fmt.Errorf("%w: it is not a regular file", ErrNotDatabase)
+		return nil, nil, fmt.Errorf("%w: it is not a regular file", ErrNotDatabase)
 	}
 	flag := os.O_RDWR
 	if readOnly {
@@ -172,16 +173,16 @@ func openFile(path string, readOnly bool) (*os.File, os.FileMode, error) {
 		if !readOnly && system.IsReadOnly(err) {
 			err = fmt.Errorf("%w: open it read-only: %w", ErrReadOnly, err)
 		}
-		return nil, 0, err
+		return nil, nil, err
 	}
 	info, err := f.Stat()
 	if err == nil && !system.IsRegular(info) {
 		err = fmt.Errorf("%w: it is not a regular file", ErrNotDatabase)
 	}
 	if err != nil {
-		return nil, 0, errors.Join(err, f.Close())
+		return nil, nil, errors.Join(err, f.Close())
 	}
-	return f, info.Mode().Perm(), nil
+	return f, info, nil
 }
 
 // load reads the superblock and compares it with the file.

@@ -34,6 +34,9 @@ func (c *Container) Placed() error {
 }
 
 func (c *Container) filePlaced() error {
+	if c.opened != nil && system.SurelyAt(c.opened, c.path) {
+		return nil
+	}
 	open, err := c.Stat()
 	if err == nil && isGone(open, c.path) {
 		err = fmt.Errorf("%w: put it back at %s, or close the database and open it again", ErrMoved, c.path)
@@ -79,6 +82,9 @@ var processStart = time.Now() //nolint:forbidigo // the origin of a monotonic cl
 
 // isGone reports whether a path is known not to lead to a file.
 func isGone(file fs.FileInfo, path string) bool {
+	if system.SurelyAt(file, path) {
+		return false
+	}
 	at, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist) || err == nil && !system.MayBeSame(file, at)
 }

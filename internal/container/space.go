@@ -133,10 +133,17 @@ func (c *Container) CheckEnd(end int64) error {
 	if err != nil {
 		return err
 	}
-	if size < end {
+	if max(size, c.extended) < end {
 		return &ShortError{end, fmt.Sprintf("%s has %d bytes, its records reach to %d", c.path, size, end)}
 	}
 	return nil
+}
+
+// Extend has Begin lengthen the file to end, if it is shorter. Until then it counts as that long.
+// Call it before the Container is used concurrently.
+func (c *Container) Extend(end int64) {
+	c.extended = max(c.extended, end)
+	c.tail = max(c.tail, end)
 }
 
 // Reserved returns the ranges that are not records: the head of the file, the
@@ -157,6 +164,14 @@ func (c *Container) WriteAt(off int64, pieces ...[]byte) error {
 		return err
 	}
 	return c.disk.write(off, pieces...)
+}
+
+// Rewrite writes a record again at the place that it has. It works while the reserve is lent.
+func (c *Container) Rewrite(off int64, record []byte) error {
+	if err := c.mayReuse(); err != nil {
+		return err
+	}
+	return c.disk.write(off, record)
 }
 
 // ReadAt reads len(p) bytes at off. It returns io.EOF when the file ends too early.

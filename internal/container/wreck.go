@@ -177,7 +177,7 @@ func (w *Wreck) ReadAt(p []byte, off int64) (int, error) { return w.c.disk.readA
 
 // ReadPieces fills the pieces with the bytes at off, one after the other.
 func (w *Wreck) ReadPieces(off int64, pieces ...[]byte) error {
-	return readEach(w, off, pieces)
+	return ReadEach(w, off, pieces)
 }
 
 // Take returns ErrReadOnly, as everything does that would change the file.
@@ -206,6 +206,9 @@ func (w *Wreck) Reserved() []Extent { return nil }
 
 // WriteAt returns ErrReadOnly.
 func (w *Wreck) WriteAt(int64, ...[]byte) error { return ErrReadOnly }
+
+// Rewrite returns ErrReadOnly.
+func (w *Wreck) Rewrite(int64, []byte) error { return ErrReadOnly }
 
 // Sync returns ErrReadOnly.
 func (w *Wreck) Sync() error { return ErrReadOnly }

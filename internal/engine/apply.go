@@ -52,18 +52,28 @@ func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err err
 		if d == nil {
 			continue
 		}
-		write.Chunks = true
 		if err := e.ready(ctx, &c.Drafts[i]); err != nil {
 			return r, err
 		}
 		drafts = append(drafts, c.Drafts[i])
 	}
-	if err := e.Payloads.Prepare(ctx, drafts...); err != nil {
+	if err := e.prepare(ctx, &write, drafts...); err != nil {
 		return r, err
 	}
 	revision, err := e.Queue.Commit(ctx, write)
 	r.Committed(revision)
 	return r, err
+}
+
+// prepare is [payload.Store.Prepare], and tells the write that publishes the drafts what it must make durable.
+// Chunks that have a row are durable already. A guest does not know which those are.
+func (e *Engine) prepare(ctx context.Context, w *commit.Write, drafts ...*payload.Draft) error {
+	err := e.Payloads.Prepare(ctx, drafts...)
+	for _, d := range drafts {
+		w.RecordBytes += d.RecordBytes()
+		w.Chunks = w.RecordBytes > 0 || e.guest != nil
+	}
+	return err
 }
 
 // isForeign reports whether a draft, which may be nil, lies in a file that this one has replaced.
@@ -186,14 +196,15 @@ func (e *Engine) Publish(ctx context.Context, d *payload.Draft) error {
 	if !d.IsOf(e.Payloads) {
 		return e.predecessor.Publish(ctx, d)
 	}
-	if err := e.Payloads.Prepare(ctx, d); err != nil {
-		return err
-	}
-	_, err := e.Queue.Commit(ctx, commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error {
+	write := commit.Write{Local: true, Plan: func(p *commit.Plan) error {
 		if err := e.notePublished(p, d.Digest(), e.scratchOf(ctx)); err != nil {
 			return err
 		}
 		return d.Publish(p.Tx())
-	}})
+	}}
+	if err := e.prepare(ctx, &write, d); err != nil {
+		return err
+	}
+	_, err := e.Queue.Commit(ctx, write)
 	return err
 }

@@ -77,7 +77,9 @@ func (b *backup) write(ctx context.Context, target *File) error {
 		return err
 	}
 	err = whileChecking(ctx, copied, func(ctx context.Context) error {
-		err := copied.Write(ctx, func(tx *catalog.Tx) error { return tx.DropDepartedExcept(catalog.Departed{}) })
+		err := copied.Write(ctx, func(tx *catalog.Tx) error {
+			return cmp.Or(tx.DropDepartedExcept(catalog.Departed{}), tx.DiscardCopies())
+		})
 		if err != nil {
 			return err
 		}

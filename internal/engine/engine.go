@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -47,6 +48,7 @@ type Engine struct {
 	compacting chan struct{} // the same for a compaction
 	proving    chan struct{} // the same for needSound
 	soundAt    time.Time     // when its last check began, or zero
+	switching  sync.Mutex    // held while fast commits are turned on or off
 
 	guest       *guest       // nil unless another process holds the file
 	content     *heldContent // nil unless the file is live, and open for reading
@@ -68,7 +70,7 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		Readers:  max(4, 2*runtime.GOMAXPROCS(0)),
 		Pragmas:  container.Pragmas(),
 		Begin:    c.Begin, Made: setCompression(cmp.Or(o.Compression, defaultCompression)),
-		Damage: c.Damage, Placed: c.Placed, Stamp: c.Stamp, EraseFailed: c.EraseFailed, Upgraded: o.Upgraded,
+		Damage: c.Damage, Placed: c.Placed, Stamp: c.Stamp, EraseFailed: c.EraseFailed, Upgraded: o.Upgraded, Records: records{f.Heap},
 	})
 	if err != nil {
 		return nil, errors.Join(err, f.close())
@@ -106,6 +108,9 @@ func (e *Engine) start(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if err := e.findCopies(v); err != nil {
+			return err
+		}
 		if err := e.proof(ctx, v); err != nil {
 			return err
 		}
@@ -120,6 +125,8 @@ func (e *Engine) start(ctx context.Context) error {
 	if err := e.Container.Begin(); err != nil {
 		return err
 	}
+	e.Container.FlushFirstMarks(e.Catalog.HasFastCommits())
+	e.dropCopies()
 	if err := e.compress(ctx, compression); err != nil {
 		return err
 	}
@@ -133,6 +140,7 @@ func (e *Engine) start(ctx context.Context) error {
 func (e *Engine) Close() error {
 	if e.Queue != nil {
 		e.Queue.Close()
+		e.dropCopies()
 	}
 	e.loans.close()
 	if e.guest != nil {

@@ -29,6 +29,8 @@ type File struct {
 	Heap      *heap.Heap
 
 	stopListing context.CancelFunc // of the live records
+	// copyEnds has the ends of the records that had copies when the file was opened, by their offsets.
+	copyEnds map[int64]int64
 }
 
 func newFile(c *container.Container) *File {
@@ -69,11 +71,14 @@ func (f *File) adopt(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
 	if !settled {
 		end, err = f.lastRecord(v)
 		if err == nil {
-			err = f.Container.CheckEnd(end)
+			err = f.checkEnd(v, end)
 		}
 	}
 	if err != nil || readOnly {
 		return err
+	}
+	for _, end := range f.copyEnds {
+		f.Container.Extend(end)
 	}
 	many, err := v.HasMoreChunks(fewChunks)
 	if err != nil {

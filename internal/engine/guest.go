@@ -146,6 +146,11 @@ func (g *guest) Publish(d *payload.Draft) {
 	g.write.own = append(g.write.own, d)
 }
 
+// OfferRecords implements payload.Holder.
+func (g *guest) OfferRecords(ctx context.Context, draft uint64) {
+	_, _ = g.link.ask(ctx, &message{Op: opOffer, Draft: draft}) // without it, the chunks are stored twice
+}
+
 // Abandon implements payload.Holder.
 func (g *guest) Abandon(draft uint64) { g.link.tell(&message{Op: opAbandon, Draft: draft}) }
 

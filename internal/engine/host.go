@@ -132,6 +132,11 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 			answer.Data, err = d.Chunk(ctx, m.Digest)
 			return err
 		})
+	case opOffer:
+		err = v.use(m.Draft, func(d *payload.Draft) error {
+			d.OfferRecords(ctx)
+			return nil
+		})
 	case opAbandon:
 		v.take(m.Draft).Abandon()
 		return
@@ -163,6 +168,8 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 		}
 	case opErase:
 		answer.Erased, err = v.erase(ctx, call, m)
+	case opFastCommits:
+		err = e.SetFastCommits(ctx, m.On)
 	case opReserve:
 		e.KeepReserve()
 		return
@@ -174,6 +181,7 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 			v.retries.stop()
 		}
 		e.inUse.await(m.Awaited, e.options.Now())
+		answer.KnowsFastCommits = true
 		answer.TakesContent, answer.TakesPages, answer.Erases, answer.Cuts = true, true, true, true
 		answer.Shared, answer.TakesEdits, answer.TakesDecisions, answer.LendsTurns = e.options.Shared, true, true, true
 	default:
@@ -290,7 +298,7 @@ func (v *visit) commit(ctx context.Context, w *guestWrite, write func(context.Co
 		}
 		return f.remove(p.Tx())
 	}}
-	err := v.engine.Payloads.Prepare(ctx, inOrder...)
+	err := v.engine.prepare(ctx, &planned, inOrder...)
 	if err == nil {
 		answer.Number, err = write(ctx, planned)
 	}

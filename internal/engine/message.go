@@ -50,6 +50,8 @@ const (
 	// opCatchUp has Optional, and is answered with the same Op. The readers of a live file send it on their own
 	// connection. It names a chunk, so that a holder of release b3226886 answers it as an opFetch.
 	opCatchUp
+	opFastCommits // On
+	opOffer       // Draft; holders up to release b3226886 answer it with a Failure
 )
 
 // message is what a guest and its holder send each other.
@@ -63,6 +65,7 @@ type message struct {
 	Number     int64
 	Quick      bool
 	Optional   bool
+	On         bool
 	Unattended bool          // in any call; see commit.Unattended
 	Patience   time.Duration // zero asks for an exclusive turn
 	Forgets    bool
@@ -86,6 +89,8 @@ type message struct {
 	Erases bool
 	// Cuts says of a holder that it knows catalog.Also.Cut, and Expired in an opErase.
 	Cuts bool
+	// KnowsFastCommits says of a holder that it knows opFastCommits.
+	KnowsFastCommits bool
 	// Awaited has the payloads that the guest has published, and may yet name; see inUse.fresh.
 	Awaited map[digest.Digest]int64
 	Reason  string

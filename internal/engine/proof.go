@@ -42,7 +42,7 @@ func (e *Engine) proof(ctx context.Context, v *catalog.View) error {
 	// This chunk and all older ones were durable before any copy began: they can have only plain damage.
 	acknowledged := sync.OnceValue(func() int64 { return e.lastAcknowledgedChunk(ctx) })
 	err := v.NewestChunks(func(c *catalog.Chunk) bool {
-		if !c.Local() {
+		if !c.Local() || e.copyEnds[c.Offset] != 0 {
 			return true
 		}
 		if chunks >= proofBlindly && c.ID <= acknowledged() {

@@ -52,7 +52,7 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.F
 
 // planRebuild reads a wreck, and works out what a new file will have.
 func planRebuild(ctx context.Context, path string, wreck *container.Wreck, copies salvage.OpenFunc, progress func(SalvageProgress)) (b *rebuild, err error) {
-	b = &rebuild{report: progress, old: salvage.NewContent(heap.New(wreck), copies)}
+	b = &rebuild{report: progress}
 	b.found, err = salvage.Read(ctx, wreck, func(done, total int64) {
 		b.progress.Read, b.progress.Size = done, total
 		b.step()
@@ -66,6 +66,7 @@ func planRebuild(ctx context.Context, path string, wreck *container.Wreck, copie
 	if f := b.found; len(f.Log)+len(f.Nodes)+len(f.Payloads)+len(f.Stored) == 0 && f.Doubt != nil {
 		return nil, fmt.Errorf("%s: %w", path, ErrNothingLeft)
 	}
+	b.old = salvage.NewContent(b.found, heap.New(wreck), copies)
 	if b.plan, err = salvage.NewPlan(ctx, b.found, b.old); err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ func (c *compaction) wipe(ctx context.Context) error {
 	if err != nil || pending.Revision == 0 || c.report.Unerased {
 		return err
 	}
-	if err := e.Container.Sync(); err != nil {
+	if err := e.Heap.Sync(); err != nil {
 		return err
 	}
 	err = e.Catalog.Write(ctx, func(tx *catalog.Tx) error { return tx.EndWipe(pending) })

@@ -11,7 +11,7 @@
 //     [Heap.SetLive] on, and reused.
 //
 // A record that was appended is durable after the next good [Heap.Sync], and only then
-// may a catalog reference it. Records that no catalog references become free space the
+// may a catalog reference it, unless that has a copy ([Heap.Record]). Records that no catalog references become free space the
 // next time the file is opened.
 //
 // docs/design/formats.md describes every byte.

@@ -38,6 +38,8 @@ type File interface {
 	Reserved() []container.Extent
 	// WriteAt writes the pieces one after the other.
 	WriteAt(off int64, pieces ...[]byte) error
+	// Rewrite writes a record again at the place that it has.
+	Rewrite(off int64, record []byte) error
 	// ReadAt reads len(p) bytes or returns an error.
 	ReadAt(p []byte, off int64) (int, error)
 	// ReadPieces fills the pieces from consecutive bytes.
@@ -226,11 +228,16 @@ func (h *Heap) reserve(n int64) (off int64, failed uint64, err error) {
 	return off, h.failed, err
 }
 
-// release makes a record's range free. h.mu is held.
-func (h *Heap) release(loc Location) {
+// untrack removes a record from those that a sync must make durable. h.mu is held.
+func (h *Heap) untrack(loc Location) {
 	delete(h.fresh, loc.Offset)
 	delete(h.syncing, loc.Offset)
 	delete(h.suspect, loc.Offset)
+}
+
+// release makes a record's range free. h.mu is held.
+func (h *Heap) release(loc Location) {
+	h.untrack(loc)
 	if h.ignorant.Load() && loc.Offset < h.unknown {
 		return // Learn will find it
 	}

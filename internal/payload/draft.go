@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/chunk"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/heap"
 )
@@ -34,6 +33,7 @@ type Draft struct {
 	ended     atomic.Bool
 	number    uint64 // by which a holder knows it
 	content   []byte // see Held
+	recovered bool   // see recover
 
 	releaseUpload func() // nil until Prepare has uploaded it
 
@@ -47,6 +47,7 @@ type Draft struct {
 	chunks []draftChunk
 	known  map[digest.Digest]uint32 // position in chunks
 	relies []int64                  // offsets of the stored records that it found
+	shared map[int64]*sharedRecord  // by offset; see rewrite.go
 }
 
 // draftChunk is a chunk of a draft. It is stored already, or has a new record in
@@ -84,6 +85,17 @@ func (d *Draft) Size() int64 { return d.published.Size }
 // NewBytes returns the size of its chunks so far that the database did not know. It may be called at any time.
 func (d *Draft) NewBytes() int64 { return d.newBytes.Load() }
 
+// RecordBytes returns the size of the records that a complete draft has added to the file.
+func (d *Draft) RecordBytes() (bytes int64) {
+	for i := range d.chunks {
+		c := &d.chunks[i]
+		if c.fresh() {
+			bytes += d.store.heap.End(c.location) - c.location.Offset
+		}
+	}
+	return bytes
+}
+
 // Deduplicated reports whether Publish has found an equal payload.
 func (d *Draft) Deduplicated() bool { return d.published.Deduplicated }
 
@@ -92,7 +104,7 @@ func (d *Draft) whole(ctx context.Context, data []byte) error {
 	d.published.Size = int64(len(data))
 	whole := sha256.New()
 	for rest := data; len(rest) > 0; {
-		n := chunk.Cut(rest, true)
+		n := cutOf(ctx)(rest, true)
 		sum := whole // the first chunk needs no second hash
 		if len(rest) == len(data) {
 			whole.Write(rest[:n])
@@ -166,7 +178,7 @@ func (d *Draft) keepOwn(ctx context.Context, name digest.Digest, data []byte) (c
 	c = draftChunk{digest: name, size: int64(len(data))}
 	if c.stored, err = d.store.lookUp(ctx, name, data, d.rely); err == nil && c.fresh() {
 		c.isNew = c.stored.state == absent
-		c.location, err = d.store.heap.Append(name, data)
+		c.location, err = d.newRecord(name, data)
 	}
 	return c, err
 }
@@ -197,6 +209,9 @@ func (d *Draft) Publish(tx *catalog.Tx) error {
 		if err = d.recover(&tx.View); err == nil {
 			err = d.publish(tx)
 		}
+	}
+	if err == nil && d.recovered { // the commit has not counted on those records
+		return d.store.heap.Sync()
 	}
 	return err
 }
@@ -309,6 +324,6 @@ func (d *Draft) end(records []heap.Location) {
 		d.store.relied.add(offset, -1)
 	}
 	for _, record := range records {
-		d.store.heap.Free(record)
+		d.free(record)
 	}
 }

@@ -18,6 +18,8 @@ type Holder interface {
 	Read(ctx context.Context, draft uint64, name digest.Digest) ([]byte, error)
 	// Publish adds the draft to the write that is being planned. After the commit it may call [Draft.SetDeduplicated].
 	Publish(d *Draft)
+	// OfferRecords calls [Draft.OfferRecords].
+	OfferRecords(ctx context.Context, draft uint64)
 	// Abandon calls [Draft.Abandon].
 	Abandon(draft uint64)
 	// Release is told that the draft has ended, in whichever way.

@@ -7,25 +7,27 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/chunk"
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/heap"
 )
 
 // heal adds to a complete draft the damaged chunks of an equal payload that is cut in other
-// places, because one of the two was joined. Chunks that both have were compared as they were
+// places, because one of the two was joined or appended to. Chunks that both have were compared as they were
 // added. buffer has chunk.Max bytes, or is nil to take memory when it is needed.
 func (d *Draft) heal(ctx context.Context, buffer []byte) error {
 	s := d.store
 	if s.holder != nil {
 		return d.completeAtHolder(ctx)
 	}
-	if d.published.Size <= chunk.Min {
+	if d.published.Size <= chunk.MinAppended || s.catalog.Lacks(d.published.Digest) {
 		return nil
 	}
 	var equal catalog.Payload // empty if there is none
-	err := s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	err := s.catalog.ReadFew(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		equal, _, err = v.Payload(d.published.Digest)
 		return err
 	})
-	if err != nil {
+	cutAlike := equal.Chunks == 1 && len(d.order) == 1
+	if err != nil || cutAlike {
 		return err
 	}
 	own := draftReader{draft: d}
@@ -92,8 +94,8 @@ func (r *draftReader) read(ctx context.Context, p []byte, offset int64) (err err
 		if c.fresh() {
 			err = d.store.heap.ReadRaw(c.location, part, within)
 		} else {
-			_, err = d.store.withChunk(ctx, span{row: c.stored.row.ID, size: c.size}, func(row *catalog.Chunk) error {
-				return d.store.heap.ReadRaw(Place(row), part, within)
+			_, err = d.store.withChunk(ctx, span{row: c.stored.row.ID, size: c.size}, func(h *heap.Heap, row *catalog.Chunk) error {
+				return h.ReadRaw(Place(row), part, within)
 			})
 		}
 		p, offset = p[len(part):], offset+int64(len(part))

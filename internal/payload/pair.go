@@ -7,6 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/heap"
 )
 
 // chunkRead is a chunk to be read in the background.
@@ -25,7 +26,7 @@ func (s *Store) readAll(ctx context.Context, work *sync.WaitGroup, reads []chunk
 	}
 	for group := range slices.Chunk(reads, together) {
 		work.Go(func() {
-			if len(group) == 2 && s.readPair(ctx, [2]chunkRead(group)) {
+			if len(group) == 2 && !group[0].at.byChecksum && s.readPair(ctx, [2]chunkRead(group)) {
 				return
 			}
 			for _, r := range group {
@@ -41,7 +42,7 @@ func (s *Store) readPair(ctx context.Context, pair [2]chunkRead) bool {
 	var rows [2]catalog.Chunk
 	for i, r := range pair {
 		var err error
-		rows[i], err = s.withChunk(ctx, r.at, func(c *catalog.Chunk) error { return s.heap.ReadUnhashed(Place(c), c.Digest, r.data) })
+		rows[i], err = s.withChunk(ctx, r.at, func(h *heap.Heap, c *catalog.Chunk) error { return h.ReadUnhashed(Place(c), c.Digest, r.data) })
 		if err != nil {
 			return false
 		}

@@ -37,6 +37,7 @@ type pipeline struct {
 	store *Store
 	draft *Draft
 	share *share
+	cut   func(window []byte, final bool) int
 	// interrupt makes the storing of chunks fail from now on. A guest's may be waiting for its holder.
 	interrupt context.CancelFunc
 
@@ -73,7 +74,7 @@ type piece struct {
 // storing after the call that ctx belongs to has returned.
 func (s *Store) newPipeline(ctx context.Context, first *buffer) *pipeline {
 	p := &pipeline{
-		store: s, draft: newDraft(s), share: s.processors.newShare(), buffers: 1,
+		store: s, draft: newDraft(s), share: s.processors.newShare(), cut: cutOf(ctx), buffers: 1,
 		whole:  make(chan piece, 4*pipelineBuffers),
 		chunks: make(chan piece, 4*pipelineBuffers),
 	}
@@ -182,7 +183,7 @@ func (p *pipeline) add(b *buffer, final bool) (rest []byte) {
 	rest = b.data
 	for final || len(rest) >= chunk.Worthwhile {
 		var n int
-		p.share.run(func() { n = chunk.Cut(rest, final) })
+		p.share.run(func() { n = p.cut(rest, final) })
 		if n == 0 {
 			break
 		}

@@ -18,8 +18,12 @@ func (r *Reader) ReadAll(ctx context.Context, data []byte) (err error) {
 		return catalog.ErrWouldWait
 	case r.draft != nil:
 		_, err = r.draft.readAt(ctx, data, 0)
+	case r.cached != nil:
+		copy(data, r.cached.data)
 	case r.only != nil:
-		err = r.readOnlyChunk(ctx, data)
+		err = r.readRepeated(ctx, r.onlySpan(), data)
+	case r.whole && r.isAppended():
+		err = r.readAppended(ctx, data)
 	default:
 		err = r.readChunks(ctx, data)
 	}
@@ -41,6 +45,7 @@ func (r *Reader) readChunks(ctx context.Context, data []byte) error {
 			at, err = r.locate(ctx, offset)
 			if err == nil {
 				r.store.expect(ctx, at)
+				at.byChecksum = r.byChecksum.Load()
 				spans, offset = append(spans, at), at.end()
 			}
 		}

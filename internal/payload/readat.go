@@ -48,6 +48,9 @@ func (r *Reader) readSpan(ctx context.Context, p []byte, at span, offset int64) 
 		if done, err := s.readKnown(p, at, offset); done || err != nil {
 			return err
 		}
+		if r.byChecksum.Load() && r.readByChecksum(ctx, p, at, offset) {
+			return nil
+		}
 		other := s.loads.begin(at.row)
 		if other == nil {
 			return r.readFirst(ctx, p, at, offset)
@@ -125,6 +128,9 @@ func (r *Reader) reach(ctx context.Context, at span) {
 		}
 	}
 	s.expect(ctx, at)
+	if r.byChecksum.Load() {
+		return
+	}
 	// This end moves by two chunks at every other call, so that they are read as a pair.
 	r.prefetch(ctx, at.next[:min(len(at.next), readAheadChunks+len(at.next)%2)])
 }

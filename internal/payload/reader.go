@@ -22,12 +22,13 @@ type Reader struct {
 	whole   bool           // see repeated.go
 	cached  *buffer        // all of the payload, held in place of a pin; or nil
 
-	waits     bool        // see waiting.go
-	downloads atomic.Bool // see downloadShare
-	position  int64
-	ahead     readAhead
-	writing   bool // a caller's writer has the current chunk
-	closed    atomic.Bool
+	waits      bool        // see waiting.go
+	downloads  atomic.Bool // see downloadShare
+	byChecksum atomic.Bool // see checksum.go
+	position   int64
+	ahead      readAhead
+	writing    bool // a caller's writer has the current chunk
+	closed     atomic.Bool
 
 	// mu guards what ReadAt shares with others.
 	mu         sync.Mutex

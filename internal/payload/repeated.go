@@ -2,9 +2,11 @@ package payload
 
 import (
 	"context"
+	"math/bits"
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/chunk"
 )
 
 // A payload of one chunk enters the cache of verified chunks when it is read whole for the second time.
@@ -62,19 +64,42 @@ func (s *Store) NewWholeReader(l *catalog.Lookup, c *catalog.Content) (*Reader, 
 	return r, nil
 }
 
-// readOnlyChunk fills data with a payload's only chunk.
-func (r *Reader) readOnlyChunk(ctx context.Context, data []byte) error {
-	if r.cached != nil {
-		copy(data, r.cached.data)
-		return nil
+// isAppended reports whether the payload is small, and has several chunks because an append has cut it.
+func (r *Reader) isAppended() bool {
+	if r.payload.Size > chunk.Max || r.segment == nil || len(r.segment.Entries) < 2 {
+		return false
 	}
-	s, at := r.store, r.onlySpan()
+	lastButOne := r.segment.Entries[len(r.segment.Entries)-2]
+	return bits.OnesCount64(uint64(lastButOne.Size)) == 1
+}
+
+// readAppended fills data with such a payload. It is cached like one of a single chunk.
+func (r *Reader) readAppended(ctx context.Context, data []byte) error {
+	for offset := int64(0); offset < r.payload.Size; {
+		at, err := r.locate(ctx, offset)
+		if err != nil {
+			return err
+		}
+		offset = at.end()
+		if r.store.readCached(at.row, at.size, data[at.start:offset], 0) {
+			r.store.used(at.row)
+		} else if err := r.readRepeated(ctx, at, data[at.start:offset]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readRepeated fills data with a chunk that the cache lacks, and adds it there if this is its second read.
+func (r *Reader) readRepeated(ctx context.Context, at span, data []byte) error {
+	s := r.store
 	s.expect(ctx, at)
 	var b *buffer
 	if r.whole && at.check() == nil && s.seen.again(at.row) {
 		b = s.memory.getSpare(at.size)
 	}
 	if b == nil {
+		at.byChecksum = r.byChecksum.Load()
 		_, err := s.readChunk(ctx, at, data)
 		return err
 	}

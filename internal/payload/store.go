@@ -21,7 +21,7 @@ type Store struct {
 
 	memory     *memory
 	processors *processors
-	cache      *cache[*buffer] // the bytes of verified chunks
+	cache      *cache[*buffer] // the bytes of verified chunks by their rows, and of blocks by blockKey
 	vouched    *cache[*vouched]
 	seen       seen
 	seed       uint64    // of the hashes of vouched blocks
@@ -43,6 +43,7 @@ type Store struct {
 	largeCopies         atomic.Int32 // how many of those are in use
 
 	flushers sync.Map // a set of Flusher
+	offered  sync.Map // of *sharedRecord, by digest
 }
 
 // New returns the store in a catalog and a heap, which stay the caller's to
@@ -90,6 +91,16 @@ func (s *Store) cachedChunk(at span) (*buffer, error) {
 	return b, nil
 }
 
+// readCached fills p from an offset of an entry of the cache, which must have a size, and reports whether that is there.
+func (s *Store) readCached(key, size int64, p []byte, offset int64) bool {
+	b, ok := s.cache.get(key)
+	if !ok {
+		return false
+	}
+	defer s.drop(b)
+	return int64(len(b.data)) == size && copy(p, b.data[offset:]) == len(p)
+}
+
 // keepChunk puts the bytes of a verified chunk into the cache.
 func (s *Store) keepChunk(row int64, b *buffer) {
 	b.refs.Add(1)
@@ -114,6 +125,12 @@ func (s *Store) Uncache(chunks []catalog.Chunk) {
 	for i := range chunks {
 		if b, ok := s.cache.take(chunks[i].ID); ok {
 			s.uncached(b)
+		}
+		for begin := int64(0); begin < chunks[i].Size; begin += blockSize {
+			b, ok := s.cache.take(blockKey(chunks[i].ID, begin))
+			if ok {
+				s.uncached(b)
+			}
 		}
 		if v, ok := s.vouched.take(chunks[i].ID); ok {
 			s.memory.evicted(v.cost())

@@ -29,7 +29,7 @@ func (s *Store) lookUp(ctx context.Context, d digest.Digest, data []byte, rely f
 	}
 	found := false
 	s.relied.finding.RLock()
-	err = s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	err = s.catalog.ReadFew(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		out.row, found, err = v.ChunkByDigest(d)
 		return err
 	})

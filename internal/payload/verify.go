@@ -12,11 +12,12 @@ import (
 
 // span is the place of one chunk within a payload.
 type span struct {
-	row   int64 // of the chunk
-	start int64 // in the payload
-	size  int64
-	next  []catalog.ChunkRef // some of those that follow it in the payload
-	hint  *catalog.Chunk     // its row as it was some time ago, or nil
+	row        int64 // of the chunk
+	start      int64 // in the payload
+	size       int64
+	next       []catalog.ChunkRef // some of those that follow it in the payload
+	hint       *catalog.Chunk     // its row as it was some time ago, or nil
+	byChecksum bool               // readChunk need not hash it; see checksum.go
 }
 
 // Place returns the location of a chunk's record.
@@ -40,7 +41,7 @@ func (at span) check() error {
 
 // chunkRow returns a chunk's row, whose size must be what the manifest says.
 func (s *Store) chunkRow(ctx context.Context, at span) (c catalog.Chunk, err error) {
-	err = s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	err = s.catalog.ReadFew(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		c, err = findChunk(v, at.row)
 		return err
 	})
@@ -65,7 +66,7 @@ func CheckSize(c *catalog.Chunk) error { return span{row: c.ID, size: c.Size}.ch
 // says that it is not there, either, which is not damage.
 func (s *Store) ReadStored(ctx context.Context, c *catalog.Chunk, data []byte) (gone bool, err error) {
 	// Never from the upstream: a check would call a damaged file whole.
-	return s.withStored(ctx, c, func(c *catalog.Chunk) error { return s.heap.Read(Place(c), c.Digest, data) })
+	return s.withStored(ctx, c, func(h *heap.Heap, c *catalog.Chunk) error { return h.Read(Place(c), c.Digest, data) })
 }
 
 // Verify is ReadStored for a check, to which a chunk that was forgotten meanwhile is not
@@ -116,8 +117,8 @@ func (s *Store) CopyStored(ctx context.Context, c *catalog.Chunk, planned *Plann
 			return copied, false, nil
 		}
 	}
-	gone, err = s.withStored(ctx, c, func(c *catalog.Chunk) (err error) {
-		copied, err = s.heap.Copy(Place(c), c.Digest, buffer[:c.Stored], to)
+	gone, err = s.withStored(ctx, c, func(h *heap.Heap, c *catalog.Chunk) (err error) {
+		copied, err = h.Copy(Place(c), c.Digest, buffer[:c.Stored], to)
 		return err
 	})
 	if err == nil || gone {
@@ -129,7 +130,7 @@ func (s *Store) CopyStored(ctx context.Context, c *catalog.Chunk, planned *Plann
 	return copied, false, err
 }
 
-func (s *Store) withStored(ctx context.Context, c *catalog.Chunk, read func(*catalog.Chunk) error) (gone bool, err error) {
+func (s *Store) withStored(ctx context.Context, c *catalog.Chunk, read recordReader) (gone bool, err error) {
 	if _, err = s.withChunk(ctx, span{row: c.ID, size: c.Size}, read); !IsDamage(err) {
 		return false, err
 	}
@@ -141,14 +142,19 @@ func (s *Store) withStored(ctx context.Context, c *catalog.Chunk, read func(*cat
 	if look != nil || found {
 		return false, err
 	}
-	err = read(c)
+	err = read(s.heap, c)
 	return IsDamage(err), err
 }
 
 // readChunk fills data, of the chunk's size, with its verified bytes, and returns its
 // row. The row is not local when the bytes came from elsewhere.
 func (s *Store) readChunk(ctx context.Context, at span, data []byte) (catalog.Chunk, error) {
-	c, err := s.withChunk(ctx, at, func(c *catalog.Chunk) error { return s.heap.Read(Place(c), c.Digest, data) })
+	c, err := s.withChunk(ctx, at, func(h *heap.Heap, c *catalog.Chunk) error {
+		if at.byChecksum {
+			return h.ReadAt(Place(c), c.Digest, data, 0)
+		}
+		return h.Read(Place(c), c.Digest, data)
+	})
 	if err == nil || c.ID == 0 {
 		return c, err
 	}
@@ -157,14 +163,37 @@ func (s *Store) readChunk(ctx context.Context, at span, data []byte) (catalog.Ch
 	return c, err
 }
 
+// recordReader reads a chunk's record from a heap.
+type recordReader func(*heap.Heap, *catalog.Chunk) error
+
+// readRecord calls read. If the record is damaged, it falls back on the copy that its commit may have carried.
+func (s *Store) readRecord(ctx context.Context, c *catalog.Chunk, read recordReader) error {
+	damage := read(s.heap, c)
+	if !IsDamage(damage) {
+		return damage
+	}
+	var copies []catalog.Copy
+	err := s.catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		copies, err = v.Copies(c.ID, c.ID)
+		return err
+	})
+	switch {
+	case err != nil:
+		return err
+	case copies == nil:
+		return read(s.heap, c) // a writer may just have put the copy in place
+	}
+	return read(s.heap.InCopy(copies[0].Offset, copies[0].Record), c)
+}
+
 // withChunk calls read with a chunk's row, and returns the row, or the zero value when
 // there is none. A damaged chunk is looked up a second time, since an upload may have
 // healed it, or it may have left the file.
-func (s *Store) withChunk(ctx context.Context, at span, read func(*catalog.Chunk) error) (c catalog.Chunk, err error) {
+func (s *Store) withChunk(ctx context.Context, at span, read recordReader) (c catalog.Chunk, err error) {
 	if err := ctx.Err(); err != nil {
 		return c, err
 	}
-	if at.hint != nil && at.hint.Local() && read(at.hint) == nil {
+	if at.hint != nil && at.hint.Local() && read(s.heap, at.hint) == nil {
 		s.used(at.row)
 		return *at.hint, nil
 	}
@@ -179,7 +208,7 @@ func (s *Store) withChunk(ctx context.Context, at span, read func(*catalog.Chunk
 		if try > 0 && c.Offset == last {
 			break
 		}
-		err = read(&c)
+		err = s.readRecord(ctx, &c, read)
 		if err == nil {
 			s.used(c.ID)
 		}

@@ -36,7 +36,7 @@ func (d *Draft) rely(row *catalog.Chunk) {
 	d.relies = append(d.relies, row.Offset)
 }
 
-// recover gives the draft a durable copy of each chunk that it relied on and that was
+// recover gives the draft its own record of each chunk that it relied on and that was
 // forgotten since.
 func (d *Draft) recover(v *catalog.View) error {
 	var data []byte
@@ -63,13 +63,10 @@ func (d *Draft) recover(v *catalog.View) error {
 			return err
 		}
 		d.mu.Lock()
-		c.stored, c.location = stored{}, location
+		c.stored, c.location, d.recovered = stored{}, location, true
 		d.mu.Unlock()
 	}
-	if data == nil {
-		return nil
-	}
-	return d.store.heap.Sync()
+	return nil
 }
 
 // Reuse frees the records of forgotten chunks, except those that are still read and those that an

@@ -43,6 +43,11 @@ func (f *File) AddedZeros() int64 {
 	return f.size - f.baseSize
 }
 
+// IsAppend reports whether there is a base, and all writes lie after it.
+func (f *File) IsAppend() bool {
+	return f.baseSize > 0 && len(f.spans) > 0 && f.spans[0].from >= f.baseSize
+}
+
 // Close gives up what was written.
 func (f *File) Close() { _ = f.disk.Close() } // its content is not wanted
 

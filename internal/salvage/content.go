@@ -18,6 +18,7 @@ type OpenFunc func(payload digest.Digest) (io.ReadSeekCloser, error)
 // Content reads chunks from the damaged file, or from a copy if a plan has borrowed them there.
 type Content struct {
 	heap     *heap.Heap
+	carried  map[digest.Digest]*heap.Heap // see Found
 	open     OpenFunc
 	borrowed map[digest.Digest]origin
 }
@@ -35,15 +36,15 @@ type piece struct {
 }
 
 // NewContent returns that of a damaged file. copies may be nil.
-func NewContent(damaged *heap.Heap, copies OpenFunc) *Content {
-	return &Content{damaged, copies, make(map[digest.Digest]origin)}
+func NewContent(found *Found, damaged *heap.Heap, copies OpenFunc) *Content {
+	return &Content{damaged, found.carried, copies, make(map[digest.Digest]origin)}
 }
 
 // Read fills data with a chunk that was found, and verifies it.
 func (c *Content) Read(loc heap.Location, d digest.Digest, data []byte) error {
 	at, borrowed := c.borrowed[d]
 	if !borrowed {
-		return c.heap.Read(loc, d, data)
+		return cmp.Or(c.carried[d], c.heap).Read(loc, d, data)
 	}
 	from, err := c.open(at.payload)
 	if err != nil {

@@ -27,6 +27,11 @@ type Found struct {
 	LogWhole, LogEnd bool
 	// Doubt says why the latest commits may be missing altogether.
 	Doubt error
+	// FastCommits says that the file is known to have had that option.
+	FastCommits bool
+
+	// carried has the chunks of Stored that are read from the copy that their commit carried.
+	carried map[digest.Digest]*heap.Heap
 }
 
 // Read reads a damaged file. The error is that of the disk or of ctx, or wraps
@@ -42,7 +47,8 @@ func Read(ctx context.Context, w *container.Wreck, step func(done, total int64))
 	}
 	records := make(map[int64]digest.Digest) // by offset
 	broken := make(map[int64]bool)
-	for found, err := range heap.New(w).Scan(ctx) {
+	file := heap.New(w)
+	for found, err := range file.Scan(ctx) {
 		switch {
 		case err != nil:
 			return nil, err
@@ -56,6 +62,7 @@ func Read(ctx context.Context, w *container.Wreck, step func(done, total int64))
 			step(found.Location.Offset, size)
 		}
 	}
+	f.addCopies(file, records, broken)
 	f.Complete(records)
 	for _, c := range f.Chunks {
 		if _, found := records[c.Offset]; c.Local() && (!found || broken[c.Offset]) {
@@ -69,6 +76,19 @@ func Read(ctx context.Context, w *container.Wreck, step func(done, total int64))
 	}
 	f.nameBeginnings()
 	return f, nil
+}
+
+// addCopies lets intact copies stand in for their records. The file may have anything in their places, even an older record.
+func (f *Found) addCopies(file *heap.Heap, records map[int64]digest.Digest, broken map[int64]bool) {
+	f.carried = make(map[digest.Digest]*heap.Heap)
+	for _, c := range f.Copies {
+		found := file.ScanCopy(c.Offset, c.Record)
+		if found != nil && found.Whole {
+			f.Stored[found.Digest], f.carried[found.Digest] = found.Location, file.InCopy(c.Offset, c.Record)
+			records[c.Offset] = found.Digest
+			delete(broken, c.Offset)
+		}
+	}
 }
 
 // nameBeginnings completes the digest prefixes in the indexes, from the digests of
@@ -124,6 +144,7 @@ func (f *Found) readPages(ctx context.Context, w *container.Wreck) error {
 		if err := catalog.CheckVersion(version); err != nil {
 			return err
 		}
+		f.FastCommits = catalog.HasFastCommits(version)
 		if f.Doubt == nil {
 			last = min(all, count)
 		}

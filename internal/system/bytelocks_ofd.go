@@ -67,3 +67,11 @@ func lockType(exclusive bool) int16 {
 	}
 	return unix.F_RDLCK
 }
+
+// ReleaseByte ends the lock of one byte on a file that a library has opened, if that shows its descriptor.
+func ReleaseByte(file any, at int64) {
+	open, ok := file.(interface{ Fd() uintptr })
+	if ok {
+		_ = unix.FcntlFlock(open.Fd(), setLock, &unix.Flock_t{Type: unix.F_UNLCK, Start: at, Len: 1}) // or it ends with the file
+	}
+}

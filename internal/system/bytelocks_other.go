@@ -21,3 +21,6 @@ func (*byteLocks) conflict(Range, bool) (Range, bool, error) { return Range{}, f
 func (*byteLocks) release(int64) {}
 
 func (*byteLocks) releaseAll() {}
+
+// ReleaseByte does nothing here: a part of a lock cannot be ended.
+func ReleaseByte(any, int64) {}

@@ -148,3 +148,6 @@ func (l *byteLocks) releaseAll() {
 		l.drop(at)
 	}
 }
+
+// ReleaseByte does nothing here: a part of a lock cannot be ended.
+func ReleaseByte(any, int64) {}
