@@ -229,3 +229,14 @@ inDirectory("a page of a transaction depends only on its range", async (open) =>
   });
   assert.deepEqual(await db.readdir(), ["a", "c", "d"]);
 });
+
+inDirectory("a guest turns fast commits on and off, and reads by checksum", async (open) => {
+  const holder = await open();
+  const guest = await open({ fastCommits: true, checksumReads: true });
+  const content = randomBytes(5000);
+  await guest.writeFile("/f", content);
+  assert.deepEqual(await guest.readFile("/f"), content);
+  assert.equal((await holder.info()).fastCommits, true);
+  await open({ fastCommits: false });
+  assert.equal((await holder.info()).fastCommits, undefined);
+});

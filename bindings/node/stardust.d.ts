@@ -105,6 +105,10 @@ export interface OpenOptions {
   /** In bytes. */
   memoryBudget?: number;
   compression?: "none" | "zstd";
+  /** Lets small commits flush the disk once. The file keeps it until an open says false, and release 0.7 refuses it meanwhile. */
+  fastCommits?: boolean;
+  /** Lets reads by path go by the checksums of blocks, which is far quicker for a part of a large file. */
+  checksumReads?: boolean;
   /** A new file gets all these keys, and any one opens it. */
   encryption?: { passphrase?: string; identities?: string[]; recipients?: string[]; optional?: boolean };
 }

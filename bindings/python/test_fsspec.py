@@ -14,6 +14,7 @@ import pytest
 from fsspec.tests import abstract
 
 import stardust
+from test_options import forge
 
 pytestmark = pytest.mark.filterwarnings("error::stardust.DataDroppedWarning", "error::pytest.PytestUnraisableExceptionWarning")
 
@@ -356,3 +357,13 @@ with fs.open("parent", "wb"), multiprocessing.get_context("fork").Pool(2) as poo
 """
     subprocess.run([sys.executable, "-c", program], check=True, timeout=300)
     assert fs.find("/") == ["/a", "/b", "/c", "/d", "/parent"]
+
+
+def test_a_copy_verifies_digests_in_spite_of_checksum_reads(tmp_path):
+    fs = fsspec.filesystem("stardust", database=tmp_path / "db", checksum_reads=True, fast_commits=True)
+    content = os.urandom(200_000)
+    fs.pipe("/f", content)
+    forge(tmp_path / "db", content)
+    assert pickle.loads(pickle.dumps(fs)).cat_file("/f", 5, 50) == content[5:50]
+    with pytest.raises(OSError, match="digest"):
+        fs.get("/f", str(tmp_path / "copy"))

@@ -168,7 +168,7 @@ func stardust_batch_create_file_if_entity(handle C.stardust_batch, path *C.stard
 			return nil, b.edits.PutUpload(p.path, u, putOptions(flags, expected, entity))
 		})
 		if err == nil {
-			w.batch = b.edits
+			w.batch, w.ctx = b.edits, b.ctx
 		}
 		return err
 	})

@@ -53,6 +53,19 @@ type fileReader struct {
 	unpin func()
 }
 
+//export stardust_stream_verify_digests
+func stardust_stream_verify_digests(handle C.stardust_stream) C.stardust_result {
+	s, err := openStream(handle)
+	if err != nil {
+		return fail(err)
+	}
+	file, byPath := s.content.(*fileReader)
+	if byPath {
+		file.VerifyDigests()
+	}
+	return 0
+}
+
 func (f *fileReader) Close() error {
 	defer f.unpin()
 	return f.File.Close()

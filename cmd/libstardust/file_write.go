@@ -106,7 +106,7 @@ func stardust_db_create_file_if_entity(handle C.stardust_db, path *C.stardust_co
 // newUpload returns the writer of a whole file.
 func (p place) newUpload(finish func(*stardust.Upload) (*stardust.Document, error)) (*fileWriter, error) {
 	u, err := p.tree().Waiting().Upload()
-	return &fileWriter{place: p, upload: u, store: finish}, err
+	return &fileWriter{place: p, ctx: p.of.ctx, upload: u, store: finish}, err
 }
 
 // newAppend returns a writer whose bytes wait in a spool. Unless it is shared, it fails if the file changes meanwhile.

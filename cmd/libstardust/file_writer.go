@@ -4,6 +4,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/rewrite"
 	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/internal/spool"
@@ -22,9 +24,11 @@ import (
 // fileWriter is a file that is being written, as the content of a stream.
 //
 // As long as it is written from start to end, its bytes go into an upload. After that they are the base of a
-// rewrite, and the finish uploads them again. The bytes of an append wait in a spool.
+// rewrite, and the finish uploads them again, which stores only the chunks that have changed.
+// The bytes of an append wait in a spool.
 type fileWriter struct {
 	place place
+	ctx   context.Context //nolint:containedctx // that of the place's tree
 	size  atomic.Int64
 	batch *stardust.Batch // that it will be added to, or nil
 
@@ -98,7 +102,7 @@ func (w *fileWriter) edit(offset int64, length int, call func() error) error {
 func (w *fileWriter) beginRewrite() (err error) {
 	if w.Size() > 0 {
 		name := rand.Text()
-		w.base = w.place.tree().NewBatch(nil)
+		w.base = w.place.tree().WithContext(payload.Rewriting(w.ctx)).NewBatch(nil)
 		_ = w.base.PutUpload(name, w.upload, nil) // the next call returns its error
 		w.written, err = w.base.OpenFile(name)
 	}

@@ -243,6 +243,12 @@ stardust_status stardust_document_release(stardust_document document);
  *   maintain      true applies the stored policy until the database is closed;
  *                 see stardust_db_set_retention. Since version 1005
  *   compression   none or zstd, for new content
+ *   fastCommits   true lets small commits flush the disk once, and they are as durable.
+ *                 The file keeps it until an open says false, and release 0.7 refuses it
+ *                 meanwhile. Beside such a process it stays off, with a warning in the
+ *                 log. Since version 1007
+ *   checksumReads true lets reads by path go by the checksums of blocks, and hash no
+ *                 whole chunks (docs/services.md). Since version 1007
  *   encryption    {passphrase "..." identities [...] recipients [...]}: a new file
  *                 gets all these keys, and any one opens it; with optional true, a
  *                 plain file opens too, and a new one is plain (docs/security.md);
@@ -309,7 +315,7 @@ stardust_result stardust_db_plugin_stream_open(stardust_db db, const char *plugi
 
 /* Returns a document of what the database is and holds: path, format, identity,
  * fileSize, lastRevision, files, directories, payloads, payloadBytes, chunks,
- * chunkBytes, storedBytes, compression. */
+ * chunkBytes, storedBytes, compression, and fastCommits if that is on. */
 stardust_result stardust_db_info(stardust_db db);
 
 /*
@@ -601,7 +607,7 @@ stardust_result stardust_batch_refresh(stardust_batch batch);
  * These change a file of stardust_db_create_file or stardust_batch_create_file, but not
  * an append. A gap reads as zeros. stardust_stream_write goes on at the file's end, and
  * stardust_stream_read_at reads what was written; that of an append counts from its first
- * byte. After any of these three calls, the finish stores the whole file again, and until
+ * byte. After any of these three calls, the finish hashes the whole file again, and until
  * then its new bytes wait in a nameless, encrypted file beside the database.
  */
 stardust_result stardust_stream_write_at(stardust_stream stream, const void *data, size_t length, int64_t offset);
@@ -642,6 +648,10 @@ stardust_result stardust_list(stardust_view view, const char *path, const char *
 
 /* As stardust_db_list, of what a batch sees. Its commit depends only on that page. Since version 1007. */
 stardust_result stardust_batch_list_page(stardust_batch batch, const char *path, const char *after, size_t limit);
+
+/* Has the later reads of a stream verify digests, in spite of checksumReads. It is for a
+ * caller that stores the content again. Since version 1007. */
+stardust_result stardust_stream_verify_digests(stardust_stream stream);
 
 /* As stardust_batch_open_file, and gives the node without its time. A missing one is all
  * zeros, with the stream 0. The commit does not check this read: give the edit that

@@ -63,12 +63,12 @@ class Hold(Owner):
 class Database(Writable):
     """An open database, which is made if it is missing. Any thread may use it.
 
-    options are those of stardust_db_open in stardust.h, and the keywords add to them. With a
-    passphrase, age identities or recipients, a new file is encrypted. lock_timeout is how many
-    seconds to wait for another writer; None means five. With shared, any number of processes write
-    the file at once. A write that has waited for write_timeout seconds raises TimeoutError if it has
-    changed nothing, and otherwise an Error with the code unknown_outcome. With maintain, the policy of
-    set_retention is applied in the background, by one of the processes that ask for it.
+    options are those of stardust_db_open in stardust.h, and the keywords add to them. With a passphrase, age identities or
+    recipients, a new file is encrypted. lock_timeout is how many seconds to wait for another writer; None means five.
+    With shared, any number of processes write the file at once. A write that has waited for write_timeout seconds raises
+    TimeoutError if it has changed nothing, and otherwise an Error with the code unknown_outcome. With maintain, the policy of
+    set_retention is applied in the background, by one of the processes that ask for it. With fast_commits, small commits
+    flush once; the file keeps that until an open says False. With checksum_reads, reads go by checksums and not by digests.
 
     In another process, after a fork or a pickle, it opens its file again. A pickle has the keys.
 
@@ -83,12 +83,13 @@ class Database(Writable):
         self, path: Path, options: Request = "plugins {objects {}}", *, read_only: bool = False,
         passphrase: str | None = None, identities: Sequence[str] | None = None, recipients: Sequence[str] | None = None,
         lock_timeout: float | None = None, shared: bool = False, write_timeout: float | None = None, maintain: bool = False,
+        fast_commits: bool | None = None, checksum_reads: bool = False,
     ) -> None:
         patience = None if lock_timeout is None else timedelta(seconds=lock_timeout) // timedelta(milliseconds=1)
         keys = _given(passphrase=passphrase, identities=identities, recipients=recipients)
         more = _given(
             readOnly=read_only or None, encryption=keys or None, lockTimeout=patience, shared=shared or None,
-            maintain=maintain or None,
+            maintain=maintain or None, fastCommits=fast_commits, checksumReads=checksum_reads or None,
         )
         given = value_of(parse(options or {}))
         if not isinstance(given, dict):

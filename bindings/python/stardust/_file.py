@@ -171,7 +171,7 @@ def _old(view: Opener, path: Path, mode: str) -> File | None:
         return None
     view._catch_up()
     try:
-        return view._open_file(path)
+        return view._open_file(path).verified()
     except FileNotFoundError:
         if mode == "rb+":
             raise

@@ -87,12 +87,12 @@ def borrow(path: str, write: bool, options: dict[str, Any], lock_timeout: float 
         return loan
 
 
-def _open(path: str, write: bool, lock_timeout: float | None, write_timeout: float | None, **keys: Any) -> Database:
+def _open(path: str, write: bool, lock_timeout: float | None, passphrase: str | None, identities: Any, **more: Any) -> Database:
     options: dict[str, Any] = {"plugins": {"objects": {}}, **(_WRITER if write else {})}
-    given = {name: key for name, key in keys.items() if key is not None}
+    given = {name: key for name, key in {"passphrase": passphrase, "identities": identities}.items() if key is not None}
     if given:
         options["encryption"] = {**given, "remember": True}  # or each call would derive the key
-    return Database(path, options, read_only=not write, lock_timeout=lock_timeout, write_timeout=write_timeout)
+    return Database(path, options, read_only=not write, lock_timeout=lock_timeout, **more)
 
 
 def _inode(path: str) -> int:

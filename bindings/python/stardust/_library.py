@@ -141,6 +141,7 @@ def _prototypes() -> dict[str, list[Any]]:
         "snapshot_release": [status, handle],
         "stream_write": [result, handle, c_void_p, c_size_t],
         "stream_write_at": [result, handle, c_void_p, c_size_t, c_int64],
+        "stream_verify_digests": [result, handle],
         "stream_truncate": [result, handle, c_int64],
         "stream_finish": [result, handle],
         "stream_read": [result, handle, c_void_p, c_size_t, POINTER(c_size_t)],

@@ -37,6 +37,11 @@ class File(Stream):
     def name(self) -> Name:
         return Name(os.fsdecode(self.path))
 
+    def verified(self) -> File:
+        """Returns the file, which from now on verifies digests in spite of checksum_reads."""
+        done(c.stream_verify_digests(self._live()))
+        return self
+
     def close(self) -> None:
         if self.closed:
             return
@@ -156,7 +161,7 @@ class Upload(File):
         end = min(offset + length, self._size)
         data = b""
         if offset < min(end, self._kept):
-            self._old = self._old or self._source._open_file(self.path)
+            self._old = self._old or self._source._open_file(self.path).verified()
             wanted = min(end, self._kept) - offset
             data = self._old.read_at(wanted, offset).ljust(wanted, b"\0")  # the file that is appended to may have shrunk
         start = max(offset, self._kept)

@@ -8,6 +8,7 @@ Only this module needs fsspec, which finds it by the wheel's entry point.
 
 from __future__ import annotations
 
+import io
 import os
 import posixpath
 import re
@@ -66,7 +67,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
     def __init__(
         self, database: Path | Database | None = None, *, as_of: Revision | None = None,
         passphrase: str | None = None, identities: Sequence[str] | None = None, lock_timeout: float | None = None,
-        write_timeout: float | None = None, keep_open: float = 0,
+        write_timeout: float | None = None, keep_open: float = 0, fast_commits: bool | None = None, checksum_reads: bool = False,
         fo: Path | None = None, target_protocol: str | None = None, target_options: object = None, **common: object,
     ) -> None:
         self._snapshot, self._listed = None, {}
@@ -84,6 +85,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         self._database: Database | str
         self._database = source if isinstance(source, Database) else os.path.realpath(os.path.expanduser(os.fsdecode(source)))
         self._options: dict[str, Any] = {"passphrase": passphrase, "identities": identities, "write_timeout": write_timeout}
+        self._options.update(fast_commits=fast_commits, checksum_reads=checksum_reads)
         self._keep_open = seconds(keep_open, "keep_open") or 0
         self._lock_timeout = lock_timeout
         self._revision: int | None = None
@@ -207,6 +209,9 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
             if isinstance(rpath, str) and isinstance(lpath, str) and has_magic(rpath) and not pattern_of(fixed, rpath):
                 _, rpath, lpath = copies(fixed, rpath, make_path_posix(lpath), os.path.isdir, recursive, options.get("maxdepth"))
             AbstractFileSystem.get(fixed, rpath, lpath, recursive, *more, **options)
+
+    def get_file(self, rpath: Any, lpath: Any, *more: Any, **options: Any) -> None:
+        super().get_file(rpath, lpath, *more, **options, is_copied=True)
 
     def pipe(self, path: Any, value: Any = None, **options: Any) -> None:
         with self._kept_open():
@@ -340,7 +345,8 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         return file
 
     def _open(
-        self, path: str, mode: str = "rb", autocommit: bool = True, behind_output: bool = False, must_be_new: bool = False, **_: object,
+        self, path: str, mode: str = "rb", autocommit: bool = True, behind_output: bool = False, must_be_new: bool = False,
+        is_copied: bool = False, **_: object,
     ) -> Any:
         path = self._strip_protocol(path)
         mode = "xb" if must_be_new else mode  # fsspec's put_file always asks for wb
@@ -351,7 +357,12 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         db, ended = loan.database, before_exit.watch(loan)
         try:
             view = db if writes else self._snapshot or (db if self._revision is None else _past(db, self._revision))
-            file: Any = open_file(view, path, mode, -1, None, None, None, after_close=ended)
+            file: Any
+            if is_copied:
+                file = io.BufferedReader(view._open_file(path).verified())
+                file.raw.after_close = ended
+            else:
+                file = open_file(view, path, mode, -1, None, None, None, after_close=ended)
         except BaseException:
             ended()
             raise

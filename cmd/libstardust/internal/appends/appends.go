@@ -13,6 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/payload"
 )
 
 // Appender appends to the files of one database. It may be used concurrently.
@@ -47,7 +48,7 @@ func (a *Appender) Append(ctx context.Context, name string, more *io.SectionRead
 		return stardust.Record{}, &stardust.Error{Status: stardust.StatusCanceled, Err: ctx.Err()}
 	}
 	for {
-		written, overtaken, err := try(a.tree.WithContext(ctx), name, io.NewSectionReader(more, 0, more.Size()), options)
+		written, overtaken, err := try(ctx, a.tree.WithContext(ctx), name, io.NewSectionReader(more, 0, more.Size()), options)
 		if !overtaken || hasCondition(&options) {
 			return written, err
 		}
@@ -55,11 +56,13 @@ func (a *Appender) Append(ctx context.Context, name string, more *io.SectionRead
 }
 
 // try also reports whether it failed because of another write to the path.
-func try(tree stardust.Tree, name string, content io.Reader, options stardust.PutOptions) (_ stardust.Record, overtaken bool, _ error) {
+func try(ctx context.Context, tree stardust.Tree, name string, content io.Reader, options stardust.PutOptions) (_ stardust.Record, overtaken bool, _ error) {
 	var old stardust.Record
 	file, err := tree.OpenFile(name)
 	if err == nil {
 		defer file.Close()
+		file.VerifyDigests()
+		tree = tree.WithContext(payload.Appending(ctx))
 		old, content = file.Info.Record, io.MultiReader(file, content)
 	} else if !errors.Is(err, stardust.StatusNotFound) {
 		return old, false, err

@@ -1,10 +1,12 @@
 package appends
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func open(t *testing.T) stardust.Tree {
@@ -100,5 +103,25 @@ func TestAnAppendKeepsTheFileThatAMovedDirectoryBrings(t *testing.T) {
 	must(t, err)
 	if string(got) != "next!" {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestAnUploadHealsASmallFileThatWasAppendedTo(t *testing.T) {
+	path, content := filepath.Join(t.TempDir(), "db"), noise.Bytes(1, 20_000)
+	db, tree, err := stardust.OpenTree(path, nil)
+	must(t, err, add(New(tree), "log", string(content[:10])), add(New(tree), "log", string(content[10:])), db.Close())
+	file, err := os.ReadFile(path)
+	must(t, err)
+	file[bytes.Index(file, content[17_000:17_032])]++
+	must(t, os.WriteFile(path, file, 0o600))
+	db, tree, err = stardust.OpenTree(path, nil)
+	must(t, err)
+	defer db.Close()
+	_, damage := tree.ReadFile("log")
+	_, err = tree.WriteFile("again", content, nil)
+	must(t, err)
+	got, err := tree.ReadFile("log")
+	if damage == nil || err != nil || !bytes.Equal(got, content) {
+		t.Errorf("at first %v, and then %v", damage, err)
 	}
 }

@@ -1,0 +1,106 @@
+"""fast_commits, checksum_reads, and the room that appends and seeks take. Run by the tests of cmd/libstardust."""
+
+import asyncio
+import os
+import sys
+import tempfile
+import unittest
+import zipfile
+from pathlib import Path
+
+import stardust
+import stardust.aio
+
+
+def forge(file, content):
+    """Changes stored content by the polynomial of CRC32C, so that its block keeps its checksum."""
+    stored = bytearray(file.read_bytes())
+    for at, flip in enumerate(b"\xf1\x76\xec\x05\x01", stored.index(content[:32])):
+        stored[at] ^= flip
+    file.write_bytes(stored)
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.file = Path(directory.name, "db")
+
+    def open(self, **options):
+        db = stardust.Database(self.file, **options)
+        self.addCleanup(db.close)
+        return db
+
+
+class Options(Case):
+    def test_the_file_keeps_fast_commits_until_an_open_ends_them(self):
+        for option, expected in (None, None), (True, True), (None, True), (False, None):
+            with self.open(fast_commits=option) as db:
+                self.assertEqual(db.info().get("fastCommits"), expected)
+
+    def test_aio_takes_both(self):
+        async def use():
+            async with stardust.aio.connect(self.file, fast_commits=True, checksum_reads=True) as db:
+                await db.write_text("/f", "one")
+                async with db.open("/f", "ab") as file:
+                    await file.write(b"two")
+                return await db.read_text("/f"), db.sync.info()["fastCommits"]
+
+        self.assertEqual(asyncio.run(use()), ("onetwo", True))
+
+    def test_what_extends_a_file_verifies_its_digest(self):
+        content = os.urandom(200_000)
+        with self.open() as db:
+            db.write_bytes("/f", content)
+        forge(self.file, content)
+        db = self.open(checksum_reads=True)
+        with db.open("/f", "rb") as file:
+            self.assertEqual(file.read()[5:], content[5:])
+        for mode in "ab", "ab+", "rb+":
+            with self.assertRaisesRegex(OSError, "digest"), db.open("/f", mode) as file:
+                file.write(b"more")
+            with self.assertRaisesRegex(OSError, "digest"), db.open("/f", mode) as file:
+                file.truncate(1000)
+
+
+class RoomInAHolder(Case):
+    def setUp(self):
+        super().setUp()
+        self.db = self.open(shared=True)
+
+    def test_short_appends_store_little(self):
+        for size in 20_000, 262_000, 5 << 20:
+            content = os.urandom(size)
+            self.db.write_bytes("/log", content)
+            stored = []
+            for _ in range(12):
+                content += os.urandom(100)
+                with self.db.open("/log", "ab") as log:
+                    log.write(content[-100:])
+                stored.append(self.db.info()["storedBytes"])
+            growth = sorted(after - before for before, after in zip(stored, stored[1:]))
+            self.assertLessEqual(growth[-3], 1024)  # twice a chunk may have doubled
+            for _ in range(3):
+                self.assertEqual(self.db.read_bytes("/log"), content)
+
+    def archive(self, view, content):
+        with view.open("/a.zip", "wb") as file, zipfile.ZipFile(file, "w") as archive:
+            archive.writestr("video", content)
+
+    def test_a_seek_keeps_the_unchanged_chunks(self):
+        content = os.urandom(16 << 20)
+        with self.assertRaises(KeyError), self.db.transaction() as tx:
+            self.archive(tx, content[::-1])
+            raise KeyError
+        self.archive(self.db, content)
+        self.assertLess(self.file.stat().st_size, 26 << 20)
+        self.db.write_bytes("/other", os.urandom(8 << 20))  # which would take space that was wrongly freed
+        with self.db.open("/a.zip", "rb") as file:
+            self.assertEqual(zipfile.ZipFile(file).read("video"), content)
+
+
+@unittest.skipIf(sys.platform == "win32", "Windows has no guests")
+class RoomInAGuest(RoomInAHolder):
+    def setUp(self):
+        super().setUp()
+        self.db = self.open(shared=True)
