@@ -47,9 +47,12 @@ func datasets() []dataset {
 			{"put, 32 callers", put(workerPuts*workers, workerCallers*workers, 1), 0, s},
 			{"put, 32 callers in four processes", inWorkers(workers, jobPut), 0, s},
 			{"put, 1,000 together", put(1000, 1, 1000), 2.3, s},
-			{"count up in one process", inWorkers(1, jobExclusive), 0, s},
-			{"count up in 16 processes, exclusively", inWorkers(16, jobExclusive), 0, s},
-			{"count up in 16 processes, retrying", inWorkers(16, jobRetrying), 0, s},
+			{"put from Python", fromPython(jobPut), 0, s},
+			{"transaction", inWorkers(1, jobExclusive), 0, s},
+			{"transaction in a guest", inWorkers(1, jobGuest), 0, s},
+			{"transaction from Python", fromPython(jobExclusive), 0, s},
+			{"transactions in 16 processes, exclusively", inWorkers(16, jobExclusive), 0, s},
+			{"transactions in 16 processes, retrying", inWorkers(16, jobRetrying), 0, s},
 		}},
 		{"1 KB of text", 10_000, 1000, true, []benchmark{first, {"read again", read, 0.6, s}, {"put", put(200, 1, 1), 0, s}}},
 		{"1 KB among 100,000", 100_000, 1000, false, []benchmark{first, {"read again", read, 0, s}, {"put", put(200, 1, 1), 0, s}}},
@@ -59,7 +62,13 @@ func datasets() []dataset {
 			{"read again", read, 0.8, s},
 			{"put", put(100, 1, 1), 0, s},
 		}},
-		{"64 MiB", 2, 64 << 20, false, []benchmark{first, {"read again", read, 0, s}, {"put", put(1, 1, 1), 0, s}}},
+		{"64 MiB", 2, 64 << 20, false, []benchmark{
+			first,
+			{"read again", read, 0, s},
+			{"read 4 KiB, the first time", readParts(0), 0, s},
+			{"read 4 KiB again", readParts(1), 0, s},
+			{"put", put(1, 1, 1), 0, s},
+		}},
 	}
 }
 
@@ -166,6 +175,33 @@ func readAtRandom(s *subject) time.Duration {
 		took = picked.readAll()
 	}
 	return took
+}
+
+// readParts returns the case of parts of open files, each in another chunk, that have been read so often before.
+// SQLite's driver cannot read a part of a blob.
+func readParts(before int) func(*subject) time.Duration {
+	const apart = 4 << 20
+	return func(s *subject) (took time.Duration) {
+		s.reopen()
+		db, isOurs := s.store.(ours)
+		if !isOurs {
+			return 0
+		}
+		part := make([]byte, 4<<10)
+		for _, o := range s.order {
+			file := must(db.tree.OpenFile(o.path))
+			var began time.Time
+			for range before + 1 {
+				began = time.Now()
+				for at := apart / 2; at < len(o.data); at += apart {
+					must(file.ReadAt(part, int64(at)))
+				}
+			}
+			took += time.Since(began)
+			check(file.Close())
+		}
+		return took / time.Duration(len(s.order)*s.data.size/apart)
+	}
 }
 
 func digestRead(s *subject) time.Duration {

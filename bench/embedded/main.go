@@ -20,9 +20,11 @@ import (
 
 // readmeRows and readmeStores select the README's table. The limit is the peer of one of its goals.
 const (
-	readmeRows   = `^(1 KB|10 KB.*|100 KB|64 MiB): (read, the first time|read again|.*process, beside a writer|overwrite|put|put, 16 callers|.*together)$`
-	readmeStores = `Stardust|SQLite|limit`
+	readmeRows   = `^(1 KB|10 KB.*|100 KB|64 MiB): (read, the first time|read again|.*process, beside a writer|read 4 KiB.*|overwrite|put|transaction|.*from Python|put, 16 callers|.*together)$`
+	readmeStores = `Stardust|options|SQLite|versioned|limit`
 )
+
+const legend = `"options" is Stardust with fast_commits and checksum_reads; "versioned" is SQLite with digests and versions`
 
 func main() {
 	dir := flag.String("dir", os.TempDir(), "where the stores are made; it must be on a disk")
@@ -35,9 +37,13 @@ func main() {
 	files := flag.Int("upkeep", 0, "measure upkeep among so many files, in Stardust and SQLite")
 	victim := flag.Bool("victim", false, "be the process that puts into the store in -dir until it is killed")
 	readme := flag.Bool("readme", false, "measure the rows of the README, in place of -only and -stores")
+	disk := flag.String("disk", "", "measure the commits that have goals on this kind of disk: own, journal or slow; see disks.sh")
 	flag.Parse()
 	if *readme {
 		*only, *names = readmeRows, readmeStores
+	}
+	if *disk != "" {
+		*only, *names = commitRows, commitStores
 	}
 	stores := slices.DeleteFunc(kinds(), func(k kind) bool { return !must(regexp.MatchString(*names, k.name)) })
 	if len(stores) == 0 || *rounds < 1 {
@@ -62,7 +68,7 @@ func main() {
 		check(pprof.StartCPUProfile(must(os.Create(*profile))))
 		defer pprof.StopCPUProfile()
 	}
-	fmt.Printf("%s\n\n", processor())
+	fmt.Printf("%s\n%s\n%s\n\n", processor(), describeDisk(*dir), legend)
 	if *files > 0 {
 		u := upkeep{dir: *dir, files: *files, rounds: *rounds}
 		for _, k := range stores {
@@ -82,7 +88,7 @@ func main() {
 	for _, data := range datasets() {
 		data.cases = slices.DeleteFunc(data.cases, func(b benchmark) bool { return !must(regexp.MatchString(*only, data.name+": "+b.name)) })
 		if len(data.cases) > 0 {
-			goals = append(goals, compare(&data, stores, *dir, *rounds)...)
+			goals = append(goals, compare(&data, stores, *dir, *rounds, commitGoals(*disk))...)
 		}
 	}
 	fmt.Printf("\n%s", strings.Join(goals, ""))
@@ -103,7 +109,7 @@ func processor() string {
 }
 
 // compare prints the rows of a dataset, and returns a line for each goal.
-func compare(data *dataset, stores []kind, dir string, rounds int) (goals []string) {
+func compare(data *dataset, stores []kind, dir string, rounds int, withOptions map[string]float64) (goals []string) {
 	dir = must(os.MkdirTemp(dir, "stardust-embedded-"))
 	defer os.RemoveAll(dir)
 	objects := data.objects(0, data.count)
@@ -120,18 +126,24 @@ func compare(data *dataset, stores []kind, dir string, rounds int) (goals []stri
 			fmt.Printf(" %s |", figure(medians[k.name]))
 		}
 		fmt.Println()
-		if b.goal > 0 && medians[b.peer] > 0 && medians["Stardust"] > 0 {
-			ratio, verdict := medians["Stardust"]/medians[b.peer], "met"
-			if ratio > b.goal {
-				verdict = "MISSED"
-			}
-			goals = append(goals, fmt.Sprintf("%s: %.2f of %s, goal %v: %s\n", row, ratio, b.peer, b.goal, verdict))
-		}
+		goals = append(goals, verdict(row, medians, "Stardust", b.peer, b.goal), verdict(row, medians, "options", b.peer, withOptions[row]))
 	}
 	for _, s := range subjects {
 		check(s.Close())
 	}
 	return goals
+}
+
+// verdict returns a line that compares a store with its peer, or nothing if there is no goal.
+func verdict(row string, medians map[string]float64, store, peer string, goal float64) string {
+	if goal == 0 || medians[store] == 0 || medians[peer] == 0 {
+		return ""
+	}
+	ratio, word := medians[store]/medians[peer], "met"
+	if ratio > goal {
+		word = "MISSED"
+	}
+	return fmt.Sprintf("%s (%s): %.2f of %s, goal %v: %s\n", row, store, ratio, peer, goal, word)
 }
 
 // inTurns returns the median of each store, in microseconds.

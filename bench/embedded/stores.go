@@ -53,11 +53,11 @@ type kind struct {
 
 func kinds() []kind {
 	return []kind{
-		{"Stardust", func(dir string, as role) store { return openOurs(dir, as, nil) }, false},
-		{"encrypted", func(dir string, as role) store {
-			return openOurs(dir, as, &stardust.Encryption{Passphrase: "benchmark"})
-		}, false},
+		{"Stardust", oursWith(stardust.Options{}), false},
+		{"options", oursWith(stardust.Options{FastCommits: true, ChecksumReads: true}), false},
+		{"encrypted", oursWith(stardust.Options{Encryption: &stardust.Encryption{Passphrase: "benchmark"}}), false},
 		{"SQLite", openSQLite, false},
+		{"versioned", openVersioned, false},
 		{"directory", func(dir string, _ role) store { return directory(dir) }, false},
 		{"bbolt", openBolt, true},
 		{"Pebble", openPebble, true},
@@ -70,10 +70,13 @@ type ours struct {
 	tree stardust.Tree
 }
 
-func openOurs(dir string, as role, keys *stardust.Encryption) store {
-	db, tree, err := stardust.OpenTree(filepath.Join(dir, "db"), &stardust.Options{ReadOnly: as == reader, Shared: as == oneOfSeveral, Encryption: keys})
-	check(err)
-	return ours{db, tree}
+func oursWith(options stardust.Options) func(dir string, as role) store {
+	return func(dir string, as role) store {
+		options.ReadOnly, options.Shared = as == reader, as == oneOfSeveral
+		db, tree, err := stardust.OpenTree(filepath.Join(dir, "db"), &options)
+		check(err)
+		return ours{db, tree}
+	}
 }
 
 func (s ours) put(objects ...*object) {

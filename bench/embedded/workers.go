@@ -5,7 +5,10 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -29,6 +32,7 @@ const (
 	jobPut       = "put"
 	jobExclusive = "exclusive"
 	jobRetrying  = "retrying"
+	jobGuest     = "guest" // exclusive, while this process holds the store
 )
 
 // inWorkers returns the case of a job in several processes. It measures from when all have the store
@@ -39,9 +43,13 @@ func inWorkers(count int, job string) func(*subject) time.Duration {
 		if s.kind.alone || job != jobPut && !counts {
 			return 0
 		}
-		s.put(&object{path: counterPath, data: []byte("0")})
+		s.startCounter()
 		check(s.Close())
 		defer func() { s.store = s.kind.open(s.dir, soleWriter) }()
+		if job == jobGuest {
+			holder := s.kind.open(s.dir, oneOfSeveral)
+			defer func() { check(holder.Close()) }()
+		}
 		var orders []io.Writer
 		var answers []io.Reader
 		for range count {
@@ -71,7 +79,37 @@ func inWorkers(count int, job string) func(*subject) time.Duration {
 	}
 }
 
-// work is one of those processes. It keeps the store open until its input ends.
+// fromPython returns the case of a job of commits.py.
+func fromPython(job string) func(*subject) time.Duration {
+	return func(s *subject) time.Duration {
+		if !slices.Contains([]string{"Stardust", "options", "SQLite"}, s.kind.name) {
+			return 0
+		}
+		s.startCounter()
+		check(s.Close())
+		defer func() { s.store = s.kind.open(s.dir, soleWriter) }()
+		s.series++
+		cmd := exec.Command("python3", "commits.py", s.kind.name, filepath.Join(s.dir, "db"), job, strconv.Itoa(s.series))
+		cmd.Env = append(os.Environ(), "PYTHONPATH=../../bindings/python", "STARDUST_LIBRARY="+library())
+		cmd.Stderr = os.Stderr
+		return must(time.ParseDuration(string(must(cmd.Output()))))
+	}
+}
+
+// library returns the path of the C library, which it builds unless STARDUST_LIBRARY names one.
+func library() string {
+	const variable = "STARDUST_LIBRARY"
+	if os.Getenv(variable) == "" {
+		build := exec.Command("make", "-s", "-C", "../..", "shared")
+		build.Stderr = os.Stderr
+		check(build.Run())
+		check(os.Setenv(variable, must(filepath.Abs("../../build/libstardust.so.1"))))
+		syscall.Sync()
+	}
+	return os.Getenv(variable)
+}
+
+// work is one of the processes of inWorkers. It keeps the store open until its input ends.
 func work(k kind, dir string, series int) {
 	s := &subject{store: k.open(dir, oneOfSeveral), data: &datasets()[0], series: series - 1}
 	fmt.Println("open")
@@ -83,7 +121,7 @@ func work(k kind, dir string, series int) {
 		writes = workerPuts
 	}
 	for began := time.Now(); job != jobPut && time.Since(began) < countingFor; writes++ {
-		s.store.(counter).countUp(job == jobExclusive)
+		s.store.(counter).countUp(job != jobRetrying)
 	}
 	fmt.Println(writes)
 	must(io.Copy(io.Discard, os.Stdin))
@@ -94,6 +132,12 @@ func work(k kind, dir string, series int) {
 type counter interface {
 	// countUp adds one to the number in a file. A store that cannot try again is always exclusive.
 	countUp(exclusive bool)
+}
+
+// startCounter begins at a number that no round has had. Content that is stored already would be quicker to commit.
+func (s *subject) startCounter() {
+	s.series++
+	s.put(&object{path: counterPath, data: strconv.AppendInt(nil, int64(s.series)*1e9, 10)})
 }
 
 func plusOne(number []byte) []byte {
