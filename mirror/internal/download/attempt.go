@@ -134,6 +134,9 @@ func (d *Queue) open(ctx context.Context, f *Flight, front *worker, ranged bool)
 	case !described:
 		err = d.describe(ctx, f, target)
 	}
+	if err == nil && ctx.Err() != nil {
+		target.Retire() // the reads that wait must not follow a GET that is canceled
+	}
 	target.SetDownloading(err == nil)
 	if lead {
 		target.Answered(ctx)
