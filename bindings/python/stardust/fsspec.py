@@ -192,7 +192,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
             yield
 
     du = partialmethod(_read_many, "du")
-    get_file = partialmethod(_read_many, "get_file")
+    get_file = partialmethod(_read_many, "get_file", is_copied=True)
 
     def glob(self, path: str, maxdepth: int | None = None, **options: Any) -> Any:
         if isinstance(self._snapshot, Transaction) and has_magic(path):  # which then depends on the matches alone
@@ -209,9 +209,6 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
             if isinstance(rpath, str) and isinstance(lpath, str) and has_magic(rpath) and not pattern_of(fixed, rpath):
                 _, rpath, lpath = copies(fixed, rpath, make_path_posix(lpath), os.path.isdir, recursive, options.get("maxdepth"))
             AbstractFileSystem.get(fixed, rpath, lpath, recursive, *more, **options)
-
-    def get_file(self, rpath: Any, lpath: Any, *more: Any, **options: Any) -> None:
-        super().get_file(rpath, lpath, *more, **options, is_copied=True)
 
     def pipe(self, path: Any, value: Any = None, **options: Any) -> None:
         with self._kept_open():
