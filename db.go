@@ -285,7 +285,7 @@ func (db *DB) Replica() *replica.DB {
 		Catalog: e.Catalog, Heap: e.Heap, Payloads: e.Payloads, Queue: e.Queue,
 		Depart: e.DepartForOthers, Purge: e.Purge, PinAll: e.PinAll, Path: e.Container.Path(),
 		Placed: e.Container.Placed, Pushes: e.Container, Consistent: &e.Consistent, BeforeUpdate: e.BeforeUpdate,
-		BeforeDecision: db.beforeDecision, Reopen: db.reopen, Fence: e.Fence,
+		BeforeDecision: db.beforeDecision, Reopen: db.reopen, Fence: e.Fence, WarnStale: &e.WarnStale,
 		Listen: func() (func(context.Context), error) { return db.listen(container.RankAny) },
 		Begin: func(ctx context.Context) (context.Context, func(error) error, error) {
 			inner, end, err := db.task(ctx)

@@ -66,7 +66,8 @@ func Open(path string, options *Options) (*DB, error) {
 	if err == nil && !o.ReadOnly {
 		db.applyFastCommits()
 	}
-	if err == nil && (o.Shared || o.ReadOnly) {
+	mayBeWorker := o.Shared || o.ReadOnly
+	if err == nil && mayBeWorker {
 		db.reopening.blank.Store(db.isBlank())
 	}
 	if err == nil && o.Maintain {

@@ -47,6 +47,7 @@ type network struct {
 	trip    time.Duration
 	perByte time.Duration
 	down    atomic.Bool
+	stalls  atomic.Bool // the next request gets no answer
 
 	reads, writes atomic.Int64 // a listing costs as much as a write
 }
@@ -64,6 +65,9 @@ func (n *network) travel(ctx context.Context, trip time.Duration) error {
 	}
 	if fate == 0 {
 		delay += time.Duration(c.draw(8000)) * time.Millisecond
+	}
+	if n.stalls.Swap(false) {
+		delay = time.Hour
 	}
 	err := clock.Sleep(ctx, delay)
 	if err == nil && (n.down.Load() || fate > 95) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/silence"
 )
 
 // follower applies the batches of other writers to a file. Its methods may be called concurrently.
@@ -62,7 +64,7 @@ func (f *follower) catchUp(ctx context.Context) error {
 // read asks once for the next few batches, and applies them. atEnd is as in [batchlog.Log.ReadAfter].
 func (f *follower) read(ctx context.Context, window int) (atEnd bool, err error) {
 	last := f.last.Load()
-	batches, atEnd, err := f.bucket.Log.ReadAfter(ctx, last, window)
+	batches, atEnd, err := f.request(ctx, last, window)
 	if batchlog.IsExpired(err) {
 		return true, f.withRows(ctx, f.compareAndPull)
 	}
@@ -75,6 +77,21 @@ func (f *follower) read(ctx context.Context, window int) (atEnd bool, err error)
 		return atEnd, err
 	}
 	return atEnd, f.withRows(ctx, func(ctx context.Context) error { return f.apply(ctx, batches) })
+}
+
+// stallLimit is how long the first request for some batches may be silent.
+const stallLimit = 2 * time.Second
+
+// request is [batchlog.Log.ReadAfter]. All of a machine's calls may be waiting for it, so it is sent again if it stalls.
+func (f *follower) request(ctx context.Context, last *batchlog.Batch, window int) ([]*batchlog.Batch, bool, error) {
+	first := silence.WithLimit(ctx, stallLimit)
+	defer first.Stop()
+	batches, atEnd, err := f.bucket.Log.ReadAfter(first, last, window)
+	stalled := err != nil && first.Err() != nil && ctx.Err() == nil
+	if stalled {
+		return f.bucket.Log.ReadAfter(ctx, last, window)
+	}
+	return batches, atEnd, err
 }
 
 func (f *follower) withRows(ctx context.Context, fn func(context.Context) error) error {

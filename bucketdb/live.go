@@ -263,11 +263,11 @@ type live struct {
 	sharedCatchUp sharedCatchUp
 	announcing    sync.Mutex // held while Changed runs
 
-	polls       atomic.Int64 // counts those that succeeded
-	unreachable atomic.Bool  // the last read of the log has failed
-	wrote       atomic.Bool  // it has appended a batch
-	reclaim     *reclaimer   // gives back the space of others' forgets; may be nil
-	bundled     int64        // bundles are handled up to here; used by poll, then by finish
+	polls   atomic.Int64           // counts those that succeeded
+	outage  atomic.Pointer[outage] // nil if the last read of the log has succeeded
+	wrote   atomic.Bool            // it has appended a batch
+	reclaim *reclaimer             // gives back the space of others' forgets; may be nil
+	bundled int64                  // bundles are handled up to here; used by poll, then by finish
 }
 
 func newLive(file committing, o *LiveOptions) *live {

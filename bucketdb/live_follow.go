@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/silence"
 )
 
@@ -22,6 +24,9 @@ type sharedCatchUp struct {
 // CatchUp implements commit.Upstream.
 func (l *live) CatchUp(ctx context.Context) error {
 	defer l.announce()
+	if err := l.rollback.refusal(); err != nil { // the log has no batch after the file's, but the file is not current
+		return err
+	}
 	s := &l.sharedCatchUp
 	earlier := s.begun.Load()
 	if err := s.running.Acquire(ctx, 1); err != nil {
@@ -45,19 +50,43 @@ func (l *live) follow(ctx context.Context, read func(context.Context) error) err
 	return l.retryRead(ctx, read)
 }
 
+// outage is a time in which every read of the log has failed.
+type outage struct {
+	began time.Time
+	err   error
+}
+
 // retryRead repeats a read of the log after transient errors, until it has got nowhere for the timeout.
+// The time that its caller has spent behind others in an outage counts too, or each would add a timeout.
 func (l *live) retryRead(ctx context.Context, read func(context.Context) error) error {
-	limited := l.withTimeout(ctx)
+	timeout, down := l.options.Timeout, l.outage.Load()
+	if down != nil {
+		timeout -= min(commit.Waited(ctx), time.Since(down.began))
+	}
+	if down != nil && timeout <= 0 {
+		return down.err
+	}
+	limited := silence.WithLimit(ctx, timeout)
 	defer limited.Stop()
-	err := l.bucket.Retry(limited, func() error { return read(limited) })
-	if ctx.Err() == nil {
-		l.unreachable.Store(err != nil)
+	return l.trackOutage(ctx, func() error {
+		return l.bucket.Retry(limited, func() error { return read(limited) })
+	})
+}
+
+// trackOutage runs a read of the log, whose result begins or ends an outage.
+func (l *live) trackOutage(ctx context.Context, read func() error) error {
+	began := time.Now() //nolint:forbidigo // how long it lasts, whatever the time is
+	err := read()
+	if err == nil {
+		l.outage.Store(nil)
+	} else if ctx.Err() == nil {
+		l.outage.CompareAndSwap(nil, &outage{began, err})
 	}
 	return err
 }
 
 // IsReachable implements commit.Upstream.
-func (l *live) IsReachable() bool { return !l.unreachable.Load() }
+func (l *live) IsReachable() bool { return l.outage.Load() == nil }
 
 func (l *live) withTimeout(ctx context.Context) *silence.Timer {
 	return silence.WithLimit(ctx, l.options.Timeout)
@@ -96,11 +125,13 @@ func (l *live) look(ctx context.Context) (pollResult, error) {
 	defer limited.Stop()
 	l.content.Keeper().WakeIfFull()
 	last := l.follower.last.Load()
-	err := l.rollback.poll(limited, last)
-	if err == nil {
-		err = advise(l.follower.catchUp(limited), pullRights)
-	}
-	l.unreachable.Store(err != nil)
+	err := l.trackOutage(ctx, func() error {
+		if err := l.rollback.poll(limited, last); err != nil {
+			return err
+		}
+		return l.follower.catchUp(limited)
+	})
+	err = advise(err, pullRights)
 	if err == nil {
 		err = l.bundles(ctx)
 	}

@@ -38,10 +38,9 @@ func TestEveryProcessOfAConsistentServiceSeesOtherMachinesWrites(t *testing.T) {
 		}
 	}
 	kit.Must(t, m.end())
-	for _, db := range append(readers, m.worker()) {
+	for _, db := range append(readers, m.worker(), m.open(stardust.Options{ReadOnly: true})) {
 		mustHaveCode(t, "a read without replicate", errOf(db.Tree().Stat("first")), stardust.CodeNoHolder)
 	}
-	kit.Must(t, errOf(m.open(stardust.Options{ReadOnly: true}).Tree().Stat("first")))
 	m.hold()
 	kit.Must(t, errOf(readers[0].Tree().Stat("first")))
 }

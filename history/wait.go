@@ -91,9 +91,18 @@ func Wait(ctx context.Context, db *stardust.DB, after int64, timeout time.Durati
 			return news, err
 		}
 		if news.Revision == after {
-			_ = clock.Sleep(waiting, waitPoll) // the next round looks at both contexts
+			awaitCommit(waiting, db, after)
 		}
 		after = news.Revision
+	}
+}
+
+// awaitCommit returns when the file has a commit after a revision, or ctx ends.
+func awaitCommit(ctx context.Context, db *stardust.DB, after int64) {
+	for clock.Sleep(ctx, waitPoll) == nil {
+		if db.Replica().MayHaveCommitsAfter(ctx, after) {
+			return
+		}
 	}
 }
 

@@ -81,6 +81,9 @@ func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions
 	e := r.env
 	options := &bucketdb.ReplicateOptions{Live: r.live, Open: e.Options(true), GCEvery: r.gcEvery, Collected: r.collected, Replayed: r.replayed}
 	options.Consistent, options.Keep = r.consistent, r.keep.Keep
+	if r.consistent {
+		options.Open.Logger = e.ServiceLogger() // it warns of workers whose reads are not consistent
+	}
 	if err := e.GiveKeys(ctx, options.Open); err != nil {
 		return nil, nil, err
 	}

@@ -85,6 +85,9 @@ func (h *Handler) follow(w http.ResponseWriter, r *http.Request, next int64, err
 			if grant.Revoked(r.Context()) {
 				return
 			}
+			if !h.db.Replica().MayHaveCommitsAfter(r.Context(), next-1) {
+				continue
+			}
 			var broken error
 			if next, broken, err = h.sendChanges(w, r, next); broken != nil {
 				h.brokenOff(w, r, false, broken)

@@ -150,6 +150,9 @@ func (q *Queue) Commit(ctx context.Context, w Write) (int64, error) {
 	if err := CheckOwner(ctx); err != nil {
 		return 0, err
 	}
+	if q.HasUpstream() {
+		ctx = withArrival(ctx, now())
+	}
 	if err := q.line.enter(ctx); err != nil {
 		return 0, err
 	}

@@ -34,12 +34,13 @@ type Turn struct {
 	queue   *Queue
 	options TurnOptions // the line's lock guards Process
 	id      TurnID
+	arrived time.Time // when it was asked for
 }
 
 // TakeTurn waits until all earlier writes and turns have finished, or ctx ends. The turn lasts until its
 // commit or End, or until the line takes it away.
 func (q *Queue) TakeTurn(ctx context.Context, options TurnOptions) (*Turn, error) {
-	t := &Turn{queue: q, options: options}
+	t := &Turn{queue: q, options: options, arrived: now()}
 	q.line.mu.Lock()
 	w := q.line.join(t)
 	q.line.mu.Unlock()
@@ -51,7 +52,7 @@ func (q *Queue) TakeTurn(ctx context.Context, options TurnOptions) (*Turn, error
 
 // InheritTurn continues an exclusive turn that the file's previous holder gave. Call it before the first write.
 func (q *Queue) InheritTurn(id TurnID) *Turn {
-	t := &Turn{queue: q}
+	t := &Turn{queue: q, arrived: now()}
 	q.line.mu.Lock()
 	defer q.line.mu.Unlock()
 	q.line.begin(t, id)

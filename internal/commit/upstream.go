@@ -25,6 +25,22 @@ type Upstream interface {
 	IsReachable() bool
 }
 
+type arrivalKey struct{}
+
+func withArrival(ctx context.Context, at time.Time) context.Context {
+	return context.WithValue(ctx, arrivalKey{}, at)
+}
+
+// Waited returns how long ago the call came for which an [Upstream] works, including its time in the line.
+// For a group, that is its latest write. It is zero for any other context.
+func Waited(ctx context.Context) time.Duration {
+	at, known := ctx.Value(arrivalKey{}).(time.Time)
+	if !known {
+		return 0
+	}
+	return now().Sub(at)
+}
+
 // Attempt is the time in which nothing but the queue's present group changes the tables.
 type Attempt interface {
 	// Append makes a group durable upstream, from inside its transaction. If the group wrote nothing, it
@@ -87,7 +103,7 @@ func (q *Queue) CatchUp(ctx context.Context) error {
 	if !q.HasUpstream() {
 		return NoHolder()
 	}
-	return (*q.upstream.Load()).CatchUp(ctx)
+	return (*q.upstream.Load()).CatchUp(withArrival(ctx, now()))
 }
 
 // IsReachable is that of the upstream, or false if there is none.
@@ -109,7 +125,7 @@ func (q *Queue) Reserve(ctx context.Context, t *Turn) error {
 	}
 	// Waiters on other machines cannot end a turn. So the reservation lapses once a waiter here could end it.
 	patienceEnds := sync.OnceValue(func() time.Time { return now().Add(t.options.Patience) })
-	release, err := (*q.upstream.Load()).Reserve(ctx, func() bool {
+	release, err := (*q.upstream.Load()).Reserve(withArrival(ctx, t.arrived), func() bool {
 		if t.isExclusive() {
 			return !t.isAbandoned()
 		}

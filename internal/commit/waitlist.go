@@ -71,7 +71,8 @@ func (q *Queue) beginAttempt() {
 	if len(w.writes) == 0 {
 		return
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	latest := w.writes[len(w.writes)-1]
+	ctx, cancel := context.WithCancel(withArrival(context.Background(), now().Add(-Waited(latest.ctx))))
 	upstream, begun := q.upstream.Load(), make(chan begunAttempt, 1)
 	w.early, w.begun, w.cancel = len(w.writes), begun, cancel
 	go func() {

@@ -31,8 +31,10 @@ func (e *Engine) BeforeRead(ctx context.Context) error {
 		return err
 	}
 	err = e.catchUp(ctx, false)
+	warn := e.WarnStale.Load()
 	readsStoppedFile := e.content != nil && e.guest == nil && !e.content.reached.Load() && errors.Is(err, holder.ErrNoHolder)
-	if readsStoppedFile { // a tool such as check, which has never reached a holder, reads the file as it is
+	if readsStoppedFile && warn != nil {
+		(*warn)()
 		return nil
 	}
 	if lacksHolder(err) {
@@ -133,6 +135,17 @@ func (v *visit) catchUp(ctx context.Context, m *message) *message {
 		answer.Failure = v.failureOf(err)
 	}
 	return answer
+}
+
+// warnOfOldGuest is for a guest of release 0.7, which does not catch up.
+func (e *Engine) warnOfOldGuest(ctx context.Context) {
+	_ = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error { // an error only costs the warning
+		consistent, err := v.IsConsistent()
+		if consistent {
+			e.options.Logger.Warn("a process of release 0.7 uses this file, and its reads are not consistent; upgrade it", "path", e.Container.Path())
+		}
+		return err
+	})
 }
 
 // stampedSetting is a setting, and the commit at which it was read.

@@ -42,6 +42,8 @@ type Engine struct {
 	Pace Pace
 	// Consistent says that its reads catch up with its own upstream first.
 	Consistent atomic.Bool
+	// WarnStale is the function of replica.DB.AllowStaleReads, or nil.
+	WarnStale atomic.Pointer[func()]
 
 	options    Options
 	checking   chan struct{} // holds a token while a check is under way

@@ -180,6 +180,9 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 		if m.AsksForTurns {
 			v.retries.stop()
 		}
+		if m.Shared && !m.AsksForTurns && e.Catalog.IsLive() {
+			e.warnOfOldGuest(ctx)
+		}
 		e.inUse.await(m.Awaited, e.options.Now())
 		answer.KnowsFastCommits = true
 		answer.TakesContent, answer.TakesPages, answer.Erases, answer.Cuts = true, true, true, true

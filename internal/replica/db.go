@@ -36,6 +36,8 @@ type Parts struct {
 	Pushes PushList
 	// Consistent says that this process's reads catch up first.
 	Consistent *atomic.Bool
+	// WarnStale gets the function of [DB.AllowStaleReads].
+	WarnStale *atomic.Pointer[func()]
 	// BeforeUpdate and BeforeDecision are those of the engine.
 	BeforeUpdate, BeforeDecision func(context.Context) error
 	// Reopen and Fence are the methods of DB.

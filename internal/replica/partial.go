@@ -41,6 +41,16 @@ func (d *DB) IsLive() bool { return d.parts.Catalog.IsLive() }
 // SetConsistent says whether each read of the latest state in this process catches up with the upstream first.
 func (d *DB) SetConsistent(on bool) { d.parts.Consistent.Store(on) }
 
+// AllowStaleReads lets a tool read a consistent live file as it is, while it has never reached a holder.
+// Each such read calls warn.
+func (d *DB) AllowStaleReads(warn func()) { d.parts.WarnStale.Store(&warn) }
+
+// MayHaveCommitsAfter is false if the file has no commit after a revision. It asks no bucket, so it suits a poll.
+func (d *DB) MayHaveCommitsAfter(ctx context.Context, revision int64) bool {
+	at, err := d.Position(ctx)
+	return err != nil || at.Transaction > revision
+}
+
 // SetGuestsConsistent stores the same for the other processes of a live file.
 func (d *DB) SetGuestsConsistent(ctx context.Context, on bool) error {
 	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.SetConsistent(on) })

@@ -65,7 +65,12 @@ func (o *Opener) OpenFile(file string, options *stardust.Options) (*Database, er
 	if err != nil {
 		return nil, Failure(file, err)
 	}
+	db.Replica().AllowStaleReads(sync.OnceFunc(func() { o.warnStale(file) }))
 	return &Database{DB: db, File: file, ends: []func() error{db.Close}}, nil
+}
+
+func (o *Opener) warnStale(file string) {
+	o.Warn("warning: stardust replicate --live does not run, so %s may lack other machines' commits", ui.Quote(file))
 }
 
 func (o *Opener) openAsking(file string, options *stardust.Options) (*stardust.DB, error) {
@@ -111,6 +116,9 @@ func (o *Opener) openToRead(ctx context.Context, file string, options *stardust.
 	writing := *options
 	writing.ReadOnly, writing.LockTimeout = false, 0
 	db, err = o.OpenFile(file, &writing)
+	if err == nil && !db.IsGuest() && db.Replica().IsLive() {
+		o.warnStale(file)
+	}
 	if err != nil && !isKeyError(err) {
 		db, err = o.OpenFile(file, options)
 	}
