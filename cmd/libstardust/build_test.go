@@ -15,9 +15,10 @@ import (
 // library is the C library as installed by "make install", once per test run, and the
 // programs compiled against it.
 type library struct {
-	stage  string // value of DESTDIR
-	prefix string // has bin, include, lib and share
-	dir    string // has the programs
+	stage         string // value of DESTDIR
+	prefix        string // has bin, include, lib and share
+	dir           string // has the programs
+	stallsAClient bool   // in the tests of web services
 }
 
 // install installs everything, or skips the test if a prerequisite is missing.

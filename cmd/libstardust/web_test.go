@@ -43,6 +43,14 @@ type webWorker struct {
 	stored  atomic.Int64
 }
 
+func TestWebServicesGoOnBesideAStalledClient(t *testing.T) {
+	need.BeforeRelease(t) // its turn lasts 30 seconds
+	l := install(t)
+	l.stallsAClient = true
+	t.Run("FastAPI", l.testFastAPI)
+	t.Run("Express", l.testExpress)
+}
+
 func (l *library) testFastAPI(t *testing.T) {
 	packages := "PYTHONPATH=" + need.Program(t, need.FastAPI) + ":../../bindings/python"
 	l.testWebService(t, packages, need.Program(t, need.PythonData), "-B", "testdata/web/service.py")
@@ -85,11 +93,11 @@ func (l *library) testWebService(t *testing.T, packages string, command ...strin
 		clients.Go(func() { s.visit(ctx, next) })
 		s.awaitUploads(workers)
 	}
-	t.Run("AClientStalls", func(t *testing.T) {
-		need.BeforeRelease(t) // its turn lasts 30 seconds
-		defer s.beginUpload(workers[0]).Close()
+	if l.stallsAClient {
+		stalled := s.beginUpload(workers[0])
 		s.awaitUploads(workers)
-	})
+		_ = stalled.Close()
+	}
 	stop()
 	clients.Wait()
 	s.verify()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"slices"
 	"testing"
 	"testing/fstest"
@@ -19,6 +20,14 @@ func TestMarksAreFoundInTestsAlone(t *testing.T) {
 	for _, mark := range []string{"Long", "Misspelled"} {
 		if _, _, err := find(tree, mark); err == nil {
 			t.Errorf("%s: no error", mark)
+		}
+	}
+}
+
+func TestTheProjectsOwnMarksCanBeListed(t *testing.T) {
+	for _, mark := range []string{"NoRace", "BeforeRelease", "AlsoEncrypted", "Long"} {
+		if _, _, err := find(os.DirFS("../.."), mark); err != nil {
+			t.Error(err)
 		}
 	}
 }
