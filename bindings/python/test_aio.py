@@ -34,6 +34,13 @@ async def commit(db):
         await stream(tx)
 
 
+async def cancel(call):
+    task = asyncio.ensure_future(call)
+    await asyncio.sleep(0)
+    task.cancel()
+    await asyncio.wait([task])
+
+
 WRITES = count, stream, commit, lambda db: db.write_text("/new", "onetwo")
 
 
@@ -153,6 +160,54 @@ class InAHolder(Case, unittest.IsolatedAsyncioTestCase):
                 with self.assertRaisesRegex(ValueError, "its caller's exclusive"):
                     await write(self.db)
             self.assertRaisesRegex(ValueError, "stardust.aio", Context().run, self.db.sync.mkdir, "/new")
+
+    async def test_the_commit_after_a_cancelled_edit_raises_an_error(self):
+        with self.assertRaisesRegex(stardust.Error, "an edit was cancelled"):
+            async with self.db.transaction(exclusive=True) as tx:
+                await tx.remove("/n")
+                await cancel(tx.write_text("/new", "text"))
+        self.assertEqual(await count(self.db), 1)
+
+    async def test_an_open_that_fails_ends_its_transaction(self):
+        for path, mode in ("/a\0", "wb"), ("/a/../b", "wb"), ("/a", "ab"), ("/a", "w"):
+            with self.assertRaises(ValueError):
+                async with self.db.transaction() as tx:
+                    await tx.remove("/n")
+                    with suppress(ValueError):
+                        async with tx.open(path, mode):
+                            pass
+        self.assertEqual(await count(self.db), 1)
+
+    async def test_the_calls_of_a_file_keep_their_order_and_leave_no_gap(self):
+        pieces = [bytes(5 << 20), *(b"%d" % number for number in range(20))]
+        async with self.db.open("/new", "wb") as file:
+            await asyncio.gather(*map(file.write, pieces))
+        with self.assertRaisesRegex(stardust.Error, "canceled"):
+            async with self.db.open("/new", "wb") as file, file._lock:
+                await cancel(file.write(b"lost"))
+        async with self.db.open("/new") as file:
+            await cancel(file.read(3))
+            self.assertTrue(await asyncio.gather(*(file.read(len(piece)) for piece in pieces)) == pieces)
+
+    async def test_a_task_that_starts_at_the_end_of_a_transaction_writes(self):
+        for exclusive in True, False:
+            async with self.db.transaction(exclusive=exclusive) as tx:
+                await stream(tx)
+                task = asyncio.ensure_future(count(self.db))
+            await task
+        self.assertEqual(await self.db.read_text("/n"), "2")
+
+    async def test_a_walk_leaves_out_what_its_own_task_has_removed(self):
+        for path in "/d/a/deep/f", "/d/b/removed", "/d/b/renamed", "/d/b/others":
+            await self.db.write_text(path, "")
+        steps = self.db.walk("/d")
+        await steps.__anext__()
+        await self.db.rmtree("/d/a")
+        await self.db.rename("/d/b/renamed", "/renamed")
+        async with self.db.transaction() as tx:
+            await tx.remove("/d/b/removed")
+        await Context().run(asyncio.ensure_future, self.db.remove("/d/b/others"))
+        self.assertEqual([step async for step in steps], [("/d/b", [], ["others"])])
 
 
 class InAGuest(InAHolder):

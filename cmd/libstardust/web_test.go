@@ -53,6 +53,8 @@ func TestWebServicesGoOnBesideAStalledClient(t *testing.T) {
 
 func (l *library) testFastAPI(t *testing.T) {
 	packages := "PYTHONPATH=" + need.Program(t, need.FastAPI) + ":../../bindings/python"
+	found := []string{packages, "STARDUST_LIBRARY=" + l.installed("lib/libstardust.so")}
+	runIn(t, ".", found, need.Program(t, need.PythonData), "-B", "-m", "unittest", "test_fastapi")
 	l.testWebService(t, packages, need.Program(t, need.PythonData), "-B", "testdata/web/service.py")
 }
 

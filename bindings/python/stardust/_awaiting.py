@@ -18,6 +18,7 @@ from ctypes import byref, c_uint64
 from typing import Any, Callable, TypeVar
 
 from ._library import after_fork, c
+from ._pool import aio_task
 from ._waits import STEP, Undo, Waits, drop
 
 _T = TypeVar("_T")
@@ -75,6 +76,7 @@ async def _outlast(future: asyncio.Future[Any]) -> None:
 async def in_thread(function: Callable[..., _T], *arguments: object, undo: Undo | None = None, **keywords: object) -> _T:
     """Makes a call that waits for no turn. undo gets its value, if the task is cancelled meanwhile."""
     context = copy_context()
+    context.run(aio_task.set, asyncio.current_task())
     future = asyncio.wrap_future(_workers.pool.submit(lambda: context.run(function, *arguments, **keywords)))
     try:
         await asyncio.wait([future])

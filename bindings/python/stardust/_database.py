@@ -258,7 +258,7 @@ class Database(Writable):
         return atomically(self, function, seconds(timeout, "timeout"))
 
     def _entered(self) -> list[Transaction]:
-        return [one for one in entered.get() if one._database is self and one._handle]
+        return [one for one in entered.get() if one._database is self and one._handle and not one._is_ending]
 
     def _writable(self) -> int:
         """Returns the handle for a write, which in the with statement of a transaction would pass for one of its edits."""

@@ -122,6 +122,10 @@ def closed(message: str) -> Error:
     return _restore(CLOSED, "", "", "closed: " + message)
 
 
+def canceled(message: str) -> Error:
+    return _restore(CANCELED, "", "", "canceled: " + message)
+
+
 def timed_out(cause: Error | None = None) -> Error:
     """Returns the error of a write whose time is over. cause is what the library has said when it was canceled."""
     message = "canceled (timed_out): the write was not made in time, and has changed nothing"

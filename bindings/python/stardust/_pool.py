@@ -3,17 +3,74 @@
 They run each step of a request on a thread of AnyIO's pool, which has 40. A dependency takes its turn in one
 step, and the handler uses it in the next. If 40 other requests wait for that turn meanwhile, the handler gets no
 thread. So a thread that waits adds a place to the pool for as long as it does.
+
+Each step has a context of its own. Only the task that waits for them shows that two are of one request.
 """
 
 from __future__ import annotations
 
 import sys
+import threading
+import time
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from functools import partial
 from importlib import import_module
-from typing import Any, Iterator
+from typing import Any, Iterator, NamedTuple
+
+_LOOKS = 1000  # for the task of a step, a millisecond apart
 
 _loop: Any = None
 _limiter: Any = None  # of that loop's pool
+
+# The task for which a thread of stardust.aio makes a call.
+aio_task: ContextVar[object] = ContextVar("aio_task", default=None)
+
+
+class Step(NamedTuple):
+    """A call on a thread of the pool."""
+
+    future: Any
+    task: object  # that waits for it, or None
+
+
+def current_step() -> Step | None:
+    """Returns the step that this thread runs. AnyIO has no call for that, so it is None if its internals differ."""
+    if "anyio" not in sys.modules:
+        return None
+    worker = type(threading.current_thread())
+    if not worker.__module__.startswith("anyio."):
+        return None
+    with suppress(AttributeError, LookupError, ValueError):
+        frame: Any = sys._getframe()
+        while frame.f_globals.get("__name__") != worker.__module__:
+            frame = frame.f_back
+        future = frame.f_locals["future"]
+        current_task = partial(import_module("asyncio").current_task, future.get_loop())
+        running = current_task()  # perhaps the step's own, which is about to await it
+        for _ in range(_LOOKS):
+            if not running or _task_awaiting(future) or current_task() is not running:
+                break
+            time.sleep(0.001)
+        return Step(future, _task_awaiting(future))
+    return None
+
+
+def _task_awaiting(future: Any) -> object:
+    """Returns the task that awaits a future, directly or in asyncio.wait, or None."""
+    for callback, _ in future._callbacks or ():
+        if hasattr(callback, "__self__"):
+            return callback.__self__
+        cells = dict(zip(callback.__code__.co_freevars, callback.__closure__ or ()))
+        if "waiter" in cells:
+            return _task_awaiting(cells["waiter"].cell_contents)
+    return None
+
+
+def waiting_task() -> object:
+    """Returns the task that waits for this thread's call, or None."""
+    step = current_step()
+    return step.task if step else aio_task.get()
 
 
 def _is_unknown() -> bool:

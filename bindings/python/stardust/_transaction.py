@@ -69,10 +69,13 @@ class Writable(View):
         if not _turns and not _begun.get():
             return
         mine = [one for one in entered.get() if one in _turns] + [one for one in _open_ones(_begun.get()) if one not in _turns]
-        if any(map(self._waits_for, mine)):
+        turns = _turns.copy()
+        task = _pool.waiting_task()
+        mine += [one for one in turns if task and one._step and one._step.task is task]
+        if any(self._waits_for(one) for one in mine if not one._is_ending):
             raise invalid("this write would wait for its caller's exclusive transaction; make it on tx, or after the transaction")
         own_loop = blocked_loop()
-        if own_loop and any(self._waits_for(one) for one, loop in _turns.copy().items() if loop is own_loop):
+        if own_loop and any(self._waits_for(one) for one, loop in turns.items() if own_loop in (loop, one._loop_of_next_step())):
             raise invalid(
                 "this write would block the thread of another task's exclusive transaction, and wait for that; "
                 "use stardust.aio for both",
@@ -103,6 +106,8 @@ class Transaction(Opener):
     _is_repeated = False  # after a conflict
     _is_exclusive = False
     _is_waiting = False  # for its turn
+    _is_ending = False  # it waits for none of the tasks that its with statement has started
+    _step: _pool.Step | None = None  # in which its with statement began
 
     def __init__(self, database: Writable, waits: Waits | None = None) -> None:
         self._database = database
@@ -154,8 +159,13 @@ class Transaction(Opener):
     def __enter__(self) -> Self:
         entered.set((*entered.get(), self))
         if self._is_exclusive:
+            self._step = _pool.current_step()
             _turns[self] = blocked_loop()
         return self
+
+    def _loop_of_next_step(self) -> object:
+        """Returns the loop without which it cannot end, if it has outlasted its step as a dependency's does."""
+        return self._step.future.get_loop() if self._step and self._step.future.done() else None
 
     def _leave(self) -> None:
         entered.set(tuple(one for one in entered.get() if one is not self))

@@ -9,7 +9,9 @@ import posixpath
 import struct
 import sys
 import threading
+import weakref
 from contextlib import ExitStack, contextmanager, nullcontext
+from contextvars import ContextVar
 from typing import Any, Callable, ContextManager, Iterator, cast
 
 from ._calls import Owner, done, integer, text, tree_path
@@ -63,6 +65,17 @@ def from_the_root(path: Path) -> str:
     return "/" + "/".join(name for name in os.fsdecode(path).split("/") if name not in ("", "."))
 
 
+_task_removals: ContextVar[tuple[weakref.ref[set[str]], ...]] = ContextVar("removals", default=())
+
+
+def removals_of_task() -> set[str]:
+    """Is own.removals for this task and those that it starts, whose calls run on any thread."""
+    removed: set[str] = set()
+    in_use = [reference for reference in _task_removals.get() if reference() is not None]
+    _task_removals.set((*in_use, weakref.ref(removed)))
+    return removed
+
+
 class _Own(threading.local):
     """What this thread has done, for the readers of one revision that must know of it."""
 
@@ -71,8 +84,9 @@ class _Own(threading.local):
         self._removals: dict[int, set[str]] = {}  # one for each walk under way
 
     def note_removal(self, path: Path) -> None:
-        for removed in list(self._removals.values()):
-            removed.add(from_the_root(path))
+        for removed in [*self._removals.values(), *(reference() for reference in _task_removals.get())]:
+            if removed is not None:
+                removed.add(from_the_root(path))
 
     @contextmanager
     def removals(self) -> Iterator[set[str]]:
@@ -198,11 +212,22 @@ class Reader(Owner):
         All is of one revision, without the names that the caller has removed or renamed since. If the caller
         adds a name to the directories, as after renaming one, the walk goes on at the latest revision.
         """
+        with own.removals() as removed:
+            yield from self._walk(top, removed)
+
+    def _is_gone(self, path: str, removed: set[str]) -> bool:
+        """Reports whether a path is missing after a removal of it, or of a directory above it."""
+        above = from_the_root(path)
+        while above and above not in removed:
+            above = above.rpartition("/")[0]
+        return bool(above) and not self.exists(path)
+
+    def _walk(self, top: Path, removed: set[str]) -> Iterator[tuple[str, list[str], list[str]]]:
         with tree_path(top) as name:
             waiting = [name.decode()]
         overridden = type(self).scandir is not Reader.scandir  # a snapshot would bypass it
         view, is_stale = self, True
-        with ExitStack() as held, own.removals() as removed:
+        with ExitStack() as held:
             while waiting:
                 if is_stale and not overridden:
                     held.close()

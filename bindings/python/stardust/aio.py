@@ -10,19 +10,21 @@ and waiting for a turn takes no thread. A task that is cancelled frees its turn.
 
 from __future__ import annotations
 
+import asyncio
 import os
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, contextmanager
 from itertools import islice
-from typing import Any, AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Generic, Mapping, TypeVar, cast
+from typing import Any, AsyncGenerator, AsyncIterable, AsyncIterator, Callable, ContextManager, Generic, Iterator, Mapping, TypeVar, cast
 
 from . import _database, _pool, _raw, _snapshot, _transaction
 from ._awaiting import as_job, in_thread
 from ._calls import as_bytes, conditions, expected, milliseconds, patch_document, tree_path
-from ._errors import invalid
+from ._errors import canceled, invalid
 from ._library import APPEND, DIRECTORY, EXCLUSIVE, RECURSIVE, SHARED, c
 from ._opening import seconds
 from ._stream import PIECE, Stream
 from ._types import Attributes, Bytes, News, Node, Path, Report, Revision, Stat, Version
+from ._view import own, removals_of_task
 from ._waits import Waits
 
 __all__ = ["Database", "File", "Snapshot", "Transaction", "connect"]
@@ -35,18 +37,24 @@ _Sync = TypeVar("_Sync", _database.Database, _snapshot.Snapshot, _transaction.Tr
 
 
 class File:
-    """A binary file that is read, or written from start to end. Iteration yields its bytes in pieces."""
+    """A binary file that is read, or written from start to end. Iteration yields its bytes in pieces.
+
+    Concurrent calls run in their order. A cancelled read takes no bytes. After a cancelled write, the file cannot be stored.
+    """
 
     def __init__(self, stream: Stream) -> None:
         self._stream = stream
+        self._lock = asyncio.Lock()
 
     async def read(self, size: int = -1) -> bytes:
-        return await in_thread(self._stream.read, size)
+        async with self._lock:
+            return await in_thread(self._stream.read, size, undo=lambda data: self._stream.seek(-len(data), os.SEEK_CUR))
 
     async def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
         if self._stream.writable():
             raise invalid("a file of stardust.aio is written from start to end")
-        return await in_thread(self._stream.seek, offset, whence)
+        async with self._lock:
+            return await in_thread(self._stream.seek, offset, whence)
 
     def __aiter__(self) -> File:
         return self
@@ -59,10 +67,20 @@ class File:
 
     async def write(self, data: Bytes) -> int:
         whole = as_bytes(data)
-        for start in range(0, len(whole), PIECE):
-            piece = whole[start:start + PIECE]
-            await self._call(c.stream_write, piece, len(piece))
+        try:
+            async with self._lock:
+                for start in range(0, len(whole), PIECE):
+                    piece = whole[start:start + PIECE]
+                    await self._call(c.stream_write, piece, len(piece))
+        except asyncio.CancelledError:
+            if self._stream._waits:  # or the file would be stored with a gap
+                self._stream._waits.cancel()
+            raise
         return len(whole)
+
+    async def _finish(self) -> Any:
+        async with self._lock:
+            return await self._call(c.stream_finish)
 
     async def _call(self, function: Callable[..., int], *arguments: object) -> Any:
         handle, waits = self._stream._live(), self._stream._waits
@@ -114,7 +132,9 @@ class _View(Generic[_Sync]):
                 return
 
     async def walk(self, top: Path = "/") -> AsyncIterator[tuple[str, list[str], list[str]]]:
-        steps = self.sync.walk(top)
+        """Also leaves out a directory that it has listed, and that the task has removed since."""
+        removed = removals_of_task()
+        steps = (step for step in self.sync._walk(top, removed) if not self.sync._is_gone(step[0], removed))
         while True:
             step = await in_thread(lambda: next(steps, None))
             if not step:
@@ -139,24 +159,28 @@ class _View(Generic[_Sync]):
 
     @asynccontextmanager
     async def _create(self, path: Path, mode: str, revision: int, entity: int) -> AsyncGenerator[File, None]:
-        if mode not in _FLAGS:
-            raise invalid(f"mode {mode!r}: it must be rb, wb, xb or ab; for text, use read_text and write_text")
-        with tree_path(path) as name:
+        with self._edit(path) as name:
+            if mode not in _FLAGS:
+                raise invalid(f"mode {mode!r}: it must be rb, wb, xb or ab; for text, use read_text and write_text")
             upload = await in_thread(self.sync._create_file, name, _FLAGS[mode], conditions(revision, entity), undo=_raw.Upload.discard)
-            upload.path = path
+        upload.path = path
+        with tree_path(path):
             try:
                 yield File(upload)
             finally:
                 await in_thread(upload.discard)
 
+    def _edit(self, path: Path) -> ContextManager[bytes]:
+        return tree_path(path)
+
     async def _store(self, file: File) -> Node:
         await in_thread(self.sync._before_write)
-        return cast(Node, await file._call(c.stream_finish))
+        return cast(Node, await file._finish())
 
     async def _write_file(self, path: Path, data: Bytes, revision: int, entity: int, exclusive: bool) -> Node:
         async with self._create(path, "xb" if exclusive else "wb", revision, entity) as file:
             await file.write(data)
-            return cast(Node, await file._call(c.stream_finish))
+            return cast(Node, await file._finish())
 
 
 class Snapshot(_View[_snapshot.Snapshot]):
@@ -171,8 +195,18 @@ class Transaction(_View[_transaction.Transaction]):
         """After the commit; 0 if nothing changed."""
         return self.sync.revision
 
+    @contextmanager
+    def _edit(self, path: Path) -> Iterator[bytes]:
+        try:
+            with self.sync._edit(path) as name:
+                yield name
+        except asyncio.CancelledError:  # from the commit, it would pass for a cancellation of that task, which nobody reports
+            self.sync._fail(canceled("an edit was cancelled, so the transaction has changed nothing"))
+            raise
+
     async def commit(self) -> int:
         """Commits now, and returns the revision."""
+        self.sync._is_ending = True
         try:
             await in_thread(self.sync._before_commit)
             self.sync.revision = await as_job(self.sync._waits, c.batch_commit, self.sync._live(), None)
@@ -182,6 +216,7 @@ class Transaction(_View[_transaction.Transaction]):
 
     async def close(self) -> None:
         """Drops the edits, unless they are committed."""
+        self.sync._is_ending = True
         if self.sync._handle:
             self.sync._waits.cancel()  # which frees the turn at once
             await in_thread(self.sync.close)
@@ -189,14 +224,14 @@ class Transaction(_View[_transaction.Transaction]):
     async def write_bytes(
         self, path: Path, data: Bytes, *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
     ) -> None:
-        with self.sync._edit(path):
+        with self._edit(path):
             await self._write_file(path, data, expected_revision, expected_entity, exclusive)
 
     async def write_text(
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
         *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
     ) -> None:
-        with self.sync._edit(path):
+        with self._edit(path):
             encoded = str.encode(data, encoding or "utf-8", errors or "strict")
             await self._write_file(path, encoded, expected_revision, expected_entity, exclusive)
 
@@ -295,7 +330,7 @@ class Database(_View[_database.Database]):
                     await file.write(piece)
             else:
                 await file.write(data)
-            return cast(Report, await file._call(c.stream_finish))
+            return cast(Report, await file._finish())
         finally:
             await in_thread(upload.close)
 
@@ -306,17 +341,22 @@ class Database(_View[_database.Database]):
         return await self.mkdir(path, parents=True, exist_ok=exist_ok)
 
     async def rename(self, source: Path, target: Path, *, expected_revision: int = 0, exclusive: bool = False) -> Node:
+        own.note_removal(source)
         with tree_path(target) as name:
             return cast(Node, await self._at(c.db_move_if, source, name, EXCLUSIVE if exclusive else 0, expected(expected_revision)))
 
+    async def _remove(self, path: Path, flags: int, revision: int, entity: int) -> None:
+        own.note_removal(path)
+        await self._at(c.db_remove_if_entity, path, flags, *conditions(revision, entity))
+
     async def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
-        await self._at(c.db_remove_if_entity, path, 0, *conditions(expected_revision, expected_entity))
+        await self._remove(path, 0, expected_revision, expected_entity)
 
     async def rmdir(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
-        await self._at(c.db_remove_if_entity, path, DIRECTORY, *conditions(expected_revision, expected_entity))
+        await self._remove(path, DIRECTORY, expected_revision, expected_entity)
 
     async def rmtree(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
-        await self._at(c.db_remove_if_entity, path, DIRECTORY | RECURSIVE, *conditions(expected_revision, expected_entity))
+        await self._remove(path, DIRECTORY | RECURSIVE, expected_revision, expected_entity)
 
     async def patch(self, path: Path, patch: Mapping[str, Any] | str, expected_revision: int = 0) -> Attributes:
         with patch_document(patch) as given:
