@@ -53,7 +53,7 @@ const (
 	StayShared StayReason = "shared"
 	// StayUnnamed means that a payload without a name has it. [ForgetOptions.Unnamed] frees that.
 	StayUnnamed StayReason = "unnamed"
-	// StayNamesake means that another file had one of the former paths, and may be an earlier version.
+	// StayNamesake means that another file had one of the former paths, or is a conflict copy, and may be an earlier version.
 	StayNamesake StayReason = "namesake"
 	// StayInUse means that a reader keeps bytes of erased or forgotten files. Erase again, with IfExists, once it has ended.
 	StayInUse StayReason = "in_use"
@@ -178,7 +178,7 @@ func newEraseReport(purged engine.Erased, places []Place) *EraseReport {
 		r.Stays = append(r.Stays, stayOf(remnant))
 	}
 	for _, path := range purged.Namesakes {
-		message := fmt.Sprintf("another file had the name %s too; if that is an earlier version, erase this path as well", tree.Quote(path))
+		message := fmt.Sprintf("%s; if that is an earlier version, erase this path as well", tree.DescribeNamesake(path, tree.Quote(path)))
 		r.Stays = append(r.Stays, Stay{Reason: StayNamesake, Path: path, Message: message})
 	}
 	return r

@@ -18,6 +18,7 @@ type PurgeReport struct {
 	Paths, OtherPaths []string
 	// Namesakes are those of OtherPaths that other files have had too. These files stay, although
 	// they may be earlier versions that were replaced by a rename. Another purge of such a path takes them.
+	// The conflict copies that a replay made of the purged files are listed here too.
 	Namesakes []string
 	// Shared counts their payloads that stay, because other files have the same content.
 	Shared int64

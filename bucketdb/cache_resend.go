@@ -30,7 +30,7 @@ type ResendReport struct {
 	// history does not tell whether it excluded that. The latest revision assumes so.
 	Unsure []string
 	// UnlistedPurge says that a purged file may have come back, if only the lost commits had it. The bucket then has a
-	// purge that did not record its paths: one of release 0.5 or earlier, one of more than 1,024 paths, or one whose record was forgotten.
+	// purge that did not record its paths: one of release 0.5 or earlier, one of more than a million paths, or one whose record was forgotten.
 	UnlistedPurge bool
 
 	// The rest was not repeated. Forgotten has the bucket's revisions that the lost commits had

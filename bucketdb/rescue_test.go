@@ -13,10 +13,10 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
-func TestARepairSaysThatAPurgeDidNotListItsPaths(t *testing.T) {
+func TestARepairKnowsAllPathsOfALargePurge(t *testing.T) {
 	need.SlowUnderWine(t)
 	for _, purged := range []int{1, 1025} {
-		b := lostAndNewer(t, func(db *stardust.DB) { put(t, db, "lost", contentFor("lost")) })
+		b := lostAndNewer(t, func(db *stardust.DB) { put(t, db, "secret0", contentFor("lost")) })
 		r := b.open(false)
 		must(t, errOf(r.DB.Tree().Transact(func(b *stardust.Batch) error {
 			for i := range purged {
@@ -26,9 +26,40 @@ func TestARepairSaysThatAPurgeDidNotListItsPaths(t *testing.T) {
 		})))
 		must(t, errOf(r.DB.Purge(t.Context(), []string{"secret*"}, nil)), r.Close())
 		report, err := b.cache.Resend(t.Context(), b.store)
-		if err != nil || report.UnlistedPurge != (purged > 1) {
+		if err != nil || report.UnlistedPurge || latestOf(t, mustClone(t, b.store))["/secret0"] != "" {
 			t.Errorf("%d paths: %+v, %v", purged, report, err)
 		}
+	}
+}
+
+func TestARepairLeavesOutOnlyTheNodesThatAPurgeTook(t *testing.T) {
+	b := newCachedBucket(t, "expired", "secret")
+	r := b.open(false)
+	for _, name := range []string{"trash/inferred", "trash/moved", "doc/other"} {
+		must(t, errOf(r.Tree().Put(name, strings.NewReader(name), &stardust.PutOptions{Parents: true})))
+	}
+	must(t, r.Close())
+	restore := backUp(t, b.store)
+	last := &stardust.ForgetOptions{KeepLast: 1, Unnamed: true}
+	r = b.open(false)
+	put(t, r.DB, "expired", []byte("work"))
+	must(t, errOf(r.Tree().Rename("secret", "doc/leak", nil)), errOf(r.Tree().Rename("trash/moved", "leak", nil)))
+	must(t, r.DB.Run(t.Context(), &stardust.RunOptions{Destinations: []string{"/doc"}}, func(ctx context.Context) error {
+		return errOf(r.Tree().WithContext(ctx).Rename("trash/inferred", "doc/saved", nil))
+	}))
+	must(t, errOf(r.DB.Forget(t.Context(), last)), r.Close())
+	restore()
+	r = b.open(false)
+	must(t, errOf(r.Tree().Transact(func(b *stardust.Batch) error { return b.Delete("expired", nil) })), errOf(r.DB.Forget(t.Context(), last)))
+	for _, name := range []string{"key", "plain"} { // a former name that two files share is not recorded
+		put(t, r.DB, "tmp", nil)
+		must(t, errOf(r.Tree().Rename("tmp", name, nil)))
+	}
+	must(t, errOf(r.DB.Purge(t.Context(), []string{"/secret", "/trash", "/key"}, nil)), r.Close())
+	report, err := b.cache.Resend(t.Context(), b.store)
+	got := fmt.Sprint(latestOf(t, mustClone(t, b.store)))
+	if err != nil || !report.UnlistedPurge || strings.Contains(got, "leak") || !strings.Contains(got, "/expired") || !strings.Contains(got, "/doc/saved") {
+		t.Errorf("%s: %+v, %v", got, report, err)
 	}
 }
 

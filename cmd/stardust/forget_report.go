@@ -9,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // maxRemnantNotices bounds the notices about purged content that stays; --json lists all of it.
@@ -32,7 +33,7 @@ func (f *forget) notice(e *env, report *stardust.PurgeReport) {
 		e.Warn("warning: a file had moved into the purged directory and out again, so forgets, purges and policies %s release 0.8 or later", f.tense("now need", "would need"))
 	}
 	for _, path := range report.Namesakes {
-		e.Warn("warning: another file had the name %s too, and stays; if that is an earlier version, purge this path as well", ui.Quote(path))
+		e.Warn("warning: %s, and stays; if that is an earlier version, purge this path as well", tree.DescribeNamesake(path, ui.Quote(path)))
 	}
 	for i, r := range report.Remnants {
 		if i == maxRemnantNotices {

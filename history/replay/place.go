@@ -7,11 +7,12 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // asideName returns a name of at most longest bytes for the source's side of a conflict.
 func asideName(name string, longest int) string {
-	suffix := ".conflict-" + strings.ToLower(rand.Text()[:8])
+	suffix := tree.ConflictInfix + strings.ToLower(rand.Text()[:8])
 	return strings.ToValidUTF8(name[:min(len(name), longest-len(suffix))], "") + suffix
 }
 

@@ -28,8 +28,13 @@ func hasNoted(db *stardust.DB, since int64, attribute string) (bool, error) {
 	return false, nil
 }
 
-// findCuts finds the files of which the target's purges take only some versions.
-func (r *replayer) findCuts(ctx context.Context) error {
+func (r *replayer) findImports(ctx context.Context) (err error) {
+	r.imports, err = r.from.Replica().Imports(ctx)
+	return err
+}
+
+// findTheirPurge finds what the target's purges take of the source.
+func (r *replayer) findTheirPurge(ctx context.Context) error {
 	paths, err := r.to.Replica().PurgedSince(ctx, r.common)
 	if err != nil || !paths.Any {
 		return err
@@ -41,10 +46,19 @@ func (r *replayer) findCuts(ctx context.Context) error {
 	for id := range r.theirPurge.Cut {
 		r.cut[id.Entity] = true
 	}
-	return nil
+	own, err := r.from.Replica().PurgedSince(ctx, r.common)
+	if err != nil {
+		return err
+	}
+	ofNew, err := r.from.Replica().FindPurge(ctx, paths.OfNewNodes(own))
+	if err == nil {
+		r.purgedNew = ofNew.Entities
+	}
+	return err
 }
 
-// skipCut is skipPurged for such a file. It is removed where it moves into a purged directory, and made where it leaves that.
+// skipCut is skipPurged for a file of which they take only some versions.
+// It is removed where it moves into a purged directory, and made where it leaves that.
 func (s *step) skipCut(c *change) {
 	isPurged := func(r *stardust.Record) bool { return r != nil && s.theirPurge.Takes(r.Entity, r.Revision) }
 	switch {
@@ -63,7 +77,7 @@ func (s *step) skipCut(c *change) {
 // and let expire cannot be told from that, and counts too.
 func (r *replayer) purgedInTarget(entity int64) (bool, error) {
 	if !r.targetPurged || entity == 0 || entity > r.common {
-		return false, nil
+		return r.purgedNew[entity], nil
 	}
 	versions, err := historyOf(r.to, entity)
 	return err == nil && len(versions) == 0, err

@@ -94,7 +94,7 @@ func Commits(ctx context.Context, from, to *stardust.DB, common int64) (*Report,
 // CommitsWith is [Commits] for a caller that knows which payloads without a name the target has never had.
 func CommitsWith(ctx context.Context, from, to *stardust.DB, common int64, unnamed []stardust.Digest) (*Report, error) {
 	r := newReplayer(from, to, common)
-	for _, step := range []func(context.Context) error{r.findBase, r.findTheirTags, r.findCuts, r.repeatPurges, r.findTheirSwaps, r.policy, r.all} {
+	for _, step := range []func(context.Context) error{r.findBase, r.findTheirTags, r.findImports, r.findTheirPurge, r.repeatPurges, r.findTheirSwaps, r.policy, r.all} {
 		if err := step(ctx); err != nil {
 			return r.report, err
 		}
@@ -166,6 +166,10 @@ type replayer struct {
 	// theirPurge is what the target's purges would take of the source, and cut has the files of which it leaves a part.
 	theirPurge *tree.Purge
 	cut        map[int64]bool
+	// purgedNew says of the nodes that the source has made whether those purges take them.
+	purgedNew map[int64]bool
+	// imports are the source's.
+	imports tree.Imports
 
 	// adjust is nil unless a Stepper is at work. agreed then has the target's nodes whose changes were the source's own.
 	adjust func(*Change) error

@@ -209,6 +209,11 @@ func TestBothSidesAreKept(t *testing.T) {
 		"a forgotten batch":        {"batch put f 1, put n 2; put m 4; forget", "put f 3", "d/ d/g=0 f~=1 f=3 m~=4 n~=2", 3},
 		"swapped here":             {"batch mv f t, mv d/g f, mv t d/g", "put f 1; put d/g 2", "d/ d/g=1 f=2", 0},
 		"swapped there":            {"put f 1; put d/g 2", "batch mv f t, mv d/g f, mv t d/g", "d/ d/g=1 f=2", 0},
+		"purged and saved anew":    {"put t 1; mv t f", "purge f", "d/ d/g=0", 2},
+		"purged and staged":        {"put t 1; mv t d/n", "purge d", "f=0", 2},
+		"made by both and purged":  {"put n 1", "put n 1; purge n", "d/ d/g=0 f=0", 1},
+		"purged by both, and new":  {"purge f; put f 1", "purge f", "d/ d/g=0 f=1", 0},
+		"one temporary name":       {"put t 1; mv t n", "put t 2; mv t m; purge m", "d/ d/g=0 f=0 n=1", 0},
 		"purged there":             {"put n 1", "purge f", "d/ d/g=0 n=1", 0},
 		"purged and changed":       {"put f 1; mv f h; put n 2", "purge f", "d/ d/g=0 n=2", 2},
 		"purged and made again":    {"rm f; put f 1", "purge f; put m 2; forget", "d/ d/g=0 m=2", 1},
@@ -267,6 +272,38 @@ func TestAPurgeIsRepeatedInAllHistory(t *testing.T) {
 	}
 	if got := show(theirs, theirs.Tree()); got != "a1=0 f=1 m=1" {
 		t.Error(got)
+	}
+}
+
+func TestAnInferredMoveStaysInferred(t *testing.T) {
+	const base = "put h/doc/thesis text; put h/trash/junk 0; tag good"
+	ours, theirs, common := diverged(t, base)
+	must(0, ours.Run(t.Context(), &stardust.RunOptions{Destinations: []string{"/h"}}, func(ctx context.Context) error {
+		return transact(ours.Tree().WithContext(ctx), "mv h/doc/thesis h/trash/thesis")
+	}))
+	play(t, ours, "put dump 1; tag dump")
+	must(ours.Tree().Import(t.Context(), fstest.MapFS{"n": {}}, must(ours.Tree().Resolve("h")).Entity, nil))
+	play(t, ours, "forget")
+	third := open(t)
+	play(t, third, base)
+	must(replay.Commits(t.Context(), ours, theirs, common))
+	must(replay.Commits(t.Context(), theirs, third, common))
+	for i, db := range []*stardust.DB{ours, theirs, third} {
+		play(t, db, "purge h/trash")
+		if _, err := must(db.AsOf(must(db.TagRevision("good")))).Tree().Resolve("h/doc/thesis"); err != nil {
+			t.Errorf("after %d replays: %v", i, err)
+		}
+	}
+}
+
+func TestAPurgeNamesConflictCopies(t *testing.T) {
+	ours, theirs, common := diverged(t, "put d/f 0; put d/f.txt 0")
+	play(t, ours, "put d/f 1")
+	play(t, theirs, "put d/f 2")
+	want := must(replay.Commits(t.Context(), ours, theirs, common)).Conflicts[0].KeptAs
+	got := must(theirs.Purge(t.Context(), []string{"/d/f"}, nil)).Namesakes
+	if !slices.Equal(got, []string{want}) {
+		t.Errorf("%q, want %s", got, want)
 	}
 }
 

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/readset"
 )
 
@@ -92,6 +94,11 @@ func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*step,
 		return nil, err
 	}
 	s.joinSwapped()
+	notes := r.imports.Notes(t.ID)
+	changesDirectory := func(c *change) bool { return c.before != nil && c.after != nil && c.before.Parent != c.after.Parent }
+	if len(notes) > 0 && slices.ContainsFunc(s.changes, changesDirectory) { // a later purge asks whether a move was inferred
+		s.target.Tree = s.target.WithContext(readset.Carry(commit.WithNotes(ctx, notes), carried))
+	}
 	return s, nil
 }
 

@@ -33,7 +33,7 @@ func NewStepper(ctx context.Context, from, to *stardust.DB, common int64, base s
 	}
 	r := newReplayer(from, to, common)
 	r.base, r.theirs = base, theirs.Tree().WithContext(ctx)
-	return &Stepper{r}, r.findTheirSwaps(ctx)
+	return &Stepper{r}, cmp.Or(r.findImports(ctx), r.findTheirSwaps(ctx))
 }
 
 // Step replays what the source did after one readable revision, up to a commit, and returns the new conflicts.

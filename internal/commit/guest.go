@@ -96,7 +96,9 @@ func (q *Queue) propose(r *request) (*Proposal, error) {
 			return err
 		}
 		p := &Plan{tx: &catalog.Tx{View: *v}, next: last + 1}
-		if err = p.run(&r.Write); err == nil && r.run != nil {
+		err = p.run(&r.Write)
+		p.stamp(r.ctx)
+		if err == nil && r.run != nil {
 			proposal.Time, err = r.run.time, r.run.sign(r, p, p.tx.AddedBytes())
 		}
 		p.noteAuthor(r.ctx)

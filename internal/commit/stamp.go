@@ -22,6 +22,17 @@ func WithStamp(ctx context.Context, s *Stamp) context.Context {
 	return context.WithValue(ctx, stampKey{}, s)
 }
 
+// WithNotes is WithStamp for some notes beside the stamp that the context may have. It takes over the map.
+func WithNotes(ctx context.Context, notes map[string][]byte) context.Context {
+	next := &Stamp{Notes: notes}
+	s, _ := ctx.Value(stampKey{}).(*Stamp)
+	if s != nil {
+		next.Time = s.Time
+		maps.Copy(notes, s.Notes)
+	}
+	return WithStamp(ctx, next)
+}
+
 // stamp adds the stamp of a context, if it has one.
 func (p *Plan) stamp(ctx context.Context) {
 	s, _ := ctx.Value(stampKey{}).(*Stamp)

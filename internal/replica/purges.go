@@ -18,6 +18,17 @@ func (d *DB) PurgedSince(ctx context.Context, revision int64) (*tree.PurgedPaths
 	return ask(ctx, d, func(v *catalog.View) (*tree.PurgedPaths, error) { return tree.PurgedSince(v, revision) })
 }
 
+// Imports tells which moves may be only inferred.
+func (d *DB) Imports(ctx context.Context) (tree.Imports, error) {
+	return ask(ctx, d, func(v *catalog.View) (tree.Imports, error) {
+		runs, err := tree.RunRows(v)
+		if err != nil {
+			return nil, err
+		}
+		return tree.FindImports(v, runs)
+	})
+}
+
 // FindPurge returns what Purge would take.
 func (d *DB) FindPurge(ctx context.Context, of *tree.Selection) (*tree.Purge, error) {
 	return ask(ctx, d, func(v *catalog.View) (*tree.Purge, error) {

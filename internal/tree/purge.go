@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 )
@@ -22,6 +23,7 @@ type Purge struct {
 	// Paths are all that the purged versions had, sorted; Others are the ones that do not match.
 	Paths, Others []string
 	// Namesakes are those of Others that a node which stays has had too, and may be another version.
+	// It has the conflict copies of purged files too.
 	Namesakes []string
 	// Policies are the paths whose stored policies go, sorted.
 	Policies []string
@@ -104,7 +106,11 @@ func FindPurge(v *catalog.View, of *Selection, earlier *Purge) (*Purge, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.findVersions(of, runs, p)
+	imports, err := FindImports(v, runs)
+	if err != nil {
+		return nil, err
+	}
+	s.findVersions(of, imports, p)
 	paths, err := p.findPaths(s.all, of)
 	if err != nil {
 		return nil, err
@@ -124,13 +130,17 @@ func FindPurge(v *catalog.View, of *Selection, earlier *Purge) (*Purge, error) {
 	}
 	p.Paths = slices.Sorted(maps.Keys(paths))
 	p.Others = slices.DeleteFunc(slices.Clone(p.Paths), func(path string) bool { return paths[path] })
-	p.findNamesakes(s.all)
+	found := p.findNamesakes(s.all)
+	if err := p.addConflictCopies(s, found); err != nil {
+		return nil, err
+	}
+	p.Namesakes = slices.Sorted(maps.Keys(found))
 	p.Policies = notes.policies
 	if p.Interrupts && !notes.rules.Interrupted {
 		notes.rules.Interrupted = true
 		p.Rules, _ = json.Marshal(notes.rules) // never fails
 	}
-	p.Record, err = p.record(v, of, notes)
+	p.Record, err = p.record(s, of, notes)
 	return p, err
 }
 
@@ -201,7 +211,7 @@ func (p *Purge) sharedPaths(all map[int64][]occupant, purged map[string]bool) ma
 // findNamesakes looks for what may be other versions of a purged file: a save by rename makes a new
 // node, and only that one takes part in a later move. They may as well be unrelated, so they stay.
 // A directory that was made in place of a moved one is none, nor is what it holds.
-func (p *Purge) findNamesakes(all map[int64][]occupant) {
+func (p *Purge) findNamesakes(all map[int64][]occupant) map[string]bool {
 	newest := make(map[string]int64) // of the purged nodes with a path that does not match
 	type place struct {
 		path   string
@@ -226,5 +236,38 @@ func (p *Purge) findNamesakes(all map[int64][]occupant) {
 			}
 		}
 	}
-	p.Namesakes = slices.Sorted(maps.Keys(found))
+	return found
+}
+
+// ConflictInfix follows a node's name in that of its conflict copy.
+const ConflictInfix = ".conflict-"
+
+// addConflictCopies adds the paths of the conflict copies that stay beside purged nodes.
+func (p *Purge) addConflictCopies(s *search, found map[string]bool) error {
+	for entity := range p.Entities {
+		for _, o := range s.all[entity] {
+			if p.Entities[o.Parent] {
+				continue
+			}
+			err := s.view.ChildVersions(o.Parent, o.Name+ConflictInfix, func(other *catalog.Version) bool {
+				suffix, isCopy := strings.CutPrefix(other.Name, o.Name+ConflictInfix)
+				if isCopy && !p.Takes(other.Entity, other.Revision) {
+					found["/"+o.path+ConflictInfix+suffix] = true
+				}
+				return isCopy
+			})
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// DescribeNamesake says why a path is among a purge's Namesakes.
+func DescribeNamesake(path, quoted string) string {
+	if strings.Contains(path, ConflictInfix) {
+		return quoted + " is a conflict copy"
+	}
+	return "another file had the name " + quoted + " too"
 }

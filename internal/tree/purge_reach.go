@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/treepath"
 )
 
 // A purge follows what it takes through moves, since a secret is the same under any name. But an import only infers
@@ -32,21 +31,12 @@ type reach struct {
 	stays map[int64]bool
 	// sameFile links the entities of one file.
 	sameFile map[int64][]int64
-	// imports has the destinations of imports, by the first readable revision that shows each commit.
-	imports map[int64][]string
+	imports  Imports
 }
 
 // findVersions sets a purge's Entities and Cut.
-func (s *search) findVersions(of *Selection, runs []RunRow, p *Purge) {
-	r := &reach{search: s, of: of, purge: p, sameFile: s.swaps.sameFiles(s.remade), imports: make(map[int64][]string)}
-	for _, run := range runs {
-		destinations := run.Destinations
-		if len(destinations) == 0 && !run.Stepwise { // a program may import within a run of its own
-			destinations = []string{"/"}
-		}
-		shown := s.gaps.KeptFrom(run.Revision)
-		r.imports[shown] = append(r.imports[shown], destinations...)
-	}
+func (s *search) findVersions(of *Selection, imports Imports, p *Purge) {
+	r := &reach{search: s, of: of, purge: p, sameFile: s.swaps.sameFiles(s.remade), imports: imports}
 	r.findSpared()
 	r.takeDirectories()
 	for _, entity := range slices.Sorted(maps.Keys(s.all)) {
@@ -155,14 +145,11 @@ func (r *reach) partsInside(places []occupant) (going []occupant) {
 	return going
 }
 
-// isInferredCrossing reports whether an import may have moved a file across the border. Among forgotten
-// commits the history does not tell which one made a move, so any import there counts.
+// isInferredCrossing reports whether an import may have moved a file across the border.
 func (r *reach) isInferredCrossing(from, to occupant) bool {
 	if from.Parent == to.Parent || r.isInside(from) == r.isInside(to) {
 		return false
 	}
-	covers := func(destination string) bool {
-		return treepath.Within("/"+from.path, destination) || treepath.Within("/"+to.path, destination)
-	}
-	return slices.ContainsFunc(r.imports[r.gaps.KeptFrom(to.Since)], covers)
+	destinations := r.imports[r.gaps.KeptFrom(to.Since)]
+	return destinations.Covers("/"+from.path) || destinations.Covers("/"+to.path)
 }

@@ -51,7 +51,7 @@ func (r *rescuer) purgesOf(ctx context.Context, side, other *stardust.DB, mayInf
 	// If the other side has forgotten the common revision, it may know a node only under a later name.
 	lacksPaths := p.Unlisted || first.Revision() != r.common
 	if mayInfer && lacksPaths {
-		err = p.infer(side, first.Tree().WithContext(ctx), r.common)
+		err = p.infer(ctx, side, other, first, r.common)
 	}
 	if err == nil {
 		p.Purge, err = other.Replica().FindPurge(ctx, p.Selection())
@@ -59,14 +59,20 @@ func (r *rescuer) purgesOf(ctx context.Context, side, other *stardust.DB, mayInf
 	return p, err
 }
 
-// infer adds the paths of those common nodes in a tree of which a side knows nothing.
-func (p purges) infer(side *stardust.DB, t stardust.Tree, common int64) error {
-	for entry, err := range t.Walk(0) {
+// infer adds the paths of those common nodes in the other side's snapshot of which a side knows nothing,
+// unless its records show that it has not purged them.
+func (p purges) infer(ctx context.Context, side, other *stardust.DB, first *stardust.Snapshot, common int64) error {
+	imports, err := other.Replica().Imports(ctx)
+	if err != nil {
+		return err
+	}
+	for entry, err := range first.Tree().WithContext(ctx).Walk(0) {
 		if err != nil {
 			return err
 		}
 		node, at := entry.Record, "/"+entry.Path
-		if node.Entity == 0 || node.Entity > common || p.Covers(at) {
+		inferred := node.Revision > common && imports[first.Revision()].Covers(at)
+		if node.Entity == 0 || node.Entity > common || p.Covers(at) || !p.MayTake(node.Entity, inferred) {
 			continue
 		}
 		_, err = side.Tree().History(node.Entity)
