@@ -8,8 +8,9 @@ const { randomBytes } = require("node:crypto");
 const fs = require("node:fs/promises");
 const { tmpdir } = require("node:os");
 const { dirname, join } = require("node:path");
+const { performance } = require("node:perf_hooks");
 const { finished } = require("node:stream/promises");
-const { test } = require("node:test");
+const { mock, test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { promisify } = require("node:util");
 const { Database, liveHandles } = require("./stardust");
@@ -239,4 +240,32 @@ inDirectory("a guest turns fast commits on and off, and reads by checksum", asyn
   assert.equal((await holder.info()).fastCommits, true);
   await open({ fastCommits: false });
   assert.equal((await holder.info()).fastCommits, undefined);
+});
+
+inDirectory("the pieces of an upload pass the writes that wait for a turn", async (open) => {
+  const db = await open();
+  const outside = AsyncResource.bind((call) => call());
+  const stream = db.createWriteStream("/upload");
+  let waiting;
+  await db.exclusively(async () => {
+    waiting = outside(() => Array.from({ length: 20 }, (_, number) => db.mkdir(`/${number}`)));
+    const written = new Promise((resolve) => stream.write("piece", () => resolve("written")));
+    assert.equal(await Promise.race([written, ...waiting]), "written");
+  });
+  await Promise.all([finished(stream.end()), ...waiting]);
+  assert.equal(await db.readFile("/upload", "utf8"), "piece");
+});
+
+inDirectory("writes that have waited long give up with those before them", async (open) => {
+  const db = await open();
+  const hold = db.holdWrites();
+  const { c } = require("./lib/library");
+  const calls = mock.method(c, "db_make_directory");
+  const writes = Array.from({ length: 50 }, (_, number) => assert.rejects(db.mkdir(`/${number}`), { reason: "writes_held", path: `/${number}` }));
+  const now = performance.now.bind(performance);
+  mock.method(performance, "now", () => now() + 30_000);
+  await Promise.all(writes).finally(() => mock.restoreAll());
+  assert.equal(calls.mock.callCount(), 16);
+  hold.close();
+  await db.mkdir("/after");
 });

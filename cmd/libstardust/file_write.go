@@ -77,16 +77,23 @@ func stardust_db_create_file_if(handle C.stardust_db, path *C.stardust_const_cha
 
 //export stardust_db_create_file_if_entity
 func stardust_db_create_file_if_entity(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, into *C.stardust_stream) C.stardust_result {
-	if into == nil {
-		return fail(isNull("stream"))
-	}
 	p, err := inDatabase(handle, path, flags, writeFlags)
 	if err != nil {
 		return fail(err)
 	}
+	switch {
+	case into != nil:
+		return p.create(flags, expected, entity, into)
+	case p.of.background:
+		return p.of.handLater(func(into *C.stardust_stream) C.stardust_result { return p.create(flags, expected, entity, into) })
+	}
+	return fail(isNull("stream"))
+}
+
+func (p place) create(flags C.stardust_flags, expected, entity C.int64_t, into *C.stardust_stream) C.stardust_result {
 	options := putOptions(flags, expected, entity)
 	var w *fileWriter
-	err = p.tree().CheckPut(p.path, options)
+	err := p.tree().CheckPut(p.path, options)
 	switch {
 	case err != nil:
 	case flags&C.STARDUST_APPEND != 0:

@@ -41,6 +41,7 @@ func TestLibrary(t *testing.T) {
 	beside("FastAPI", l.testFastAPI)
 	beside("Express", l.testExpress)
 	beside("Behind", l.testPythonBehindAnotherMachine)
+	beside("ConsistentReads", l.testConsistentReads)
 	beside("Tarballs", l.testTarballs)
 }
 

@@ -48,22 +48,37 @@ func stardust_db_as_of(handle C.stardust_db, revision C.int64_t, into *C.stardus
 
 //export stardust_db_as_of_name
 func stardust_db_as_of_name(handle C.stardust_db, name *C.stardust_const_char, into *C.stardust_snapshot) C.stardust_result {
-	if name == nil {
-		return fail(isNull("name"))
+	d, text, err := withName(handle, name)
+	if err != nil {
+		return fail(err)
 	}
-	return newSnapshot(handle, into, func(db *stardust.DB) (s *stardust.Snapshot, err error) {
-		if err := db.Replica().BeforeDecision(context.Background()); err != nil { // another machine may have made what it names
-			return nil, err
-		}
-		err = db.ReadHistory(context.Background(), func() error {
-			revision, err := history.Resolve(db, C.GoString(name), time.Now())
-			if err == nil {
-				s, err = db.AsOf(revision)
-			}
-			return err
-		})
-		return s, err
+	if into != nil || !d.background {
+		return newSnapshot(handle, into, func(db *stardust.DB) (*stardust.Snapshot, error) { return asOfName(context.Background(), db, text) })
+	}
+	return d.handLater(func(into *C.stardust_snapshot) C.stardust_result {
+		return d.handSnapshot(into, func(db *stardust.DB) (*stardust.Snapshot, error) { return asOfName(d.ctx, db, text) })
 	})
+}
+
+func asOfName(ctx context.Context, db *stardust.DB, name string) (s *stardust.Snapshot, err error) {
+	err = db.Replica().BeforeDecision(ctx) // another machine may have made what it names
+	if ctx.Err() != nil {
+		return nil, refused(stardust.StatusCanceled, "the wait for the bucket was canceled")
+	}
+	if err != nil {
+		return nil, err
+	}
+	if name == history.Latest && db.Replica().IsLive() {
+		return localLatest(ctx, db)
+	}
+	err = db.ReadHistory(ctx, func() error {
+		revision, err := history.Resolve(db, name, time.Now())
+		if err == nil {
+			s, err = db.AsOf(revision)
+		}
+		return err
+	})
+	return s, err
 }
 
 //export stardust_db_snapshot
@@ -79,6 +94,10 @@ func newSnapshot(handle C.stardust_db, into *C.stardust_snapshot, view func(*sta
 	if err != nil {
 		return fail(err)
 	}
+	return d.handSnapshot(into, view)
+}
+
+func (d *database) handSnapshot(into *C.stardust_snapshot, view func(*stardust.DB) (*stardust.Snapshot, error)) C.stardust_result {
 	s, unpin, err := pinned(func() (*stardust.Snapshot, error) { return view(d.db) })
 	if err != nil {
 		return fail(err)

@@ -690,7 +690,8 @@ stardust_result stardust_batch_peek(stardust_batch batch, const char *path, star
  * compact, changes, catch_up, and both imports without callbacks; stardust_stream_write, write_at,
  * truncate and finish; and a guest's stardust_batch_write_file. So are stardust_batch_commit,
  * stardust_db_batch_exclusive and stardust_retry_next, which then return their revision
- * or batch as a document, and leave their last argument alone.
+ * or batch as a document, and leave their last argument alone. Since version 1007,
+ * stardust_db_as_of_name and stardust_db_create_file do the same if that argument is NULL.
  */
 stardust_result stardust_db_bind(stardust_db db, stardust_cancel cancel, stardust_flags flags, stardust_db *bound);
 
@@ -708,6 +709,12 @@ uint64_t stardust_jobs_wait(uint64_t seen, int64_t milliseconds);
 
 /* Returns 1 while the database writes through another process, and otherwise 0. */
 int stardust_db_is_guest(stardust_db db);
+
+/* Return 1 for a file of replicate --live, or of --live --consistent, and otherwise 0. In the
+ * latter, each read waits for the bucket. To wait without a thread, get a snapshot of "latest"
+ * as a job, and read from that. Since version 1007. */
+int stardust_db_is_live(stardust_db db);
+int stardust_db_is_consistent(stardust_db db);
 
 /* Under replicate --live, fetches what other machines have committed. Call it before you
  * read a file that you will write back outside a batch, and without a condition. It does

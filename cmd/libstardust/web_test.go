@@ -255,3 +255,20 @@ func (l *library) testPythonBehindAnotherMachine(t *testing.T) {
 		"STARDUST_LIBRARY="+l.installed("lib/libstardust.so"), "XDG_CACHE_HOME="+t.TempDir())
 	kit.Run(t, cmd)
 }
+
+func (l *library) testConsistentReads(t *testing.T) {
+	under := func(t *testing.T, packages, interpreter, script string) {
+		path := filepath.Join(t.TempDir(), "db")
+		cmd := exec.CommandContext(t.Context(), l.installed("bin/stardust"), "replicate", "--live", "--consistent", path, "file://"+t.TempDir(), "--", interpreter, script, path)
+		cmd.Env = append(os.Environ(), "PYTHONPATH="+packages, "PYTHONDONTWRITEBYTECODE=1",
+			"STARDUST_LIBRARY="+l.installed("lib/libstardust.so"), "XDG_CACHE_HOME="+t.TempDir())
+		kit.Run(t, cmd)
+	}
+	t.Run("Python", func(t *testing.T) {
+		under(t, need.Program(t, need.Django)+":../../bindings/python", need.Program(t, need.PythonData), "testdata/consistent.py")
+	})
+	t.Run("Node", func(t *testing.T) {
+		need.Ask(t, need.Koffi)
+		under(t, "", need.Program(t, need.Node), "testdata/consistent.js")
+	})
+}

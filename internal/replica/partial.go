@@ -56,6 +56,18 @@ func (d *DB) SetGuestsConsistent(ctx context.Context, on bool) error {
 	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.SetConsistent(on) })
 }
 
+// GuestsAreConsistent reports what a live file has stored by that. It is false if the file cannot be read.
+func (d *DB) GuestsAreConsistent(ctx context.Context) (on bool) {
+	if !d.IsLive() {
+		return false
+	}
+	err := d.read(ctx, func(v *catalog.View) (err error) {
+		on, err = v.IsConsistent()
+		return err
+	})
+	return err == nil && on
+}
+
 // BeforeUpdate brings a live database up to date, for reads whose result the caller writes back without
 // a condition. It does nothing for other databases.
 func (d *DB) BeforeUpdate(ctx context.Context) error {

@@ -10,13 +10,14 @@ const {
   bytesOf, conditionsOf, expectedOf, int32, integer, isPieces, localPath, mkdirFlags, optionsOf, patchText,
   plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfOthers, writeFlags, wrongType, wrongValue,
 } = require("./arguments");
-const { done, doneAsync, output, outputAsync, withRequest, withRequestAsync } = require("./calls");
+const { done, doneAsync, output, withRequest, withRequestAsync } = require("./calls");
 const { versionOf } = require("./entries");
 const { Guard } = require("./guard");
 const { Owner, Stream } = require("./handles");
 const { Lane } = require("./lane");
 const { Flag, c } = require("./library");
 const lifetime = require("./lifetime");
+const { Lookups } = require("./live");
 const { follow } = require("./log");
 const { Opened, openAsync, openSync } = require("./opening");
 const { Snapshot } = require("./snapshot");
@@ -35,6 +36,7 @@ class Database extends View {
   /** @type {Promise<void> | undefined} */
   #closing;
   #lane = new Lane();
+  #lookups = new Lookups();
   #guard;
   /** @type {(() => void) | undefined} */
   #endLog;
@@ -104,7 +106,7 @@ class Database extends View {
    * @param {Lane} lane
    */
   async #writing(handle, options, use, lane = this.#lane) {
-    const writer = new Writer(handle, lane, options?.signal);
+    const writer = new Writer(handle, lane, options?.signal, this.#lookups.ended());
     try {
       return await use(writer);
     } finally {
@@ -206,7 +208,7 @@ class Database extends View {
       const bytes = bytesOf(data, all.encoding);
       if (bytes.length <= PIECE) return this.#write(handle, all, c.db_write_file_if_entity, path, bytes, bytes.length, ...conditions);
       return this.#writing(handle, all, async (writer) =>
-        writer.upload(await outputAsync(c.db_create_file_if_entity, writer.handle, path, ...conditions), [bytes], all));
+        writer.upload(await writer.createFile(path, conditions), [bytes], all));
     });
   }
 
@@ -218,8 +220,8 @@ class Database extends View {
    * @param {api.ReadOptions} options
    */
   async #writePieces(handle, path, pieces, conditions, { encoding, signal }) {
-    const writer = new Writer(handle, this.#lane);
-    const open = () => outputAsync(c.db_create_file_if_entity, writer.handle, path, ...conditions);
+    const writer = new Writer(handle, this.#lane, undefined, this.#lookups.ended());
+    const open = () => writer.createFile(path, conditions);
     const { stream, fate } = writeStream(this, path, writer, open, { encoding });
     try {
       await pipeline(pieces, copies, stream, { signal });
@@ -243,9 +245,9 @@ class Database extends View {
     if ("start" in all && all.start) throw wrongValue("start is no option: a file is written from its beginning, or appended to");
     text(path, "path");
     this.#guard.beforeWrite();
-    const writer = new Writer(this.handle, this.#lane);
+    const writer = new Writer(this.handle, this.#lane, undefined, this.#lookups.ended());
     // The stream asks for its file a tick later. By then closeAsync may have begun, which waits for it.
-    const opened = this.atPath(path, () => outputAsync(c.db_create_file_if_entity, writer.handle, path, ...conditions));
+    const opened = this.atPath(path, () => writer.createFile(path, conditions));
     return writeStream(this, path, writer, () => opened, all, () => this.#guard.beforeUpkeep()).stream;
   }
 
@@ -317,8 +319,12 @@ class Database extends View {
     this.#guard.beforeWrite();
     text(name, "name");
     warnOfOthers(options);
-    const kept = this.asOf(revision); // until the tag keeps it
-    await this.track(this.#write(this.live(), options, c.db_set_tag, name, kept.revision()).finally(() => kept.close()));
+    const given = revisionOf(revision);
+    await this.track(this.#writing(this.live(), options, async (writer) => {
+      const mayWait = typeof given === "string" && c.db_is_live(writer.handle);
+      const kept = mayWait ? new Snapshot(await this.#lookups.snapshotOf(this.handle, given, options?.signal)) : this.asOf(revision);
+      await writer.call(c.db_set_tag, writer.handle, name, kept.revision()).finally(() => kept.close()); // the tag keeps it from then on
+    }));
   }
 
   /** @type {api.Database["removeTag"]} */
@@ -367,7 +373,9 @@ class Database extends View {
   async changes(after, options = {}) {
     const { path = "/", timeout, signal } = plainOptions(options);
     const milliseconds = timeout === undefined ? -1 : integer(timeout, "timeout", 0);
-    const given = revisionOf(after);
+    let given = revisionOf(after);
+    const mayWait = this.isConsistent && typeof given === "string" && !/^\s*\d+\s*$/.test(given); // digits may be a cursor
+    if (mayWait) given = await this.#lookups.revisionOf(this.live(), String(given), signal);
     const values = [text(path, "path"), typeof given === "string" ? output(c.db_find_revision, this.live(), given) : given, milliseconds, 0];
     const news = await this.#long({ signal }, (writer) => writer.call(c.db_changes, writer.handle, ...values));
     for (const commit of news.commits) commit.time = new Date(commit.time);

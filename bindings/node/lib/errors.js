@@ -31,6 +31,14 @@ function closed(message) {
 }
 
 /**
+ * Returns the same error for another call.
+ * @param {StardustError} error
+ */
+function copyOf({ status, reason, operation, message }) {
+  return Object.assign(new StardustError({ status: 0, code: reason, operation, message }), { status });
+}
+
+/**
  * The codes of fs, by reason and by status.
  * @type {Record<string, string>}
  */
@@ -54,4 +62,4 @@ function aboutPath(error, path) {
   return error;
 }
 
-module.exports = { StardustError, aboutPath, closed };
+module.exports = { StardustError, aboutPath, closed, copyOf };

@@ -8,6 +8,14 @@ class Lane {
   #running = 0;
   /** @type {Set<(value?: unknown) => void>} */
   #waiting = new Set();
+  /** @type {Lane | undefined} */
+  #passing;
+
+  /** The lane beside this one, for the calls that wait for no turn. */
+  get passing() {
+    this.#passing ??= new Lane();
+    return this.#passing;
+  }
 
   /** Takes a place at once and returns nothing, or returns a promise of one. */
   enter() {
@@ -15,10 +23,11 @@ class Lane {
     this.#running++;
   }
 
-  leave = () => {
+  /** @param {unknown} [news] is what the promise of the next one resolves to */
+  leave = (news) => {
     const [next] = this.#waiting;
     this.#waiting.delete(next);
-    if (next) next();
+    if (next) next(news);
     else this.#running--;
   };
 }

@@ -125,6 +125,8 @@ for (const declaration of [
   "uint64_t stardust_stat(uint64_t view, const char *path, uint32_t flags, void *node)",
   "uint64_t stardust_db_bind(uint64_t db, uint64_t cancel, uint32_t flags, _Out_ uint64_t *bound)",
   "uint64_t stardust_db_plugin_call(uint64_t db, const char *plugin, const char *operation, uint64_t request)",
+  "int stardust_db_is_live(uint64_t db)",
+  "int stardust_db_is_consistent(uint64_t db)",
   "int32_t stardust_db_hurry(uint64_t db)",
   "int32_t stardust_db_leave(uint64_t db)",
   "int stardust_result_poll(_Inout_ uint64_t *result)",

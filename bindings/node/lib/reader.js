@@ -10,6 +10,7 @@ const { NODE_SIZE, entriesOf, statsOf } = require("./entries");
 const { StardustError, aboutPath } = require("./errors");
 const { Owner } = require("./handles");
 const { c } = require("./library");
+const { withSnapshot } = require("./live");
 const { readStream } = require("./streams");
 
 /** What a file is read into. */
@@ -80,6 +81,24 @@ class Reader extends Owner {
     super(handle, end);
     this.#quick = quick;
     this.#prefix = prefix;
+    /**
+     * Whether reads wait for a bucket. Their results are right even if that changes.
+     * @protected
+     */
+    this.isConsistent = prefix === "db" && c.db_is_consistent(handle) === 1;
+  }
+
+  /**
+   * Is atPath for a read. It gets a handle that does not wait for a bucket, and the prefix of its functions.
+   * @protected
+   * @template T
+   * @param {string} path
+   * @param {(handle: number, prefix: string) => Promise<T>} read
+   * @param {AbortSignal} [signal]
+   */
+  readAtPath(path, read, signal) {
+    if (!this.isConsistent) return this.atPath(path, (handle) => read(handle, this.#prefix));
+    return this.atPath(path, (handle) => withSnapshot(handle, "latest", signal, (snapshot) => read(snapshot, "snapshot")));
   }
 
   /**
@@ -134,7 +153,7 @@ class Reader extends Owner {
   async readFile(path, options) {
     const { encoding, signal } = optionsOf(options);
     signal?.throwIfAborted();
-    const { content } = await this.readVersion(path);
+    const { content } = await (signal && this.isConsistent ? this.#readOnPool(path, signal) : this.readVersion(path));
     signal?.throwIfAborted();
     return encoding ? content.toString(encoding) : content;
   }
@@ -144,23 +163,31 @@ class Reader extends Owner {
     const { bytes, version } = quickRoom;
     const isKnown = this.#quick && this.handle && atOnce(c.db_read_file, this.#quick, text(path, "path"), bytes, bytes.length, version);
     if (isKnown && quickRoom.size() <= bytes.length) return fairly(quickRoom.file(true));
-    return this.atPath(path, async (handle) => {
+    return this.#readOnPool(path);
+  }
+
+  /**
+   * @param {string} path
+   * @param {AbortSignal} [signal]
+   */
+  #readOnPool(path, signal) {
+    return this.readAtPath(path, async (handle, prefix) => {
       const lent = takeRoom();
       try {
         for (let room = lent ?? new Room(0); ;) {
-          await doneAsync(this.#function("read_file"), handle, path, room.bytes, room.bytes.length, room.version);
+          await doneAsync(c[`${prefix}_read_file`], handle, path, room.bytes, room.bytes.length, room.version);
           if (room.size() <= room.bytes.length) return room.file(room === lent);
           room = new Room(room.size());
         }
       } finally {
         if (lent) freeRooms.push(lent);
       }
-    });
+    }, signal);
   }
 
   /** @type {api.Reader["createReadStream"]} */
   createReadStream(path, options) {
-    const open = () => this.atPath(path, (handle) => outputAsync(this.#function("open_file"), handle, path));
+    const open = () => this.readAtPath(path, (handle, prefix) => outputAsync(c[`${prefix}_open_file`], handle, path), optionsOf(options).signal);
     return readStream(text(path, "path"), open, optionsOf(options));
   }
 
@@ -169,7 +196,7 @@ class Reader extends Owner {
     const isKnown = this.#quick && this.handle && atOnce(c.stat, this.#quick, text(path, "path"), 0, quickRoom.bytes);
     if (isKnown) return fairly(statsOf(quickRoom.bytes, path));
     const node = Buffer.allocUnsafe(NODE_SIZE);
-    await this.atPath(path, (handle) => doneAsync(c.stat, handle, path, 0, node));
+    await this.readAtPath(path, (handle) => doneAsync(c.stat, handle, path, 0, node));
     return statsOf(node, path);
   }
 

@@ -8,6 +8,7 @@ const { doneAsync, output, outputAsync, valueOf, withRequest, withRequestAsync }
 const { entriesOf } = require("./entries");
 const { StardustError, aboutPath } = require("./errors");
 const { c } = require("./library");
+const { snapshotOf } = require("./live");
 const { Reader, walk } = require("./reader");
 const { abortable, silentWatch, watched } = require("./watch");
 
@@ -94,7 +95,7 @@ class View extends Reader {
 
   /** @type {api.View["attributes"]} */
   async attributes(place) {
-    if (typeof place === "string") return this.atPath(place, (handle) => doneAsync(this.#function("path_attributes"), handle, place));
+    if (typeof place === "string") return this.readAtPath(place, (handle, prefix) => doneAsync(c[`${prefix}_path_attributes`], handle, place));
     return this.track(doneAsync(this.#function("attributes"), this.live(), integer(place, "entity")));
   }
 
@@ -140,7 +141,7 @@ class View extends Reader {
    * @returns {Promise<api.Dirent[]>}
    */
   async #page(path, after, limit) {
-    const nodes = await this.atPath(path, (handle) => doneAsync(this.#function("list"), handle, path, after, Math.min(limit, PAGE)));
+    const nodes = await this.readAtPath(path, (handle, prefix) => doneAsync(c[`${prefix}_list`], handle, path, after, Math.min(limit, PAGE)));
     return entriesOf(nodes, path);
   }
 
@@ -151,7 +152,7 @@ class View extends Reader {
    */
   async #atOneRevision(path) {
     if (this.#prefix === "snapshot") return { view: this, release() {} };
-    const snapshot = await this.atPath(path, (handle) => outputAsync(c.db_snapshot, handle));
+    const snapshot = await this.atPath(path, (handle) => this.isConsistent ? snapshotOf(handle, "latest") : outputAsync(c.db_snapshot, handle));
     const view = new View(snapshot, c.snapshot_release, "snapshot");
     abandoned.register(view, snapshot);
     return { view, release: () => view.close() };

@@ -5,10 +5,11 @@
 /** @import * as api from "../stardust" */
 /** @import { Lane } from "./lane" */
 
+const { performance } = require("node:perf_hooks");
 const { clearTimeout, setTimeout } = require("node:timers");
 const { bytesOf } = require("./arguments");
-const { done, onPool, output } = require("./calls");
-const { StardustError } = require("./errors");
+const { done, onPool, output, outputAsync } = require("./calls");
+const { StardustError, copyOf } = require("./errors");
 const { Cancel } = require("./handles");
 const { outcome } = require("./jobs");
 const { Flag, c } = require("./library");
@@ -17,11 +18,13 @@ const { Flag, c } = require("./library");
 const PIECE = 4 << 20;
 
 const LAST_CHANCE = 50; // milliseconds for which a write goes on after its deadline
+const PATIENCE = 29_000; // milliseconds; nearly what the library waits for a turn
 
 /** The calls of one write, stream or transaction. It must be closed. */
 class Writer {
   #lane;
   #signal;
+  #earlier;
   #cancel = new Cancel();
   #aborted = false;
   #calls = 0; // under way
@@ -37,8 +40,10 @@ class Writer {
    * @param {number} database 0 if it is closed: a stream reports that later
    * @param {Lane} lane
    * @param {AbortSignal} [signal]
+   * @param {Promise<unknown>} [earlier] what its calls must follow
    */
-  constructor(database, lane, signal) {
+  constructor(database, lane, signal, earlier) {
+    this.#earlier = earlier;
     this.#lane = lane;
     this.#signal = signal;
     try {
@@ -96,15 +101,27 @@ class Writer {
    */
   async callIn(lane, call, ...values) {
     if (this.#aborted || this.#lastChance) throw this.#canceled();
-    const place = lane.enter();
+    if (this.#earlier) await this.#unlessAborted(this.#earlier);
+    let place = lane.enter();
+    let refusal;
     this.#calls++;
     try {
-      if (place) await this.#unlessAborted(place);
+      if (place) {
+        const since = performance.now();
+        refusal = await this.#unlessAborted(place);
+        place = undefined;
+        // The write before it has given up. One that has waited as long must not begin that wait anew.
+        if (refusal && performance.now() - since >= PATIENCE) throw copyOf(refusal);
+        refusal = undefined;
+      }
       return await this.#done(call(...values));
+    } catch (error) {
+      if (error instanceof StardustError && error.reason === "writes_held") refusal = error;
+      throw error;
     } finally {
       this.#calls--;
       if (place) place.then(lane.leave); // after an abort it is yet to come
-      else lane.leave();
+      else lane.leave(refusal);
     }
   }
 
@@ -141,6 +158,17 @@ class Writer {
   }
 
   /**
+   * Begins the upload of a file. In a live database, that may wait for the bucket.
+   * @param {string} path
+   * @param {api.Integer[]} conditions
+   * @returns {Promise<number>}
+   */
+  createFile(path, conditions) {
+    if (!c.db_is_live(this.handle)) return outputAsync(c.db_create_file_if_entity, this.handle, path, ...conditions);
+    return this.#done(c.db_create_file_if_entity(this.handle, path, ...conditions, null));
+  }
+
+  /**
    * Adds bytes to an upload.
    * @param {number} stream
    * @param {Buffer} bytes
@@ -148,7 +176,7 @@ class Writer {
   async write(stream, bytes) {
     for (let at = 0; at < bytes.length; at += PIECE) {
       const piece = bytes.subarray(at, at + PIECE);
-      await this.call(c.stream_write, stream, piece, piece.length);
+      await this.callIn(this.#lane.passing, c.stream_write, stream, piece, piece.length);
     }
   }
 

@@ -7,7 +7,7 @@ import sys
 import threading
 import warnings
 import weakref
-from datetime import date, datetime, timedelta, timezone
+from datetime import timedelta
 from typing import Any, Callable, Mapping, Sequence, TypeVar, cast
 
 from ._calls import (
@@ -33,7 +33,7 @@ from ._errors import Error, invalid
 from ._library import DIRECTORY, EXCLUSIVE, RECURSIVE, c
 from ._opening import Handle, Opening, close_database, reopening, seconds
 from ._raw import File, SmallFile, Upload, open_small
-from ._snapshot import Snapshot, is_path
+from ._snapshot import Snapshot, is_path, name_of
 from ._stream import PIECE, Stream
 from ._transaction import Transaction, Writable, atomically, entered
 from ._types import Attributes, Bytes, Conditions, Erased, Key, News, Node, Path, Place, Report, Request, Revision, Tag, Version
@@ -103,6 +103,7 @@ class Database(Writable):
         except BaseException:
             self.close()
             raise
+        self._note_bucket()
         self._note_writer()
 
     @classmethod
@@ -135,6 +136,7 @@ class Database(Writable):
             if self._is_inherited():
                 self._reads_only = not self._opening.options.get("shared")
                 self._handle = self._opening.again(self._reads_only).take()
+                self._note_bucket()
                 if not self._reads_only:
                     self._note_writer()
 
@@ -168,7 +170,8 @@ class Database(Writable):
         return self.snapshot()
 
     def _open_to_read(self, path: Path) -> File | SmallFile:
-        return open_small(self, path) or self._open_file(path)
+        small = None if self._reads_by_snapshot else open_small(self, path)
+        return small or self._open_file(path)
 
     def _catch_up(self) -> None:
         self._write(self._live(), c.db_catch_up)
@@ -203,9 +206,9 @@ class Database(Writable):
 
     def _create_file(self, name: bytes, flags: int, expects: Conditions) -> Upload:
         waits = self._waits(self._writable())
-        upload = Upload(waits.handle(c.db_create_file_if_entity, name, flags, *expects), True, self, waits)
-        self._uploads.add(upload)
-        return upload
+        if self._has_bucket:
+            return self._new_upload(waits.begin(c.db_create_file_if_entity, name, flags, *expects, None, undo=c.stream_close), waits)
+        return self._new_upload(waits.handle(c.db_create_file_if_entity, name, flags, *expects), waits)
 
     def _outside_callbacks(self, action: str) -> None:
         if getattr(self._callbacks, "depth", 0):  # it would wait for itself
@@ -426,6 +429,8 @@ class Database(Writable):
         return Hold(self._writer(), cancel._handle if cancel else 0)
 
     def snapshot(self) -> Snapshot:
+        if self._reads_by_snapshot:
+            return self.as_of("latest")
         return Snapshot(new_handle(c.db_snapshot, self._live()), self)
 
     def as_of(self, revision: Revision) -> Snapshot:
@@ -433,11 +438,14 @@ class Database(Writable):
 
         A time is a datetime, a date or text such as "2 days ago". Without a zone it is local.
         """
-        name = _name_of(revision)
+        name = name_of(revision)
+        if self._has_bucket and not isinstance(name, int):
+            with Waits(self._live(), None) as waits:
+                return Snapshot(waits.begin(c.db_as_of_name, name, None, undo=c.snapshot_release), self)
         return Snapshot(new_handle(c.db_as_of if isinstance(name, int) else c.db_as_of_name, self._live(), name), self)
 
     def _revision(self, revision: Revision) -> int:
-        name = _name_of(revision)
+        name = name_of(revision)
         return name if isinstance(name, int) else number(c.db_find_revision, self._live(), name)
 
     def set_tag(self, name: str, revision: Revision = "latest") -> None:
@@ -484,16 +492,6 @@ class Database(Writable):
 
 def _given(**members: object) -> dict[str, object]:
     return {name: value for name, value in members.items() if value is not None}
-
-
-def _name_of(revision: Revision) -> int | bytes:
-    """Returns a revision's number, or its name as a C string."""
-    if isinstance(revision, datetime):
-        exact = revision.astimezone(timezone.utc).replace(tzinfo=None).isoformat(timespec="microseconds")
-        revision = exact + "999Z"  # the end of that microsecond: commits have nanoseconds
-    elif isinstance(revision, date):
-        revision = f"{revision.ctime()[:3]} {revision.isoformat()}"  # with its weekday, since no tag has a space
-    return text(revision, "revision") if isinstance(revision, str) else integer(revision, "revision")
 
 
 def _duration(length: timedelta | str | None) -> str | None:

@@ -64,6 +64,8 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_catch_up": [result, handle],
         "db_hurry": [status, handle],
         "db_is_guest": [c_int, handle],
+        "db_is_live": [c_int, handle],
+        "db_is_consistent": [c_int, handle],
         "db_close": [result, handle],
         "db_call": [result, handle, text, text, handle, out],
         "db_plugin_call": [result, handle, text, text, handle],

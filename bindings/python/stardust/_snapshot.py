@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import threading
 from contextlib import nullcontext
+from datetime import date, datetime, timezone
 from typing import IO, Any, BinaryIO, Callable, ContextManager, Iterator, Literal, Mapping, NoReturn, TextIO, cast, overload
 
 from ._calls import ELSEWHERE, conditions, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of
@@ -12,9 +13,9 @@ from ._errors import Error, invalid
 from ._file import open_file
 from ._library import c
 from ._opening import reopening
-from ._raw import Opener
+from ._raw import File, Opener
 from ._stream import Stream
-from ._types import Attributes, Node, Path, Place, Report, Request
+from ._types import Attributes, Node, Path, Place, Report, Request, Revision
 from ._watch import Cancel, OnProblem, OnProgress, Watch
 
 _PAGE = 1000  # nodes of a listing that one call fetches
@@ -113,10 +114,19 @@ class View(Opener):
 
     def attributes(self, path: Place) -> Attributes:
         """Returns all attributes of a file or directory, given by its path or entity."""
+        if self._reads_by_snapshot:
+            with self._at_one_revision() as view:
+                return view.attributes(path)
         if not is_path(path):
             return cast(Attributes, done(self._function("attributes")(self._live(), self._entity(path))))
         with tree_path(cast(Path, path)) as name:
             return cast(Attributes, done(self._function("path_attributes")(self._live(), name)))
+
+    def _open_file(self, path: Path) -> File:
+        if self._reads_by_snapshot:
+            with tree_path(path), self._at_one_revision() as view:
+                return view._open_file(path)
+        return super()._open_file(path)
 
     def _list(self, path: Path, after: str, limit: int) -> Iterator[Node]:
         page = self._page(path, after, min(limit, _PAGE))
@@ -137,6 +147,16 @@ class View(Opener):
 
 def is_path(place: Place) -> bool:
     return isinstance(place, (str, bytes, os.PathLike))
+
+
+def name_of(revision: Revision) -> int | bytes:
+    """Returns a revision's number, or its name as a C string."""
+    if isinstance(revision, datetime):
+        exact = revision.astimezone(timezone.utc).replace(tzinfo=None).isoformat(timespec="microseconds")
+        revision = exact + "999Z"  # the end of that microsecond: commits have nanoseconds
+    elif isinstance(revision, date):
+        revision = f"{revision.ctime()[:3]} {revision.isoformat()}"  # with its weekday, since no tag has a space
+    return text(revision, "revision") if isinstance(revision, str) else integer(revision, "revision")
 
 
 def _names_payload(request: object) -> bool:

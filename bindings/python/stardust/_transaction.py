@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import os
 import re
+import sys
 import weakref
 from contextlib import closing, contextmanager
 from contextvars import ContextVar
@@ -44,6 +45,18 @@ class Writable(View):
 
     _opening: Opening
     _uploads: weakref.WeakSet[Upload]
+    _has_bucket = _is_consistent = False
+
+    def _note_bucket(self) -> None:
+        """Chooses how calls wait. Their results are right even if the holder restarts with another setting."""
+        self._has_bucket = bool(c.db_is_live(self._handle))
+        self._is_consistent = bool(c.db_is_consistent(self._handle))
+        self._reads_by_snapshot = self._is_consistent and "gevent" in sys.modules
+
+    def _new_upload(self, stream: int, waits: Waits) -> Upload:
+        upload = Upload(stream, True, self, waits)
+        self._uploads.add(upload)
+        return upload
 
     def _writer(self) -> int:
         """Returns the handle for a call that may write."""

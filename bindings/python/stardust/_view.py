@@ -106,6 +106,7 @@ class Reader(Owner):
     """Reads files and directories. Paths begin at the root, with or without a slash."""
 
     _prefix: str  # of its functions in the library
+    _reads_by_snapshot = False  # since the wait for one lets other greenlets run
 
     def _function(self, name: str) -> Callable[..., int]:
         return cast("Callable[..., int]", getattr(c, self._prefix + name))
@@ -119,6 +120,9 @@ class Reader(Owner):
 
     def read_version(self, path: Path) -> tuple[bytes, int]:
         """Returns a file's content, and the revision that a write which depends on it should expect."""
+        if self._reads_by_snapshot:
+            with tree_path(path), self._at_one_revision() as view:
+                return view.read_version(path)
         read = getattr(c, self._prefix + "read_file")
         room = take_room()
         try:  # tree_path would take a fifth of the time
@@ -139,6 +143,9 @@ class Reader(Owner):
         return io.TextIOWrapper(io.BytesIO(self.read_bytes(path)), encoding or "utf-8", errors).read()
 
     def stat(self, path: Path) -> Stat:
+        if self._reads_by_snapshot:
+            with tree_path(path), self._at_one_revision() as view:
+                return view.stat(path)
         room = take_room()
         try:
             with tree_path(path) as name:
@@ -149,6 +156,9 @@ class Reader(Owner):
             room.give_back()
 
     def _kind(self, path: Path) -> str | None:
+        if self._reads_by_snapshot:
+            with tree_path(path), self._at_one_revision() as view:
+                return view._kind(path)
         room = take_room()
         try:
             with tree_path(path) as name:
@@ -172,6 +182,9 @@ class Reader(Owner):
 
     def _fetch(self, path: Path, after: str, limit: int, flags: int) -> tuple[bytes, list[str]]:
         """Returns the structures and the names of one call of stardust_list."""
+        if self._reads_by_snapshot:
+            with tree_path(path), self._at_one_revision() as view:
+                return view._fetch(path, after, limit, flags)
         room = take_room()
         with tree_path(path) as name:
             while True:

@@ -12,9 +12,22 @@ from __future__ import annotations
 
 import asyncio
 import os
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, nullcontext
 from itertools import islice
-from typing import Any, AsyncGenerator, AsyncIterable, AsyncIterator, Callable, ContextManager, Generic, Iterator, Mapping, TypeVar, cast
+from typing import (
+    Any,
+    AsyncGenerator,
+    AsyncIterable,
+    AsyncIterator,
+    Callable,
+    ContextManager,
+    Generic,
+    Iterator,
+    Mapping,
+    TypeVar,
+    Union,
+    cast,
+)
 
 from . import _database, _pool, _raw, _snapshot, _transaction
 from ._awaiting import as_job, in_thread
@@ -23,9 +36,9 @@ from ._errors import canceled, invalid
 from ._library import APPEND, DIRECTORY, EXCLUSIVE, RECURSIVE, SHARED, c
 from ._opening import seconds
 from ._stream import PIECE, Stream
-from ._types import Attributes, Bytes, News, Node, Path, Report, Revision, Stat, Version
+from ._types import Attributes, Bytes, Conditions, News, Node, Path, Report, Revision, Stat, Version
 from ._view import own, removals_of_task
-from ._waits import Waits
+from ._waits import Undo, Waits
 
 __all__ = ["Database", "File", "Snapshot", "Transaction", "connect"]
 
@@ -33,7 +46,9 @@ _FLAGS = {"wb": 0, "xb": EXCLUSIVE, "ab": APPEND | SHARED}
 _READ = 256 << 10  # bytes that an iteration yields at a time
 _PAGE = 1000  # nodes that a thread fetches at a time
 
+_T = TypeVar("_T")
 _Sync = TypeVar("_Sync", _database.Database, _snapshot.Snapshot, _transaction.Transaction)
+_Reader = Union[_snapshot.View, _transaction.Transaction]
 
 
 class File:
@@ -95,41 +110,50 @@ class _View(Generic[_Sync]):
     def __init__(self, sync: _Sync) -> None:
         self.sync: _Sync = sync
 
+    async def _reader(self) -> ContextManager[_Reader]:
+        """Lends what has the latest state without a wait for a bucket."""
+        return nullcontext(self.sync)
+
+    async def _read(self, read: Callable[[_Reader], _T], undo: Undo | None = None) -> _T:
+        with await self._reader() as view:
+            return await in_thread(read, view, undo=undo)
+
     async def read_bytes(self, path: Path) -> bytes:
-        return await in_thread(self.sync.read_bytes, path)
+        return await self._read(lambda view: view.read_bytes(path))
 
     async def read_text(self, path: Path, encoding: str | None = None, errors: str | None = None) -> str:
-        return await in_thread(self.sync.read_text, path, encoding, errors)
+        return await self._read(lambda view: view.read_text(path, encoding, errors))
 
     async def read_version(self, path: Path) -> tuple[bytes, int]:
-        return await in_thread(self.sync.read_version, path)
+        return await self._read(lambda view: view.read_version(path))
 
     async def stat(self, path: Path) -> Stat:
-        return await in_thread(self.sync.stat, path)
+        return await self._read(lambda view: view.stat(path))
 
     async def exists(self, path: Path) -> bool:
-        return await in_thread(self.sync.exists, path)
+        return await self._read(lambda view: view.exists(path))
 
     async def isfile(self, path: Path) -> bool:
-        return await in_thread(self.sync.isfile, path)
+        return await self._read(lambda view: view.isfile(path))
 
     async def isdir(self, path: Path) -> bool:
-        return await in_thread(self.sync.isdir, path)
+        return await self._read(lambda view: view.isdir(path))
 
     async def attributes(self, path: Path) -> Attributes:
-        return await in_thread(self.sync.attributes, path)
+        return await self._read(lambda view: view.attributes(path))
 
     async def listdir(self, path: Path = "/", *, after: str = "", limit: int | None = None) -> list[str]:
-        return await in_thread(self.sync.listdir, path, after=after, limit=limit)
+        return await self._read(lambda view: view.listdir(path, after=after, limit=limit))
 
     async def scandir(self, path: Path = "/", *, after: str = "", limit: int | None = None) -> AsyncIterator[Node]:
-        nodes = self.sync.scandir(path, after=after, limit=limit)
-        while True:
-            page = await in_thread(lambda: list(islice(nodes, _PAGE)))
-            for node in page:
-                yield node
-            if len(page) < _PAGE:
-                return
+        with await self._reader() as view:
+            nodes = view.scandir(path, after=after, limit=limit)
+            while True:
+                page = await in_thread(lambda: list(islice(nodes, _PAGE)))
+                for node in page:
+                    yield node
+                if len(page) < _PAGE:
+                    return
 
     async def walk(self, top: Path = "/") -> AsyncIterator[tuple[str, list[str], list[str]]]:
         """Also leaves out a directory that it has listed, and that the task has removed since."""
@@ -151,7 +175,7 @@ class _View(Generic[_Sync]):
             return
         if expected_revision or expected_entity:
             raise invalid("expected_revision is for a file that is written")
-        stream = await in_thread(self.sync._open_file, path, undo=Stream.close)
+        stream = await self._read(lambda view: view._open_file(path), undo=Stream.close)
         try:
             yield File(stream)
         finally:
@@ -162,7 +186,7 @@ class _View(Generic[_Sync]):
         with self._edit(path) as name:
             if mode not in _FLAGS:
                 raise invalid(f"mode {mode!r}: it must be rb, wb, xb or ab; for text, use read_text and write_text")
-            upload = await in_thread(self.sync._create_file, name, _FLAGS[mode], conditions(revision, entity), undo=_raw.Upload.discard)
+            upload = await self._create_file(name, _FLAGS[mode], conditions(revision, entity))
         upload.path = path
         with tree_path(path):
             try:
@@ -172,6 +196,9 @@ class _View(Generic[_Sync]):
 
     def _edit(self, path: Path) -> ContextManager[bytes]:
         return tree_path(path)
+
+    async def _create_file(self, name: bytes, flags: int, expects: Conditions) -> _raw.Upload:
+        return await in_thread(self.sync._create_file, name, flags, expects, undo=_raw.Upload.discard)
 
     async def _store(self, file: File) -> Node:
         await in_thread(self.sync._before_write)
@@ -301,6 +328,27 @@ class Database(_View[_database.Database]):
             sync._leave()
             await transaction.close()
 
+    async def _reader(self) -> ContextManager[_Reader]:
+        if self.sync._is_consistent:
+            return await self._as_of("latest")
+        return nullcontext(self.sync)
+
+    async def _as_of(self, revision: Revision) -> _snapshot.Snapshot:
+        name = _snapshot.name_of(revision)
+        if not self.sync._has_bucket or isinstance(name, int):
+            return await in_thread(self.sync.as_of, revision, undo=_snapshot.Snapshot.close)
+        database = self.sync._handle or await in_thread(self.sync._live)
+        with Waits(database, None) as waits, waits.bound() as handle:
+            return _snapshot.Snapshot(await as_job(waits, c.db_as_of_name, handle, name, None, undo=c.snapshot_release), self.sync)
+
+    async def _create_file(self, name: bytes, flags: int, expects: Conditions) -> _raw.Upload:
+        if not self.sync._has_bucket:
+            return await super()._create_file(name, flags, expects)
+        waits = self.sync._waits(await in_thread(self.sync._writable))
+        with waits.bound() as handle:
+            stream = await as_job(waits, c.db_create_file_if_entity, handle, name, flags, *expects, None, undo=c.stream_close)
+            return self.sync._new_upload(stream, waits)
+
     async def _at(self, function: Callable[..., int], path: Path, *arguments: object) -> Any:
         with tree_path(path) as name, self.sync._waits(await in_thread(self.sync._writable)) as waits, waits.bound() as handle:
             return await as_job(waits, function, handle, name, *arguments)
@@ -368,13 +416,16 @@ class Database(_View[_database.Database]):
     async def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
         limit = seconds(timeout, "timeout")
         wait = -1 if limit is None else milliseconds(limit)
+        if after == "latest" and self.sync._is_consistent:
+            with await self._as_of(after) as latest:
+                after = latest.revision()
         database, revision = await in_thread(lambda: (self.sync._live(), self.sync._revision(after)))
         with tree_path(path) as name, Waits(database, None) as waits, waits.bound() as handle:
             return cast(News, await as_job(waits, c.db_changes, handle, name, revision, wait, 0))
 
     @asynccontextmanager
     async def as_of(self, revision: Revision = "latest") -> AsyncGenerator[Snapshot, None]:
-        with await in_thread(self.sync.as_of, revision, undo=_snapshot.Snapshot.close) as snapshot:
+        with await self._as_of(revision) as snapshot:
             yield Snapshot(snapshot)
 
 

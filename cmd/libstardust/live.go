@@ -1,0 +1,58 @@
+//go:build cgo
+
+package main
+
+// #include "cgo.h"
+import "C"
+
+import (
+	"context"
+	"errors"
+
+	"github.com/stardustdb/stardust"
+)
+
+//export stardust_db_is_live
+func stardust_db_is_live(handle C.stardust_db) C.int {
+	d, err := openDatabase(handle)
+	if err == nil && d.db.Replica().IsLive() {
+		return 1
+	}
+	return 0
+}
+
+//export stardust_db_is_consistent
+func stardust_db_is_consistent(handle C.stardust_db) C.int {
+	d, err := openDatabase(handle)
+	if err == nil && d.db.Replica().GuestsAreConsistent(d.ctx) {
+		return 1
+	}
+	return 0
+}
+
+// localLatest returns the file's last revision, and asks no bucket.
+func localLatest(ctx context.Context, db *stardust.DB) (*stardust.Snapshot, error) {
+	for forgotten := int64(-1); ; {
+		at, err := db.Replica().Position(ctx)
+		if err != nil {
+			return nil, err
+		}
+		s, err := db.AsOf(at.Transaction)
+		if !errors.Is(err, stardust.StatusNotFound) || at.Transaction == forgotten {
+			return s, err
+		}
+		forgotten = at.Transaction // the last revision is another by now
+	}
+}
+
+// handLater makes a job of a call that gives a handle through its last argument. The job returns that as a document.
+func (d *database) handLater(call func(into *C.uint64_t) C.stardust_result) C.stardust_result {
+	return d.run(func() C.stardust_result {
+		var handle C.uint64_t
+		failed := call(&handle)
+		if failed != 0 {
+			return failed
+		}
+		return giveValue(uint64(handle), nil)
+	})
+}
