@@ -26,7 +26,7 @@ func install(t *testing.T) *library {
 	t.Helper()
 	need.Ask(t, need.CC, need.Make)
 	stage := t.TempDir()
-	l := &library{stage, filepath.Join(stage, "opt", "stardust"), t.TempDir()}
+	l := &library{stage: stage, prefix: filepath.Join(stage, "opt", "stardust"), dir: t.TempDir()}
 	l.make(t, "-j2", "install", "DESTDIR="+stage)
 	return l
 }
