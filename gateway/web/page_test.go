@@ -38,6 +38,12 @@ func TestUploadsGoOnAfterABreak(t *testing.T) {
 	drive(t, "uploads.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
 }
 
+// An action applies to the state in which it was chosen: see e2e/page/meanwhile.mjs.
+func TestThePageKeepsWhatHappenedMeanwhile(t *testing.T) {
+	t.Parallel()
+	drive(t, "meanwhile.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
 // Undo, restore, folder uploads and video playback work: see e2e/page/back.mjs.
 func TestThePageBringsThingsBack(t *testing.T) {
 	t.Parallel()

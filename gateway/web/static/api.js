@@ -44,7 +44,7 @@ export const logOut = () => client.request('v1/session', { method: 'DELETE' });
 // makeFolder returns whether the folder is new.
 export const makeFolder = async path => (await client.request(address('directories', path), { method: 'PUT' })).status === 201;
 
-export const canceled = () => new Error('Canceled. Nothing was stored.');
+export const canceled = () => new Error('Canceled.');
 
 // send makes a request with a large body and tells how much of it has gone; fetch
 // cannot.
@@ -59,18 +59,11 @@ export function send(method, url, headers, body, tell) {
       if (request.status === 401) document.dispatchEvent(new Event('unauthenticated'));
       reject(new Problem(request.status, problem));
     };
-    request.onerror = () => reject(new Error('The connection broke. Nothing was stored.'));
+    request.onerror = () => reject(new Error('The connection broke.'));
     request.onabort = () => reject(canceled());
   });
   request.open(method, url);
   for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
   request.send(body);
   return { done, cancel: () => request.abort() };
-}
-
-// put writes a file in one request. What it promises is whether there was one already.
-export function put(path, file, tell) {
-  const headers = { 'Content-Type': 'application/octet-stream', 'Stardust-Modified': new Date(file.lastModified).toISOString() };
-  const { done, cancel } = send('PUT', address('files', path), headers, file, sent => tell(sent / Math.max(1, file.size)));
-  return { done: done.then(answer => answer.status === 200), cancel };
 }

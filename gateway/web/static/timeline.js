@@ -76,7 +76,7 @@ function tell(commit) {
 /** @param {import('./api.js').Commit} run @param {number} i @param {boolean} isCurrent */
 function row(run, i, isCurrent) {
   const origin = facts(run.command, run.author ? `by ${run.author}` : run.host && `on ${run.host}`);
-  return h('li', {}, h('button', { type: 'button', 'aria-current': String(isCurrent), tabindex: isCurrent ? '0' : '-1', onclick: () => goTo(i) },
+  return h('li', {}, h('button', { type: 'button', 'aria-current': String(isCurrent), tabindex: isCurrent ? '0' : '-1', onclick: () => visit(run.revision) },
     h('time', {}, when(run.time)), origin && h('span', {}, origin), ...(run.tags ?? []).map(tag => h('span', { class: 'tag' }, tag)),
     run.incomplete && h('b', { class: 'bad' }, 'incomplete'), h('small', {}, count(total(run), 'change'))));
 }
@@ -172,8 +172,11 @@ export function show(elsewhere) {
   reads(readEarlier);
 }
 
-/** @param {number} i */
-const goTo = i => go({ at: i ? runs[i].revision : 0, deleted: false, open: '' }, { replace: place.at > 0 });
+/** @param {number} at */
+const visit = at => go({ at, deleted: false, open: '' }, { replace: place.at > 0 });
+
+/** Steps end in the present, which follows new commits. A clicked row keeps its revision. @param {number} i */
+const goTo = i => visit(i ? runs[i].revision : 0);
 
 $('past').onclick = () => {
   $('time').hidden = !$('time').hidden;

@@ -5,6 +5,7 @@ import { explain } from './errors.js';
 import { iconButton } from './icons.js';
 import { isBusy, mayPass, obstacle, pause } from './outage.js';
 import * as resumable from './resumable.js';
+import * as single from './single.js';
 import { addressOf, join } from './state.js';
 
 const atOnce = 3;
@@ -89,9 +90,12 @@ function stopWaiting() {
   waiting = [];
 }
 
+// next starts what may start. Uploads to one path go in turn, so that the last one stays.
 function next() {
-  while (active.size < atOnce && waiting.length) {
-    const one = waiting.shift();
+  while (active.size < atOnce) {
+    const busy = [...active].map(one => one.path), i = waiting.findIndex(one => !busy.includes(one.path));
+    if (i < 0) break;
+    const [one] = waiting.splice(i, 1);
     active.add(one);
     run(one).finally(() => { active.delete(one); next(); });
   }
@@ -107,15 +111,24 @@ function tellReplaced(one) {
   rows.querySelectorAll('.replaced')[mostReplaced]?.remove();
 }
 
+// A browser refuses to read a file that has changed since it was chosen, and reports a network error.
+const isReadable = file => file.slice(0, 1).arrayBuffer().then(() => true, () => false);
+
+// failure says why an upload failed and, if the server has not answered, what may have come of it.
+function failure(one, error) {
+  if (error.http || one.isStale) return explain(error);
+  return `${explain(error)} ${one.mayBeStored ? 'It may have been stored: look in its folder.' : 'Nothing was stored.'}`;
+}
+
 // send uploads a file, and returns whether it replaced one. In an outage it keeps its place among the
 // active ones, so the queue behind it pauses.
 async function send(one, tell) {
   const stop = new AbortController(), { signal } = stop, inPieces = can && one.file.size >= resumable.smallest;
   for (let tries = 1, arrived = 0, wait = firstPause; ; tries++) {
-    const upload = inPieces ? resumable.put(one.path, one.file, tell, one.id) : api.put(one.path, one.file, tell);
+    const upload = inPieces ? resumable.put(one.path, one.file, tell, one.id) : { done: single.put(one, tell, signal) };
     one.cancel = () => {
       stop.abort(api.canceled());
-      upload.cancel();
+      upload.cancel?.();
     };
     try {
       return await upload.done;
@@ -123,6 +136,8 @@ async function send(one, tell) {
       one.id = upload.id;
       signal.throwIfAborted();
       if (!mayPass(error)) throw error;
+      one.isStale = !await isReadable(one.file);
+      if (one.isStale) throw new Error('The file was changed or removed after you chose it. Choose it again.', { cause: error });
       one.waitsFor = isBusy(error) ? 'the server takes uploads again' : await obstacle(signal);
       const isHeldByLostConnection = error.http === 423;
       if (one.waitsFor || isHeldByLostConnection || upload.arrived > arrived) tries = 0;
@@ -145,6 +160,7 @@ async function run(one) {
     if (one.sent || !one.id) batch.moved += Math.max(0, sent - one.sent); // what had arrived before has no rate
     one.progress.value = done;
     one.sent = sent;
+    one.mayBeStored ||= done === 1;
   };
   try {
     const replaced = await send(one, tell);
@@ -159,10 +175,15 @@ async function run(one) {
     rows.querySelectorAll('.done:not(.replaced)')[mostDone]?.remove();
   } catch (error) {
     batch.bytes -= one.file.size;
-    one.detail.textContent = explain(error);
+    one.detail.textContent = failure(one, error);
     one.detail.className = 'bad';
     one.row.classList.add('failed');
-    const again = () => { clear(one); add([one]); };
+    if (one.isStale && one.id) resumable.discard(one.id).catch(() => {}); // it expires anyway
+    const replace = upload => {
+      clear(one);
+      add([upload]);
+    };
+    const again = () => (one.isStale ? pick(file => replace({ path: one.path, file })) : replace(one));
     one.buttons.replaceChildren(h('button', { 'aria-label': `Upload ${one.path} again`, onclick: again }, 'Again'),
       iconButton('close', `Remove ${one.path} from the list`, () => clear(one), 'quiet bare'));
   }
@@ -186,16 +207,18 @@ export async function start() {
   }
 }
 
+function pick(chosen) {
+  const input = h('input', { type: 'file' });
+  input.onchange = () => input.files[0] && chosen(input.files[0]);
+  input.click();
+}
+
 function choose(one) {
-  const input = h('input', { type: 'file', 'aria-label': `The file to continue ${one.path} with` });
-  input.onchange = () => {
-    const file = input.files[0];
-    if (!file) return;
+  pick(file => {
     if (resumable.same(one, one.path, file)) return add([{ path: one.path, file }]);
     one.detail.textContent = `${file.name} is another file, or has changed`;
     one.detail.className = 'bad';
-  };
-  input.click();
+  });
 }
 
 // dropped returns the files of a drop, those in folders too, and folders without any.
