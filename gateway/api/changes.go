@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -73,6 +74,7 @@ func (h *Handler) follow(w http.ResponseWriter, r *http.Request, next int64, err
 	defer poll.Stop()
 	alive := time.NewTicker(keepAlive)
 	defer alive.Stop()
+	known := h.historyStamp(r.Context())
 	for err == nil && flush.Flush() == nil {
 		select {
 		case <-r.Context().Done():
@@ -85,6 +87,11 @@ func (h *Handler) follow(w http.ResponseWriter, r *http.Request, next int64, err
 			if grant.Revoked(r.Context()) {
 				return
 			}
+			stamp := h.historyStamp(r.Context())
+			if stamp != known {
+				known = stamp
+				_, _ = fmt.Fprint(w, ": history changed\n\n") // the flush fails too
+			}
 			if !h.db.Replica().MayHaveCommitsAfter(r.Context(), next-1) {
 				continue
 			}
@@ -94,6 +101,16 @@ func (h *Handler) follow(w http.ResponseWriter, r *http.Request, next int64, err
 			}
 		}
 	}
+}
+
+// historyStamp changes with the tags and forgets, which no event tells of. Damage is for sendChanges to report.
+func (h *Handler) historyStamp(ctx context.Context) string {
+	position, _ := h.db.Replica().Position(ctx)
+	var tags []stardust.Tag
+	if !grant.From(ctx).Bounded() {
+		tags, _ = h.db.Tags()
+	}
+	return fmt.Sprint(position.Forgets, tags)
 }
 
 // eventID returns the id of the event of a revision.

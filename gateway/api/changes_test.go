@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 )
@@ -31,6 +32,29 @@ func firstCommit(t *testing.T, answer *http.Response) (id, data string) {
 	lines.Scan()
 	kit.Must(t, lines.Err())
 	return id, lines.Text()
+}
+
+func TestAStreamOfChangesTellsOfTagsAndForgets(t *testing.T) {
+	db := openDB(t)
+	base := serve(t, api.New(db, nil), nil)
+	do(t, http.MethodPut, base+"/v1/files/a", "old")
+	do(t, http.MethodPut, base+"/v1/files/a", "new")
+	lines := bufio.NewScanner(follow(t, base, "").Body)
+	await := func() {
+		for left := 16; lines.Scan() && left > 0; left-- { // keepalives end the wait
+			if lines.Text() == ": history changed" {
+				return
+			}
+		}
+		t.Fatal("the stream does not tell", lines.Err())
+	}
+	now, err := db.Snapshot()
+	kit.Must(t, err)
+	kit.Must(t, db.SetTag(t.Context(), "tag", now.Revision()))
+	await()
+	_, err = db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
+	kit.Must(t, err)
+	await()
 }
 
 func TestAStreamOfChangesRefusesACursorOfAnotherHistory(t *testing.T) {

@@ -54,7 +54,7 @@ async function catchUp() {
   if (!started) await begin();
   else if (shown) {
     folder.catchUp(latest);
-    timeline.refresh();
+    timeline.reread();
   }
   panel.catchUp();
   if (user.write) await attempt(uploads.start);

@@ -3,7 +3,7 @@
 // in the tab where there are none.
 import { Stardust } from './vendor/stardust.js';
 
-/** @typedef {'connected' | 'lost' | import('./api.js').Commit} Message */
+/** @typedef {'connected' | 'lost' | 'history' | import('./api.js').Commit} Message */
 
 const silence = 40_000; // in milliseconds; the server sends something every 15 s
 const longestPause = 4000;
@@ -14,7 +14,7 @@ let stop = new AbortController(), connected = false;
 
 /** @param {Message} message */
 function tell(message) {
-  if (typeof message === 'string') connected = message === 'connected';
+  if (typeof message === 'string') connected = message !== 'lost';
   for (const port of ports) port.postMessage(message);
 }
 
@@ -27,8 +27,16 @@ async function relay(stopped) {
     const answer = await fetch(url, options);
     if (!answer.ok || !answer.body) return answer;
     tell('connected');
+    let rest = '';
     return new Response(answer.body.pipeThrough(new TransformStream({
-      transform(bytes, out) { clearTimeout(timer); timer = watch(); out.enqueue(bytes); },
+      transform(bytes, out) {
+        clearTimeout(timer);
+        timer = watch();
+        const lines = (rest + new TextDecoder().decode(bytes)).split('\n');
+        rest = lines.pop() ?? '';
+        if (lines.includes(': history changed')) tell('history'); // by a tag or a forget
+        out.enqueue(bytes);
+      },
     })));
   };
   try {

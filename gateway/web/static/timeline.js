@@ -132,16 +132,26 @@ async function readEarlier(signal) {
   }
 }
 
+let isOutdated = false; // the known runs may have other tags, or be forgotten
+
 /** Has the runs that are new read soon. */
 export const refresh = coalesced(() => !$('time').hidden && reads(async signal => {
+  const keepsKnown = !isOutdated;
+  isOutdated = false;
   const page = await client.runs(place.path, { limit: pageSize, signal });
   signal.throwIfAborted();
   const meetsKnown = page.next > 0 && page.next <= runs[0]?.revision && page.next >= next;
   const begun = new Set(page.runs.map(run => run.first)); // a run that went on has another revision now
-  if (meetsKnown) runs = page.runs.concat(runs.filter(run => run.revision < page.next && !begun.has(run.first)));
+  if (keepsKnown && meetsKnown) runs = page.runs.concat(runs.filter(run => run.revision < page.next && !begun.has(run.first)));
   else [runs, next, complete] = [page.runs, page.next, !page.next];
   await readEarlier(signal);
 }));
+
+/** Has all runs read again soon. */
+export function reread() {
+  isOutdated = true;
+  refresh();
+}
 
 /** @param {string} path @param {number} at */
 const isIncomplete = async (path, at) => (await client.listing(path, { at, limit: 1, names: true })).incomplete;
