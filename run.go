@@ -236,7 +236,7 @@ func (db *DB) RunRevisions() (map[int64][]int64, error) {
 type UnfinishedRun struct {
 	// Destination is the directory that may lack files, or hold a mix of old and new ones.
 	Destination string
-	// LastFinished is the last revision before it that finished a run into Destination and can
+	// LastFinished is the last revision before it that finished a run into Destination, or restored it whole, and can
 	// still be read. It is zero if there is none.
 	LastFinished int64
 }

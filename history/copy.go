@@ -23,6 +23,8 @@ type CopyOptions struct {
 	// Exact, with Merge, first removes what the source lacks or has as another kind. It applies to a
 	// copy that goes to the path of its source.
 	Exact bool
+	// Revision is that of the source, or zero. With it, an exact copy of a whole state makes up for unfinished runs.
+	Revision int64
 }
 
 // CopyReport says what a copy did. It is valid after an error, too.
@@ -82,6 +84,7 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 		return new(CopyReport), err
 	}
 	defer unpin()
+	var exact []string
 	jobs := make([]copyJob, len(pairs))
 	for i, pair := range pairs {
 		top, err := source.Resolve(pair.From)
@@ -95,6 +98,13 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 		jobs[i] = copyJob{to: to, inPlace: to == absolute(pair.From), originals: walkOriginals(source, top.Entity)}
 		if o.Exact && o.Merge && jobs[i].inPlace {
 			jobs[i].differences = db.Tree().WithContext(ctx).Compare(source, to)
+			exact = append(exact, to)
+		}
+	}
+	if o.Revision != 0 && exact != nil {
+		ctx, err = restoring(ctx, db, o.Revision, exact)
+		if err != nil {
+			return new(CopyReport), err
 		}
 	}
 	return runCopies(ctx, db, jobs, o)
@@ -129,7 +139,7 @@ func walkOriginals(source stardust.Tree, top int64) iter.Seq2[original, error] {
 // runCopies makes copies in their order. With Merge, a copy may lie within an earlier one.
 func runCopies(ctx context.Context, db *stardust.DB, jobs []copyJob, options CopyOptions) (*CopyReport, error) {
 	c := copier{now: db.Tree().WithContext(ctx), options: options, report: new(CopyReport), pending: make(map[string]stardust.Record)}
-	err := withEditor(ctx, db, "copy", false, func(e *editor) error {
+	err := withEditor(ctx, db, "copy", options.Exact, func(e *editor) error {
 		c.editor = e
 		for i := range jobs {
 			if err := c.walk(&jobs[i], i == 0); err != nil {

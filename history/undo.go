@@ -55,6 +55,10 @@ func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOpt
 	if err != nil {
 		return err
 	}
+	ctx, err = undoing(ctx, db, before.Revision(), &o)
+	if err != nil {
+		return err
+	}
 	u := undo{
 		top: absolute(o.Scope.Path), parking: "/" + rand.Text(),
 		freed: make(map[string]bool), moved: make(map[string]string), restored: make(map[string]bool),

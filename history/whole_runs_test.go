@@ -90,3 +90,43 @@ func TestAnExactCopyLeavesNothingElse(t *testing.T) {
 		want(t, []string{contents(t, db)}, then+beside)
 	}
 }
+
+func TestAWholeStateThatComesBackIsComplete(t *testing.T) {
+	db := empty(t)
+	cut := func(text string) (last stardust.Record) {
+		_ = db.Run(t.Context(), &stardust.RunOptions{Destinations: []string{"/d"}}, func(ctx context.Context) (err error) {
+			last, err = db.Tree().WithContext(ctx).Put("d/sub/a", strings.NewReader(text), nil)
+			kit.Must(t, err)
+			return context.Canceled
+		})
+		return last
+	}
+	restore := func(at int64, path string) {
+		_, err := history.Copy(t.Context(), db, treeAt(t, db, at), path, path, &history.CopyOptions{Merge: true, Exact: true, Revision: at})
+		kit.Must(t, err)
+	}
+	undo := func(at int64) { kit.Must(t, history.Undo(t.Context(), db, at, &history.UndoOptions{Run: true})) }
+	good := backUp(t, db, "good")
+	undo(backUp(t, db, "bad"))
+	half := cut("half").Revision
+	unfinished, err := db.UnfinishedRuns(half)
+	kit.Must(t, err)
+	_, err = treeAt(t, db, unfinished[0].LastFinished).Resolve("d/bad")
+	if err == nil {
+		t.Error("the undone backup is advised")
+	}
+	restore(good, "d/sub")
+	restore(half, "d")
+	undo(cut("again").Revision)
+	restore(good, "")
+	undo(cut("once more").Revision)
+	play(t, db, "put d/later 1")
+	want(t, runsAt(t, db, "d", 0)[:8], "1", "1 undo", "1  incomplete", "1 copy", "1 undo incomplete", "1  incomplete", "1 copy incomplete", "1 copy incomplete")
+	for commit, err := range db.Transactions(half) {
+		kit.Must(t, err)
+		run := commit.Run()
+		if run != nil && run.Stepwise && len(run.Destinations)+len(run.Files) > 0 {
+			t.Errorf("retention would count %+v in a series", run)
+		}
+	}
+}

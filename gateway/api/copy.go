@@ -58,7 +58,7 @@ func (h *Handler) restore(ctx context.Context, in *RestoreRequest) error {
 			pairs = append(pairs, history.Pair{From: one, To: one})
 		}
 	}
-	return h.copyAll(ctx, in.At, pairs, &history.CopyOptions{Merge: true, Parents: true, Exact: in.Exact})
+	return h.copyAll(ctx, in.At, pairs, &history.CopyOptions{Merge: true, Parents: true, Exact: in.Exact, Revision: in.At})
 }
 
 func (h *Handler) copyAll(ctx context.Context, at int64, pairs []history.Pair, options *history.CopyOptions) error {

@@ -20,6 +20,8 @@ import (
 type Run struct {
 	queue *Queue
 	time  time.Time // of its commits; zero means the present
+	// restores names the marks of the destinations that it makes whole; see tree.WithRestored.
+	restores []string
 
 	mu      sync.Mutex
 	mark    tree.RunMark                // with the counts of its commits so far
@@ -37,7 +39,7 @@ type runKey struct{}
 // identity and counts are filled in. If at is not zero, it is the time of the commits.
 func (q *Queue) NewRun(ctx context.Context, mark tree.RunMark, at time.Time) (context.Context, *Run) {
 	mark.ID = rand.Text()[:12]
-	r := &Run{queue: q, time: at, mark: mark, planned: make(map[*request]tree.RunCounts)}
+	r := &Run{queue: q, time: at, restores: tree.RestoredMarks(ctx), mark: mark, planned: make(map[*request]tree.RunCounts)}
 	r.idle.Stepwise = mark.Stepwise
 	return context.WithValue(ctx, runKey{}, r), r
 }
@@ -212,6 +214,15 @@ func (r *Run) sign(w *request, p *Plan, bytes int64) error {
 			return err
 		}
 		p.Note(name, text)
+	}
+	for _, name := range r.restores {
+		last, err := p.tx.Note(name)
+		if err != nil {
+			return err
+		}
+		if mark.Finished && last.Value != nil {
+			p.Note(tree.RestoredNote(name), []byte(`"`+mark.ID+`"`))
+		}
 	}
 	return nil
 }

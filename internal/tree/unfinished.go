@@ -12,7 +12,7 @@ import (
 // UnfinishedRun is a run that has not brought its destination up to date.
 type UnfinishedRun struct {
 	Destination string
-	// LastFinished is the last readable revision that shows the end of an earlier run, or zero.
+	// LastFinished is the last readable revision that shows the end of an earlier run or restore, or zero.
 	LastFinished int64
 }
 
@@ -75,11 +75,15 @@ func (r *RunRow) lacking(v *catalog.View, rows []RunRow, cut *CutRun, revision i
 	if err != nil || covered(rows, path, cut) {
 		return "", err
 	}
-	return path, nil
+	restored, err := v.Note(RestoredNote(r.Name))
+	if path == destination && restored.Revision > cut.Revision {
+		return "", err
+	}
+	return path, err
 }
 
 // UnfinishedRuns returns the directories whose last run had not finished at a revision, which is the
-// view's. A directory counts wherever it was moved, until it is gone or a later run has covered it. A run
+// view's. A directory counts wherever it was moved, until it is gone or restored, or a later run has covered it. A run
 // without a destination counts as one into the root, but only at its own revisions.
 func UnfinishedRuns(v *catalog.View, revision int64) (runs []UnfinishedRun, err error) {
 	rows, err := currentRuns(v)
@@ -217,7 +221,7 @@ func directoryAt(v *catalog.View, path string) (entity int64, found bool, err er
 	return at.Node.Entity, err == nil && at.Depth == len(names) && !at.Node.File, err
 }
 
-// lastFinished returns the last readable revision that shows a finished mark before a given one, or zero.
+// lastFinished returns the last readable revision that shows a finished mark or a restore before a given mark, or zero.
 func lastFinished(v *catalog.View, before catalog.NoteID) (last int64, err error) {
 	if before.Name == runPrefix {
 		return 0, nil
@@ -231,7 +235,13 @@ func lastFinished(v *catalog.View, before catalog.NoteID) (last int64, err error
 		}
 		return bad == nil
 	})
-	if err := cmp.Or(err, bad); err != nil || last == 0 {
+	errRestored := v.AttributeRows(catalog.Root, RestoredNote(before.Name), func(a *catalog.AttributeRow) bool {
+		if a.Revision < before.Revision {
+			last = max(last, a.Revision)
+		}
+		return true
+	})
+	if err := cmp.Or(err, bad, errRestored); err != nil || last == 0 {
 		return 0, err
 	}
 	return v.KeptFrom(last) // a note stays only while a kept revision shows it

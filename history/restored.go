@@ -1,0 +1,68 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/tree"
+)
+
+// restoring returns the context of edits that give some paths their state of a revision. Where that
+// state was whole, they make up for the unfinished runs at and beneath those paths.
+func restoring(ctx context.Context, db *stardust.DB, revision int64, paths []string) (context.Context, error) {
+	now, err := db.Snapshot()
+	if err != nil {
+		return ctx, err
+	}
+	runs, err := db.UnfinishedRuns(now.Revision())
+	if err != nil {
+		return ctx, err
+	}
+	for _, run := range runs {
+		if slices.ContainsFunc(paths, func(top string) bool { return isWithin(run.Destination, top) }) {
+			paths = append(paths, run.Destination)
+		}
+	}
+	var restored []string
+	for _, path := range paths {
+		whole, err := isWhole(db, revision, path)
+		if err != nil {
+			return ctx, err
+		}
+		if whole {
+			restored = append(restored, cmp.Or(absolute(path), "/"))
+		}
+	}
+	slices.Sort(restored)
+	return tree.WithRestored(ctx, slices.Compact(restored)), nil
+}
+
+// undoing is restoring for the undo of a run, which follows the revision before. It leaves out the
+// destinations that are undone only in part, and those that another run has written to since.
+func undoing(ctx context.Context, db *stardust.DB, before int64, o *UndoOptions) (context.Context, error) {
+	var undone *stardust.Run
+	var paths []string
+	for t, err := range db.Transactions(before + 1) {
+		run := t.Run()
+		standsAlone := undone == nil && run == nil
+		switch {
+		case err != nil, !o.Run, standsAlone:
+			return ctx, err
+		case undone == nil:
+			undone = run
+			paths = slices.DeleteFunc(run.Destinations, func(path string) bool { return !isWithin(path, o.Scope.Path+"/"+o.Path) })
+		case run != nil && run.ID != undone.ID:
+			for _, other := range run.Destinations {
+				paths = slices.DeleteFunc(paths, func(path string) bool { return isWithin(other, path) || isWithin(path, other) })
+			}
+		}
+	}
+	return restoring(ctx, db, before, paths)
+}
+
+func isWithin(path, top string) bool {
+	_, within := Scope{Path: top}.beneath(absolute(path))
+	return within
+}
