@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -74,7 +75,7 @@ func (h *Handler) follow(w http.ResponseWriter, r *http.Request, next int64, err
 	defer poll.Stop()
 	alive := time.NewTicker(keepAlive)
 	defer alive.Stop()
-	known := h.historyStamp(r.Context())
+	known := h.stampHistory(r.Context(), historyStamp{})
 	for err == nil && flush.Flush() == nil {
 		select {
 		case <-r.Context().Done():
@@ -87,11 +88,11 @@ func (h *Handler) follow(w http.ResponseWriter, r *http.Request, next int64, err
 			if grant.Revoked(r.Context()) {
 				return
 			}
-			stamp := h.historyStamp(r.Context())
-			if stamp != known {
-				known = stamp
+			stamp := h.stampHistory(r.Context(), known)
+			if stamp.forgets != known.forgets || stamp.tags != known.tags {
 				_, _ = fmt.Fprint(w, ": history changed\n\n") // the flush fails too
 			}
+			known = stamp
 			if !h.db.Replica().MayHaveCommitsAfter(r.Context(), next-1) {
 				continue
 			}
@@ -103,14 +104,20 @@ func (h *Handler) follow(w http.ResponseWriter, r *http.Request, next int64, err
 	}
 }
 
-// historyStamp changes with the tags and forgets, which no event tells of. Damage is for sendChanges to report.
-func (h *Handler) historyStamp(ctx context.Context) string {
-	position, _ := h.db.Replica().Position(ctx)
-	var tags []stardust.Tag
-	if !grant.From(ctx).Bounded() {
-		tags, _ = h.db.Tags()
+// historyStamp has what no event tells of, as of a revision.
+type historyStamp struct {
+	revision, forgets int64
+	tags              string
+}
+
+// stampHistory brings a stamp up to date. It reads the tags only after a commit, since that may ask a bucket.
+func (h *Handler) stampHistory(ctx context.Context, stamp historyStamp) historyStamp {
+	position, _ := h.db.Replica().Position(ctx) // sendChanges reports errors
+	if position.Transaction != stamp.revision && !grant.From(ctx).Bounded() {
+		tags, _ := h.db.Tags()
+		stamp.tags = strings.Trim(fmt.Sprint(tags), "[]")
 	}
-	return fmt.Sprint(position.Forgets, tags)
+	return historyStamp{position.Transaction, position.Forgets, stamp.tags}
 }
 
 // eventID returns the id of the event of a revision.
