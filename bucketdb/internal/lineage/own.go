@@ -44,8 +44,8 @@ func (c *comparison) findOwn(ctx context.Context, r *Relation, rows replica.Read
 		return err
 	}
 	// A common commit proves that the log has had the earlier payloads, but only up to the end of its batch.
-	// For a push that stops at a revision ends with the last payload that has a name. A file that serves as
-	// the log has no batches, so it gives that proof only up to the bookmark.
+	// That is because a push that stops at a revision ends with the last payload that has a name.
+	// If the log is another file, it has no batches, and gives that proof only if the bookmark reaches the commit.
 	batch, err := c.firstBatch(ctx, func(end replica.Position) bool { return end.Transaction >= common.Transaction })
 	if err != nil {
 		return err
