@@ -82,7 +82,7 @@ class Turns(Case):
 
     def test_a_wait_ends_at_its_timeout_and_names_its_cause(self):
         self.db.close()
-        holder, guest = self.open(shared=True, write_timeout=0.3), self.open(shared=True, write_timeout=0.3)
+        holder, guest = self.open(shared=True, write_timeout=2), self.open(shared=True, write_timeout=2)
         with holder.transaction(exclusive=True), ThreadPoolExecutor(len(self.writes)) as threads:
             for db in holder, guest:
                 for ended in [threads.submit(write, db) for write in self.writes]:

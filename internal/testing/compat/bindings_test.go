@@ -114,7 +114,7 @@ func (b bindings) run(t *testing.T, dir, file string, leftOut []string) []result
 		cmd.Env = append(os.Environ(), "STARDUST_LIBRARY=", "PYTHONPATH="+b.site+":"+need.Program(t, need.Django),
 			"PYTHONDONTWRITEBYTECODE=1", "PYTEST_DISABLE_PLUGIN_AUTOLOAD=1") // no test uses a plugin, and loading them takes a second
 	} else {
-		others := "^"
+		others := "^(?!<root>$)" // Node 20 also runs a test if the name of its parent matches
 		for _, name := range leftOut {
 			others += "(?!" + regexp.QuoteMeta(name) + "$)"
 		}
