@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// restoring returns the context of edits that give some paths their state of a revision. Where that
-// state was whole, they make up for the unfinished runs at and beneath those paths.
+// restoring returns the context for edits that restore some paths to a revision. If a path was complete at that
+// revision, the edits end the warning about an unfinished run at or beneath it.
 func restoring(ctx context.Context, db *stardust.DB, revision int64, paths []string) (context.Context, error) {
 	now, err := db.Snapshot()
 	if err != nil {
@@ -39,8 +39,8 @@ func restoring(ctx context.Context, db *stardust.DB, revision int64, paths []str
 	return tree.WithRestored(ctx, slices.Compact(restored)), nil
 }
 
-// undoing is restoring for the undo of a run, which follows the revision before. It leaves out the
-// destinations that are undone only in part, and those that another run has written to since.
+// undoing returns such a context for the undo of a run. before is the last revision before that run.
+// It leaves out destinations that are undone only in part, and those that another run has written to since.
 func undoing(ctx context.Context, db *stardust.DB, before int64, o *UndoOptions) (context.Context, error) {
 	var undone *stardust.Run
 	var paths []string

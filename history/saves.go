@@ -99,7 +99,8 @@ func (c *saveCheck) isSave(left, came stardust.PathVersion, after int64) bool {
 	return isDiscarded || isBackupName(end.Name, left.Record.Name)
 }
 
-// isJustWritten reports whether a node was no file of its own before it came to a path.
+// isJustWritten reports whether a node looks like an editor's temporary file: it got its only content
+// shortly before it came to a path.
 func (c *saveCheck) isJustWritten(came stardust.PathVersion) bool {
 	_, err := c.db.AsOf(came.Since - 1)
 	if errors.Is(err, stardust.StatusNotFound) { // where it came from is forgotten

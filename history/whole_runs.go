@@ -5,8 +5,8 @@ package history
 // The problem: other writers' commits may come between those of a run. A run may end far from the
 // last commit that a scope sees. And a forgotten commit has no state that could be shown.
 //
-// So each commit belongs to the entry of one kept revision, its end. That is the first kept revision from
-// the commit on or, if that is in a run, the last of the run. Entries are ordered and paged by their ends.
+// So each commit is listed under one kept revision, called its end. To find it, take the first kept revision at
+// or after the commit. If that belongs to a run, take the run's last revision. Entries are ordered and paged by their ends.
 
 import (
 	"cmp"

@@ -78,7 +78,7 @@ func (m *Mirror) createMarker() {
 	}()
 }
 
-// owesRemovals reports whether the disk may have files that neither the index nor a line knows.
+// owesRemovals reports whether the disk may have files whose removal has failed or stalled.
 func (m *Mirror) owesRemovals() bool {
 	return m.local.Disk.Err() != nil || m.local.Leftovers.Count() > 0
 }

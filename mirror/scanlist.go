@@ -10,9 +10,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A scan merges a listing with its suspects, which are sorted. It lists from the first to the last, and holds
-// no more than a page. It leaps over long stretches without suspects. Not every store lists in byte order, so
-// a suspect that the listing passes over may still exist.
+// A scan checks some copies, its suspects, against a listing of the remote. It merges the two in the order of their
+// paths, and holds one page of the listing at a time. To skip a long stretch without suspects, it starts a new listing.
+// Not every store lists in byte order, so a suspect that the listing passes over may still exist.
 
 // scanPage is how many objects a page of a listing has.
 const scanPage = 1000

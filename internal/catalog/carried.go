@@ -16,8 +16,8 @@ import (
 // Invariants:
 //
 //   - Each record that a row names is durable, or has a copy in the same state of the tables.
-//   - A copy goes only after it was written over its record, and flushed. So it does not matter what a power
-//     cut or a failed flush has left there. Until then, a read that finds the record damaged takes the copy.
+//   - A copy is deleted only after it has been written to the record's place, and flushed. So it does not matter
+//     what a power cut or a failed flush has left there. Until then, a read that finds the record damaged uses the copy.
 //   - A commit that is not plain (follow.go) drops all copies. So none outlasts a forget, a move or an eviction.
 //
 // Copies are also dropped when they are many, and when a writer opens or closes the file.
@@ -98,7 +98,7 @@ func (t *Tx) raiseToCarried() error {
 	return err
 }
 
-// SkipFlush says that the records of the chunks which the Tx adds from now on may not be durable. Its commit sees to that.
+// SkipFlush lets the Tx add chunks whose records are not flushed. Its commit carries copies of them, or flushes them.
 func (t *Tx) SkipFlush() { t.unflushed = true }
 
 // makeDurable upholds the invariants. It is the last step before a commit.
@@ -157,7 +157,8 @@ func (t *Tx) DiscardCopies() error {
 	return t.conn.exec(`DELETE FROM carried`)
 }
 
-// Copies returns those of the chunks from first to last. It leaves out any that is damaged, or whose chunk is not at that place.
+// Copies returns the copies of the chunks with ids from first to last. It leaves out a copy that is damaged,
+// or whose chunk has moved or is gone.
 func (v *View) Copies(first, last int64) (copies []Copy, err error) {
 	if fast, err := v.FastCommits(); err != nil || !fast {
 		return nil, err

@@ -5,10 +5,10 @@ import "context"
 // SQLite empties a connection's cache of pages whenever another connection has committed. A program that
 // reads and writes in turns would then fetch all that it has just written, once for each connection.
 //
-// So the first few short reads after a commit share one connection. In the file's writer that is the one which
-// has committed, if it is idle. Elsewhere it is the one that the pool lends first.
+// So the first few short reads after a commit share one connection. The process that writes the file uses its
+// write connection if that is idle, since its cache is still valid. Other processes use the first of their pool.
 
-// warmReads is how many those are. Later ones leave the writer's connection to the next write.
+// warmReads is how many reads after a commit do so. Later reads leave the write connection free for the next write.
 const warmReads = 16
 
 // borrowWarm takes a connection for a few single rows, and returns the pool to give it back to.

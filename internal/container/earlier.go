@@ -10,13 +10,14 @@ import (
 )
 
 // A process checks the tables' version only when it opens the file. So a writer that raises the version must
-// know whether a process of an earlier release is there. Those announce nothing.
+// know whether a process of release 0.7 or earlier has the file open. Such a process does not announce its release.
 //
-// But each of their connections shares all of a range of SQLite's for as long as it is open. Ours give up the last
-// byte of that range. The rest still keeps out the same locks, and whoever has that byte is of release 0.7 or earlier.
+// Its locks show it. Every open SQLite connection holds a shared lock on one range of bytes. Connections of this
+// release unlock the last byte of that range, which is safe: SQLite's exclusive lock needs the whole range.
+// So a lock on the last byte belongs to an earlier release.
 const earlierByte = sqliteLocks + sqliteLockBytes - 1
 
-// earlierPatience is for our own connections, which have that byte for a moment.
+// earlierPatience is how long to wait for that byte. A connection of this release holds it briefly while it opens.
 const earlierPatience = 250 * time.Millisecond
 
 // Lock implements vfs.File.

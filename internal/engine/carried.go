@@ -68,7 +68,7 @@ func (e *Engine) dropCopies() {
 	}
 }
 
-// findCopies sets copyEnds. Where their table is damaged, the records themselves must be there.
+// findCopies sets copyEnds. Damage to the table of copies is no error: checkEnd then requires the records themselves.
 func (f *File) findCopies(v *catalog.View) error {
 	copies, err := v.Copies(0, math.MaxInt64)
 	f.copyEnds = make(map[int64]int64)
@@ -81,7 +81,7 @@ func (f *File) findCopies(v *catalog.View) error {
 	return err
 }
 
-// checkEnd refuses a file that ends before its last record does, at end, unless all that it lacks has copies.
+// checkEnd refuses a truncated file, unless each missing record has a copy. end is the offset at which the last record ends.
 func (f *File) checkEnd(v *catalog.View, end int64) error {
 	short := f.Container.CheckEnd(end)
 	if short == nil || len(f.copyEnds) == 0 {

@@ -31,7 +31,7 @@ func (h *Heap) Copied(loc Location) {
 
 // Restore is Sync that first writes copies of records to their offsets.
 func (h *Heap) Restore(copies map[int64][]byte) error {
-	h.syncs.turn.Lock() // or another sync might be the one that learns of their loss
+	h.syncs.turn.Lock() // the kernel reports a failed write to one sync only, which must be ours
 	defer h.syncs.turn.Unlock()
 	for first := true; ; first = false {
 		for off, record := range copies {
@@ -51,7 +51,7 @@ func (h *Heap) InCopy(off int64, record []byte) *Heap {
 	return &Heap{file: &copyFile{offset: off, record: record}, dense: h.dense, unpacker: h.unpacker, sealer: h.sealer}
 }
 
-// ScanCopy is Scan for the copy of the record at an offset. It returns nil if that is none.
+// ScanCopy is Scan for the copy of the record at an offset. It returns nil if the copy is no valid record.
 func (h *Heap) ScanCopy(off int64, record []byte) *Found {
 	found, _ := h.InCopy(off, record).scanAt(off, record) // only a disk has errors
 	return found

@@ -10,7 +10,9 @@ import (
 	"github.com/stardustdb/stardust/internal/heap"
 )
 
-// An append, and a write after a seek, upload all of their file again. This keeps them from storing it again.
+// An append, and a write after a seek, upload the whole file again. Neither should store it twice.
+// So an append cuts the file's end into chunks that the next append can share. After a seek, the new upload
+// takes over the records of the uncommitted one that it replaces.
 
 type (
 	appendKey  struct{}
@@ -39,8 +41,8 @@ func Rewriting(ctx context.Context) context.Context {
 // IsRewrite reports whether a context comes from Rewriting.
 func IsRewrite(ctx context.Context) bool { return ctx.Value(rewriteKey{}) != nil }
 
-// sharedRecord belongs to the draft that offers it, and to at most one other. It is free once both have
-// given it up. The other never does if it publishes it.
+// sharedRecord is a record with a reference count. Its owners are the draft that offers it, and at most one
+// draft that takes it. A taker that is published keeps its reference, so the record is then not freed.
 type sharedRecord struct {
 	digest   digest.Digest
 	location heap.Location
@@ -62,7 +64,7 @@ func (d *Draft) OfferRecords(ctx context.Context) {
 			r := &sharedRecord{digest: c.digest, location: c.location}
 			r.owners.Store(1)
 			d.share(r)
-			d.rely(&catalog.Chunk{Offset: c.location.Offset}) // the other's payload may be forgotten first
+			d.rely(&catalog.Chunk{Offset: c.location.Offset}) // the taker's payload may be forgotten while this draft is read
 			d.store.offered.Store(c.digest, r)
 		}
 	}

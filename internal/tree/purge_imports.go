@@ -12,8 +12,9 @@ import (
 // its mark. The pathKey of the import's destination follows.
 const inferredPrefix = "stardust/inferred/"
 
-// Imports tells which moves may be only inferred. It has the destinations of imports, by the first readable
-// revision that shows each commit. Among forgotten commits the history does not tell which one made a move.
+// Imports tells which moves an import may have inferred, so that no user has made them. It maps a revision to the
+// destinations of its imports. A forgotten import counts under the next kept revision, since the history does not
+// tell which forgotten commit made a move.
 type Imports map[int64]pathSet
 
 // FindImports returns the imports of a history, given its [RunRows].

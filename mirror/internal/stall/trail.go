@@ -9,9 +9,9 @@ import (
 // Trails reports whether work on the disk may outlast the call that has caused it. f may be nil.
 func (f *FS) Trails() bool { return f != nil && f.patience > 0 }
 
-// Trail times the work that a copy needs after its transfer. It calls leave once the transfer should
-// stop waiting for that: when the patience is over, or at once while another copy is overdue. The caller
-// calls end after the work; leave does not run after that. f may be nil.
+// Trail limits how long a finished transfer waits for the disk to store its copy. It calls leave when the wait
+// should end. That is after f.patience, when the copy becomes overdue, or at once while another copy is overdue.
+// The caller calls end once the copy is stored; leave does not run after that. f may be nil.
 func (f *FS) Trail(leave func()) (end func()) {
 	if !f.Trails() {
 		return func() {}
