@@ -61,6 +61,7 @@ func TestEqualPayloadsUploadedAtOncePublishOnce(t *testing.T) {
 }
 
 func TestOneOfTheGuestsThatUploadEqualPayloadsIsTheFirst(t *testing.T) {
+	need.NotOnWindows(t, need.NoGuests)
 	path := filepath.Join(need.FastDir(t), "db")
 	options := withObjects()
 	options.Shared = true
