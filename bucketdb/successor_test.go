@@ -108,3 +108,46 @@ func TestACommitOfWhichEachSideForgotAnotherPartIsStillCommon(t *testing.T) {
 	mustPull(t, behind, store)
 	mustBeReplica(t, db, behind)
 }
+
+func TestAPushToASecondBucketKeepsRowsThatTheFileNeverHad(t *testing.T) {
+	for name, c := range map[string]struct {
+		unnamed []string
+		erases  bool
+		want    error
+	}{
+		"other chunks":           {want: ErrDiverged},
+		"an unnamed payload":     {unnamed: []string{"without a name"}, erases: true, want: ErrDiverged},
+		"only forgotten content": {erases: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, behind, first := contentBeforeAPurgedFile(t, c.unnamed...)
+			other, second := mustClone(t, first), newStore()
+			mustPush(t, behind, second)
+			put(t, other, "e", []byte("third"))
+			put(t, other, "e", []byte("fourth"))
+			if c.erases {
+				must(t, errOf(other.Erase(t.Context(), "e", nil)))
+			}
+			put(t, other, "f", []byte("fifth"))
+			if err := errOf(Push(t.Context(), other, second, nil)); !errors.Is(err, c.want) {
+				t.Errorf("%v, want %v", err, c.want)
+			}
+			clone := mustClone(t, second)
+			mustBeWhole(t, clone)
+			for _, text := range c.unnamed {
+				mustHavePayload(t, clone, text)
+			}
+		})
+	}
+}
+
+func TestACloneTellsASecondBucketOfAForgottenPayload(t *testing.T) {
+	db, first, second := newDB(t), newStore(), newStore()
+	uploadUnnamed(t, db, "without a name")
+	put(t, db, "a", []byte("first"))
+	mustPush(t, db, second)
+	must(t, errOf(db.Forget(t.Context(), &stardust.ForgetOptions{Unnamed: true})))
+	mustPush(t, db, first)
+	mustPush(t, mustClone(t, first), second)
+	mustBeReplica(t, db, mustClone(t, second))
+}

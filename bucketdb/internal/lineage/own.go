@@ -3,6 +3,7 @@ package lineage
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
@@ -78,32 +79,27 @@ func (c *comparison) findOwn(ctx context.Context, r *Relation, rows replica.Read
 	return nil
 }
 
-// lacksUnnamed reports whether a file that has had the log's last commit may never have had one of its payloads without
-// a name. It may have got that commit by a push that stopped there. A bookmark or the journal rules that out.
-func (c *comparison) lacksUnnamed(ctx context.Context) (bool, error) {
-	end := c.head.After
-	if c.local.Forgets == end.Forgets || c.bookmark.Revision >= end.Transaction {
-		return false, nil
-	}
-	removal, err := c.file.RemovalSince(ctx, end)
-	if err != nil || removal != nil {
-		return false, err
-	}
-	rows, err := c.log.Rows(ctx)
-	if err != nil {
-		return false, err
-	}
-	lacked := make(map[digest.Digest]int64)
-	err = replica.Join(replica.PayloadsOf(ctx, c.file, 0, end.Payload), replica.PayloadsOf(ctx, rows, 0, end.Payload), func(own, theirs *replica.Payload) {
-		same := own != nil && theirs != nil && own.Digest == theirs.Digest
-		if theirs != nil && !same {
+// lacksUnnamed reports whether the log has a payload without a name, up to a position, that the file may never
+// have had. The file has had all payloads before one that it names in a common commit.
+func (c *comparison) lacksUnnamed(ctx context.Context, rows replica.Reader, end replica.Position) (bool, error) {
+	shared, lacked := make(map[digest.Digest]int64), make(map[digest.Digest]int64)
+	err := replica.Join(replica.PayloadsOf(ctx, c.file, 0, end.Payload), replica.PayloadsOf(ctx, rows, 0, end.Payload), func(own, theirs *replica.Payload) {
+		switch {
+		case theirs == nil:
+		case own != nil && own.Digest == theirs.Digest:
+			shared[theirs.Digest] = theirs.Row
+		default:
 			lacked[theirs.Digest] = theirs.Row
 		}
 	})
 	if err == nil {
 		_, err = dropNamed(ctx, rows, lacked, end.Transaction)
 	}
-	return len(lacked) > 0, err
+	if err != nil || len(lacked) == 0 {
+		return false, err
+	}
+	named, err := dropNamed(ctx, c.file, shared, end.Transaction)
+	return slices.Max(slices.Collect(maps.Values(lacked))) > named, err
 }
 
 // dropNamed removes the payloads that one side's commits name, up to the commit last. It returns the highest of their rows.

@@ -80,13 +80,7 @@ func Relate(ctx context.Context, file File, log Log, place uint64) (*Relation, e
 }
 
 func (c *comparison) isAhead(ctx context.Context, _ *Relation) (bool, error) {
-	contains, err := c.contains(ctx, c.head)
-	_, isFile := c.log.(fileLog) // whose own bookmark can then show that it is only behind
-	if err != nil || !contains || !isFile {
-		return contains, err
-	}
-	lacks, err := c.lacksUnnamed(ctx)
-	return !lacks, err
+	return c.contains(ctx, c.head)
 }
 
 // contains reports whether the file has been in the state after a batch.

@@ -66,7 +66,35 @@ func (c *comparison) hasTailOfState(ctx context.Context, end replica.Position) (
 			same = same && own.Digest == theirs.Digest
 		}
 	})
-	return same, err
+	if err != nil || !same {
+		return false, err
+	}
+	return c.hadContent(ctx, rows, end)
+}
+
+// hadContent is the part of hasTailOfState for a file that has forgotten since, and whose journal does not reach
+// back. It may have got the last commit by a push that stopped at a revision, and so before content whose name was
+// forgotten. It has then never had those rows, and may have given their numbers to other content.
+func (c *comparison) hadContent(ctx context.Context, rows replica.Reader, end replica.Position) (bool, error) {
+	if c.local.Forgets == end.Forgets {
+		return true, nil
+	}
+	removal, err := c.file.RemovalSince(ctx, end)
+	if err != nil || removal != nil {
+		return removal != nil, err
+	}
+	_, isFile := c.log.(fileLog)
+	if !isFile { // a file that takes a state fetches the chunks that differ, but a bucket gets only later ones
+		same, err := c.sameChunks(ctx, rows, replica.Position{}, end)
+		if err != nil || !same {
+			return false, err
+		}
+	}
+	if c.bookmark.Revision >= end.Transaction {
+		return true, nil
+	}
+	lacks, err := c.lacksUnnamed(ctx, rows, end)
+	return !lacks, err
 }
 
 func (c *comparison) logForgotSince(at replica.Position) bool {
