@@ -47,6 +47,10 @@ func do(db *stardust.DB, step string) error {
 		_, err = tree.Put(words[1], strings.NewReader(words[2]), &stardust.PutOptions{Parents: true})
 	case words[0] == "batch":
 		err = transact(tree, strings.TrimPrefix(step, "batch "))
+	case words[0] == "infer": // a move by an import into /h
+		err = db.Run(context.Background(), &stardust.RunOptions{Destinations: []string{"/h"}}, func(ctx context.Context) error {
+			return transact(tree.WithContext(ctx), "mv "+words[1]+" "+words[2])
+		})
 	case words[0] == "tag":
 		err = db.SetTag(context.Background(), words[1], latest(db))
 	case words[0] == "untag":

@@ -19,19 +19,30 @@ import (
 // source took, and the target's copies of them at those paths. What else the target has put there stays.
 type repurge struct {
 	*replayer
-	matching  *tree.PurgedPaths
-	selection *tree.Selection
-	plan      *tree.Purge
-	paths     map[string]bool          // that the purged nodes have had in the target
-	contents  map[stardust.Digest]bool // that they had up to the base
-	files     [][]string               // the paths of each purged file that the source's record may lack
+	matching    *tree.PurgedPaths
+	selection   *tree.Selection
+	plan        *tree.Purge
+	paths       map[string]bool          // that the purged nodes have had in the target
+	contents    map[stardust.Digest]bool // that they had up to the base
+	files       []purgedNode             // that the source's record may lack
+	directories []int64                  // that the source has purged
+	// expired has the target's versions that the source has only let expire, by entity.
+	expired map[int64][]stardust.Version
+}
+
+// purgedNode is what the target has of a node that the source has purged.
+type purgedNode struct {
+	versions []stardust.Version
+	paths    []string // of each version
+	// seen says that the source is known to have had one of these versions when it purged.
+	seen bool
 }
 
 func (r *replayer) repeatPurges(ctx context.Context) error {
 	if !r.sourcePurged {
 		return nil
 	}
-	p := &repurge{replayer: r, paths: make(map[string]bool), contents: make(map[stardust.Digest]bool)}
+	p := &repurge{replayer: r, paths: make(map[string]bool), contents: make(map[stardust.Digest]bool), expired: make(map[int64][]stardust.Version)}
 	if err := p.makePlan(ctx); err != nil {
 		return err
 	}
@@ -69,9 +80,9 @@ func (p *repurge) makePlan(ctx context.Context) error {
 			return err
 		}
 	}
-	// A file that went with its directory must not match by its name, or the purge would follow all of its moves.
-	isFound := func(paths []string) bool { return slices.ContainsFunc(paths, p.matching.Covers) }
-	p.matching.Add(slices.Concat(slices.DeleteFunc(p.files, isFound)...)...)
+	if err := cmp.Or(p.addFiles(ctx), p.spareExpired(ctx)); err != nil {
+		return err
+	}
 	p.plan, err = p.to.Replica().FindPurge(ctx, p.selection)
 	if err != nil {
 		return err
@@ -80,6 +91,77 @@ func (p *repurge) makePlan(ctx context.Context) error {
 		p.paths[name] = true
 	}
 	return nil
+}
+
+// addFiles adds the paths of the purged files that the target has only under names which the record lacks.
+func (p *repurge) addFiles(ctx context.Context) error {
+	imports, err := p.to.Replica().Imports(ctx)
+	if err != nil {
+		return err
+	}
+	// A file that went with its directory must not match by its name, or the purge would follow all of its moves.
+	isFound := func(file purgedNode) bool { return slices.ContainsFunc(file.paths, p.matching.Covers) }
+	for _, file := range slices.DeleteFunc(p.files, isFound) {
+		if file.seen || p.matching.MayTake(file.versions[0].Entity, true) {
+			p.matching.Add(file.paths...)
+		} else if err := p.addMovedOut(file, imports); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addMovedOut handles a file that went only with its directory, if the target has forgotten its time in there.
+// Its earlier versions stay. Those after the base go, unless an import may have moved it out.
+func (p *repurge) addMovedOut(file purgedNode, imports tree.Imports) error {
+	first := slices.IndexFunc(file.versions, func(v stardust.Version) bool { return v.Revision > p.common })
+	if first < 0 {
+		return nil
+	}
+	then, err := p.to.KeptFrom(file.versions[first].Revision)
+	if err != nil || imports[then.Revision()].Covers(file.paths[first]) {
+		return err
+	}
+	p.matching.Add(file.paths[first:]...)
+	if first > 0 {
+		p.selection.Spared = append(p.selection.Spared, file.versions[0].Entity)
+		for _, v := range file.versions[first:] {
+			p.selection.Unspared[idOf(v)] = true
+		}
+	}
+	return nil
+}
+
+// spareExpired leaves what the source has only let expire, unless the same purge would take it if it were asked
+// of the target. The source could not see that such a version shares a former name with what it purged.
+func (p *repurge) spareExpired(ctx context.Context) error {
+	if len(p.expired) == 0 {
+		return nil
+	}
+	asked, err := p.to.Replica().FindPurge(ctx, p.matching.AsAsked(p.directories))
+	if err != nil {
+		return err
+	}
+	for entity, versions := range p.expired {
+		if asked.Entities[entity] {
+			continue
+		}
+		p.selection.Spared = append(p.selection.Spared, entity)
+		for _, v := range versions {
+			p.selection.Unspared[idOf(v)] = asked.Cut[idOf(v)]
+		}
+	}
+	return nil
+}
+
+func idOf(v stardust.Version) catalog.VersionID {
+	return catalog.VersionID{Entity: v.Entity, Revision: v.Revision}
+}
+
+// sourceKeeps reports whether the source can read one of the revisions [since, until). A zero until is no bound.
+func (p *repurge) sourceKeeps(since, until int64) (bool, error) {
+	kept, err := p.from.KeptFrom(min(since, p.common))
+	return err == nil && kept.Revision() < cmp.Or(until, math.MaxInt64), err
 }
 
 // historyOf returns the versions of a node, or none.
@@ -120,8 +202,16 @@ func (p *repurge) judge(entity int64) error {
 	}
 	for _, v := range theirs {
 		followsBase := inBase && v.Revision > p.common
-		if v.Kind == stardust.KindFile && !kept[v.Revision] && !followsBase {
-			p.selection.Unspared[catalog.VersionID{Entity: entity, Revision: v.Revision}] = true
+		if v.Kind != stardust.KindFile || kept[v.Revision] || followsBase {
+			continue
+		}
+		p.selection.Unspared[idOf(v)] = true
+		purged, err := p.sourceKeeps(v.Revision, v.Until)
+		if err != nil {
+			return err
+		}
+		if !purged {
+			p.expired[entity] = append(p.expired[entity], v)
 		}
 	}
 	return nil
@@ -152,12 +242,18 @@ func (p *repurge) tell(name string, node *stardust.Record) error {
 // addPurged notes the paths and contents of a node that the source does not know, if it has purged that.
 func (p *repurge) addPurged(versions []stardust.Version) error {
 	// It has only expired in the source unless a revision that the source can read should show it.
-	kept, err := p.from.KeptFrom(min(versions[0].Revision, p.common))
-	end := cmp.Or(versions[len(versions)-1].Until, math.MaxInt64)
-	if err != nil || kept.Revision() >= end {
+	entity, end := versions[0].Entity, cmp.Or(versions[len(versions)-1].Until, math.MaxInt64)
+	purged, err := p.sourceKeeps(versions[0].Revision, end)
+	if err != nil {
 		return err
 	}
-	var paths []string
+	if !purged {
+		if !p.matching.MayTake(entity, false) {
+			p.expired[entity] = versions
+		}
+		return nil
+	}
+	node := purgedNode{versions: versions}
 	for _, v := range versions {
 		then, err := p.to.KeptFrom(v.Revision)
 		if v.Until == 0 {
@@ -170,19 +266,26 @@ func (p *repurge) addPurged(versions []stardust.Version) error {
 		if err != nil {
 			return err
 		}
-		paths = append(paths, name)
-		if v.Revision <= p.common {
-			p.contents[v.Digest] = true
+		node.paths = append(node.paths, name)
+		if v.Revision > p.common {
+			continue
 		}
+		p.contents[v.Digest] = true
+		seen, err := p.sourceKeeps(v.Revision, then.Revision()+1) // its Until covers the forgotten versions after it
+		if err != nil {
+			return err
+		}
+		node.seen = node.seen || seen
 	}
 	switch {
 	case versions[0].Kind == stardust.KindDirectory:
-		p.matching.Add(paths...)
-		for _, name := range paths {
+		p.directories = append(p.directories, entity)
+		p.matching.Add(node.paths...)
+		for _, name := range node.paths {
 			p.paths[name] = true
 		}
 	case p.matching.Unlisted, end > p.common:
-		p.files = append(p.files, paths)
+		p.files = append(p.files, node)
 	}
 	return nil
 }

@@ -45,6 +45,8 @@ type Selection struct {
 	Match func(path string, directory bool) bool
 	// Path, if not empty, is the one path that matches, with a slash in front. Match is not used then.
 	Path string
+	// Directories go whatever their paths are. They must not be set with Path, or with an earlier plan.
+	Directories []int64
 	// Spared are nodes that stay, with all directories that they were in.
 	Spared []int64
 	// Unspared are versions of those nodes that go all the same, if they match or their directory goes.

@@ -66,7 +66,7 @@ func (r *reach) findSpared() {
 
 func (r *reach) takeDirectories() {
 	children := make(map[int64][]int64)
-	var waiting []int64
+	waiting := slices.Clone(r.of.Directories)
 	for entity, places := range r.all {
 		for _, o := range places {
 			if o.File {

@@ -103,6 +103,14 @@ func (p *PurgedPaths) OfNewNodes(own *PurgedPaths) *Selection {
 	return of
 }
 
+// AsAsked returns the selection of the paths that matched, and of some directories under any name.
+// It leaves out the other names of what was purged, which unrelated nodes may have had too.
+func (p *PurgedPaths) AsAsked(directories []int64) *Selection {
+	of := p.OfNewNodes(new(PurgedPaths))
+	of.Directories = directories
+	return of
+}
+
 // Add adds paths, which begin with a slash.
 func (p *PurgedPaths) Add(paths ...string) {
 	for _, at := range paths {

@@ -1,0 +1,44 @@
+package replay_test
+
+import (
+	"testing"
+
+	"github.com/stardustdb/stardust/history/replay"
+)
+
+func TestARepeatedPurgeTellsExpiredFromPurged(t *testing.T) {
+	const (
+		trashed = "put h/trash/junk 0; put h/doc/a 1; tag old; infer h/doc/a h/trash/a"
+		both    = "#old h/ h/doc/ h/doc/a=1"
+		expire  = "; infer h/trash/junk h/trash/j; forget" // the newest import stays
+	)
+	// The source lets all before the base expire. The target keeps the tag, whose tree is then.
+	for name, c := range map[string]struct{ base, ours, theirs, then, now string }{
+		"removed from the trash": {trashed, "purge h/trash", "rm h/trash/a" + expire, both, "#old h/ h/doc/"},
+		"taken out by an import": {trashed, "purge h/trash", "infer h/trash/a h/doc/a; forget", both, both},
+		"taken out by a move":    {trashed, "purge h/trash", "mv h/trash/a b" + expire, both, "#old h/ h/doc/"},
+		"purged by its name":     {trashed, "purge h/trash/a", "rm h/trash/a" + expire, "#old h/ h/doc/ h/trash/ h/trash/junk=0", "#old h/ h/doc/ h/trash/ h/trash/j=0"},
+		"a removed namesake":     {"put t 1; mv t a; tag old; rm a; put t 2", "mv t s; purge s", "", "#old a=1", "#old"},
+		"a living namesake":      {"put t 1; tag old; mv t a; put t 2", "mv t s; purge s", "", "#old t=1", "#old a=1"},
+		"a directory's namesake": {"put t/a 1; tag old; rm t; put t/b 2", "mv t s; purge s", "", "#old t/ t/a=1", "#old"},
+		"at the purged path":     {"put s 1; tag old; rm s; put s 2", "purge s", "", "#old", "#old"},
+		"in a purged directory":  {"put t/a 1; tag old; rm t/a", "mv t s; purge s", "put t/n 2", "#old t/", "#old t/ t/n=2"},
+		"elsewhere":              {"put d/a 1; tag old; rm d; put s 2", "purge s", "put n 3; forget", "#old d/ d/a=1", "#old n=3"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ours, theirs, _ := diverged(t, "put z 0; "+c.base)
+			old := must(theirs.TagRevision("old"))
+			play(t, ours, "untag old; forget")
+			play(t, theirs, "untag old")
+			common := latest(theirs)
+			must(0, theirs.SetTag(t.Context(), "old", old))
+			play(t, ours, c.ours)
+			play(t, theirs, c.theirs)
+			must(replay.Commits(t.Context(), ours, theirs, common))
+			then, now := show(theirs, must(theirs.AsOf(old)).Tree()), show(theirs, theirs.Tree())
+			if then != c.then+" z=0" || now != c.now+" z=0" {
+				t.Errorf("then %s, want %s; now %s, want %s", then, c.then, now, c.now)
+			}
+		})
+	}
+}
