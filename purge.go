@@ -76,7 +76,8 @@ func (db *DB) PurgeExcept(ctx context.Context, patterns []string, spared []int64
 		}
 	}
 	matches := func(path string, directory bool) bool { return rules.Match(localname.Unescape(path), directory) }
-	report, err := db.forget(ctx, op, orZero(options), engine.ForgetOptions{Purge: &tree.Selection{Match: matches, Spared: spared}})
+	selection := &tree.Selection{Match: matches, Pattern: !rules.OnlyPaths(), Spared: spared}
+	report, err := db.forget(ctx, op, orZero(options), engine.ForgetOptions{Purge: selection})
 	if err != nil {
 		return nil, err
 	}

@@ -32,6 +32,9 @@ type ResendReport struct {
 	// UnlistedPurge says that a purged file may have come back, if only the lost commits had it. The bucket then has a
 	// purge that did not record its paths: one of release 0.5 or earlier, one of more than a million paths, or one whose record was forgotten.
 	UnlistedPurge bool
+	// PatternPurge says that the bucket has a purge by a pattern. The pattern is not stored, so a file that
+	// matches it has come back if only the lost commits had its path.
+	PatternPurge bool
 
 	// The rest was not repeated. Forgotten has the bucket's revisions that the lost commits had
 	// forgotten, Purged the paths that they had purged, and Policies the retention policies that they had
@@ -168,6 +171,7 @@ func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s standing) (i
 	all.Conflicts = append(all.Conflicts, done.Conflicts...)
 	all.Unsure = append(all.Unsure, done.Unsure...)
 	all.UnlistedPurge = all.UnlistedPurge || done.UnlistedPurge
+	all.PatternPurge = all.PatternPurge || done.PatternPurge
 	all.Forgotten = append(all.Forgotten, done.Forgotten...)
 	all.Purged = append(all.Purged, done.Purged...)
 	all.Policies = append(all.Policies, done.Policies...)

@@ -13,6 +13,19 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
+func TestARepairTellsOfAPurgeByAPattern(t *testing.T) {
+	for pattern, want := range map[string]bool{"/*.pem": true, `a\[1].pem`: true, `/a\[1].pem`: false} {
+		b := lostAndNewer(t, func(db *stardust.DB) { put(t, db, "b.pem", contentFor("lost")) })
+		r := b.open(false)
+		put(t, r.DB, "a[1].pem", contentFor("purged"))
+		must(t, errOf(r.DB.Purge(t.Context(), []string{pattern}, nil)), r.Close())
+		report, err := b.cache.Resend(t.Context(), b.store)
+		if err != nil || report.PatternPurge != want {
+			t.Errorf("%s: %+v, %v", pattern, report, err)
+		}
+	}
+}
+
 func TestARepairKnowsAllPathsOfALargePurge(t *testing.T) {
 	need.SlowUnderWine(t)
 	for _, purged := range []int{1, 1025} {

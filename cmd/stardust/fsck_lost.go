@@ -26,6 +26,9 @@ func (f *fsck) settleLost(ctx context.Context, e *env, cache *bucketdb.Cache, st
 		if report.UnlistedPurge {
 			e.Warn("warning: a purge in the bucket did not record its paths, so the lost commits may have brought back a purged file; run your purges again")
 		}
+		if report.PatternPurge {
+			e.Warn("warning: the bucket was purged by a pattern, and the lost commits may have brought back other files that match it; run that purge again")
+		}
 		if report.Commits > 0 {
 			e.Warn("run your backups again: one that found nothing to change has left no trace, so the latest revision may show an older one")
 		}

@@ -62,6 +62,17 @@ func (r *Rules) Add(line string) error {
 	return nil
 }
 
+// OnlyPaths reports whether each pattern names one path: it begins at the top, and has no wildcard.
+func (r *Rules) OnlyPaths() bool {
+	escaped := strings.NewReplacer(`\\`, "", `\*`, "", `\?`, "", `\[`, "")
+	for _, one := range r.rules {
+		if one.anywhere || strings.ContainsAny(escaped.Replace(one.pattern), "*?[") {
+			return false
+		}
+	}
+	return true
+}
+
 // Read adds the lines of a gitignore file.
 func (r *Rules) Read(from io.Reader) error {
 	lines := bufio.NewScanner(from)

@@ -43,6 +43,8 @@ type Purge struct {
 type Selection struct {
 	// Match gets paths without a slash in front. What is beneath a match matches too.
 	Match func(path string, directory bool) bool
+	// Pattern says that the purge was asked by a pattern, which other paths in a replica may match too.
+	Pattern bool
 	// Path, if not empty, is the one path that matches, with a slash in front. Match is not used then.
 	Path string
 	// Directories go whatever their paths are. They must not be set with Path, or with an earlier plan.

@@ -27,6 +27,8 @@ type purgeRecord struct {
 	Previous *int64 `json:"previous,omitempty"`
 	// Former has those of Paths that did not match: the other names of what was purged.
 	Former pathSet `json:"former,omitempty"`
+	// Pattern is that of the [Selection].
+	Pattern bool `json:"pattern,omitempty"`
 	// Nodes are the entities that went whole under any name, and Inside the files that did with their
 	// directory. Nodes is nil if they are not recorded.
 	Nodes  []int64 `json:"nodes"`
@@ -48,6 +50,8 @@ type PurgedPaths struct {
 	lacksNodes bool
 	// Any says that there was a purge, and Unlisted that the set lacks some of the paths.
 	Any, Unlisted bool
+	// Pattern says that one was asked by a pattern. The set has only the paths that matched at the time.
+	Pattern bool
 }
 
 // PurgedSince returns the paths of the purges after a revision.
@@ -66,6 +70,7 @@ func PurgedSince(v *catalog.View, revision int64) (*PurgedPaths, error) {
 		if note.Revision == unlisted {
 			unlisted = record.Unlisted
 		}
+		p.Pattern = p.Pattern || record.Pattern
 		for key, after := range record.Paths {
 			if after >= revision {
 				p.pathSet[key] = true
@@ -120,7 +125,7 @@ func (p *PurgedPaths) Add(paths ...string) {
 
 // Selection returns one that repeats the purges in another replica, with the paths that the set has by then.
 func (p *PurgedPaths) Selection() *Selection {
-	return &Selection{Match: func(at string, _ bool) bool { return p.pathSet[pathKey("/"+at)] }, All: true, Force: true}
+	return &Selection{Match: func(at string, _ bool) bool { return p.pathSet[pathKey("/"+at)] }, Pattern: p.Pattern, All: true, Force: true}
 }
 
 // Covers reports whether a path, which begins with a slash, is in the set or beneath one that is.
@@ -139,7 +144,7 @@ func (p *Purge) record(s *search, of *Selection, found *notePurge) ([]byte, erro
 	if err != nil {
 		return nil, err
 	}
-	record := purgeRecord{Paths: make(map[string]int64), Unlisted: last.Revision, Former: make(pathSet), Nodes: []int64{}}
+	record := purgeRecord{Paths: make(map[string]int64), Unlisted: last.Revision, Former: make(pathSet), Pattern: of.Pattern, Nodes: []int64{}}
 	_, taken := found.paths[of.Path]
 	if of.Path != "" && !taken { // a replica may have it, although no revision here does
 		record.Paths[pathKey(of.Path)] = p.after

@@ -91,7 +91,7 @@ func (r *rescuer) listPurges(context.Context) error {
 	if r.report.States == 0 {
 		return nil
 	}
-	r.report.UnlistedPurge = r.ofBucket.Unlisted
+	r.report.UnlistedPurge, r.report.PatternPurge = r.ofBucket.Unlisted, r.ofBucket.Pattern
 	for _, at := range r.ofBucket.tops() {
 		r.report.Conflicts = append(r.report.Conflicts, replay.Conflict{Name: at, Reason: replay.ReasonPurged})
 	}

@@ -30,6 +30,8 @@ type Report struct {
 	Unsure []string
 	// UnlistedPurge says that the bucket has a purge whose paths are not all known.
 	UnlistedPurge bool
+	// PatternPurge says that it has one by a pattern, which new paths of the lost commits may match.
+	PatternPurge bool
 	// Forgotten has the bucket's revisions that the lost commits had forgotten, and Purged the paths that they had purged.
 	Forgotten []int64
 	Purged    []string
