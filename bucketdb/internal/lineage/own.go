@@ -80,7 +80,7 @@ func (c *comparison) findOwn(ctx context.Context, r *Relation, rows replica.Read
 }
 
 // lacksUnnamed reports whether the log has a payload without a name, up to a position, that the file may never
-// have had. The file has had all payloads before one that it names in a common commit.
+// have had. The file has had all payloads before one that it names, or has named, in a common commit.
 func (c *comparison) lacksUnnamed(ctx context.Context, rows replica.Reader, end replica.Position) (bool, error) {
 	shared, lacked := make(map[digest.Digest]int64), make(map[digest.Digest]int64)
 	err := replica.Join(replica.PayloadsOf(ctx, c.file, 0, end.Payload), replica.PayloadsOf(ctx, rows, 0, end.Payload), func(own, theirs *replica.Payload) {
@@ -98,8 +98,34 @@ func (c *comparison) lacksUnnamed(ctx context.Context, rows replica.Reader, end 
 	if err != nil || len(lacked) == 0 {
 		return false, err
 	}
+	last := slices.Max(slices.Collect(maps.Values(lacked)))
 	named, err := dropNamed(ctx, c.file, shared, end.Transaction)
-	return slices.Max(slices.Collect(maps.Values(lacked))) > named, err
+	if err != nil || named > last {
+		return false, err
+	}
+	had, err := c.hadNameAfter(ctx, rows, last, end)
+	return !had, err
+}
+
+// hadNameAfter reports whether the file has had, unchanged, the log's last record that names a payload after a row.
+func (c *comparison) hadNameAfter(ctx context.Context, rows replica.Reader, row int64, end replica.Position) (bool, error) {
+	later := make(map[digest.Digest]bool)
+	errPayloads := replica.PayloadsOf(ctx, rows, row, end.Payload).Each(func(p *replica.Payload) error {
+		later[p.Digest] = true
+		return nil
+	})
+	var last replica.Record
+	errRecords := replica.RecordsOf(ctx, rows, 0, end.Transaction).Each(func(r *replica.Record) error {
+		t, err := catalog.DecodeRecord(r.Bytes)
+		if err == nil && slices.ContainsFunc(t.Facts, func(f catalog.Fact) bool { return later[f.Value.Digest] }) {
+			last = *r
+		}
+		return err
+	})
+	if err := cmp.Or(errPayloads, errRecords); err != nil || last.ID == 0 {
+		return false, err
+	}
+	return c.file.HadRecord(ctx, last.ID, catalog.ShortSum(digest.Of(last.Bytes)))
 }
 
 // dropNamed removes the payloads that one side's commits name, up to the commit last. It returns the highest of their rows.
