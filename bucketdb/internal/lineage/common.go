@@ -105,7 +105,7 @@ func (c *comparison) lastCommon(ctx context.Context, rows replica.Reader) (commo
 // perhaps under its number, so a likeness after that proves nothing.
 func (c *comparison) lastAlike(ctx context.Context, common int64, parts ...replica.Reader) (int64, error) {
 	alike := []int64{common}
-	last := c.local.Transaction // that both can have had
+	last := max(common, c.local.Transaction) // that both can have had
 	var errJournal error
 	forgot := func(t *catalog.Transaction) bool {
 		had, err := c.forgotFactsOf(ctx, t)
