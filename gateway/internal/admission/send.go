@@ -65,6 +65,8 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 // Write implements net.Conn.
 func (c *conn) Write(p []byte) (sent int, err error) {
 	if system.Windows {
+		// Each write gets the whole time, since TLS splits a piece into several.
+		_ = c.Conn.SetWriteDeadline(time.Now().Add(time.Duration(c.idle.Load()))) //nolint:forbidigo // the network knows no other clock
 		return c.Conn.Write(p)
 	}
 	for idle := time.Duration(0); int64(idle) < c.idle.Load(); idle += askEvery {
