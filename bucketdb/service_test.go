@@ -26,6 +26,7 @@ func inCluster(t *testing.T, test func(t *testing.T, c *cluster)) {
 
 func TestMoreMachinesTakeMoreUploads(t *testing.T) {
 	need.NoRace(t)
+	need.SlowUnderWine(t)
 	const seconds = 7
 	for machines, least := range map[int]int{1: 25, 2: 35, 8: 45} {
 		inCluster(t, func(t *testing.T, c *cluster) {

@@ -14,5 +14,5 @@ trap 'rm -f "$status"' EXIT
 
 # Only -v shows the log of a test that passes, and it adds lines for each seed.
 # shellcheck disable=SC2086 # a pattern and packages
-{ "$@" -v -run $simulations && echo passed >"$status"; } 2>&1 | grep --line-buffered -avE '^(=== | *--- PASS|PASS$)'
+{ "$@" -v -run $simulations && echo passed >"$status"; } 2>&1 | grep --line-buffered -avE '^(=== | *--- PASS|PASS$)|\[rapid\] OK'
 [ -s "$status" ]

@@ -37,7 +37,7 @@ func find(tree fs.FS, mark string) (tests, packages []string, err error) {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && slices.Contains([]string{".git", "node_modules", "testdata"}, entry.Name()):
+		case entry.IsDir() && slices.Contains([]string{".git", "bin", "node_modules", "testdata"}, entry.Name()):
 			return fs.SkipDir
 		case !strings.HasSuffix(name, "_test.go"):
 			return nil
