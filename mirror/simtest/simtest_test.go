@@ -55,6 +55,7 @@ func TestRareSchedulesKeepTheGuarantees(t *testing.T) {
 		"a scan's listing counts when its HEAD fails":           13112,
 		"a download gives up on the HEAD for a read's draft":    32398,
 		"a twin is downloaded while a hidden copy has its name": 57520,
+		"a read whose bytes are taken back is told why":         1477288928,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := simtest.Run(t, simtest.Options{Seed: seed})

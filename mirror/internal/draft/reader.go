@@ -209,7 +209,7 @@ func (r *Reader) awaitVerdict() error {
 func (r *Reader) broken(reason error) error {
 	r.d.mu.Lock()
 	defer r.d.mu.Unlock()
-	return objectstore.Transient(fmt.Errorf("%w: %w", reason, cmp.Or(r.d.failure, io.ErrUnexpectedEOF)), 0)
+	return objectstore.Transient(fmt.Errorf("%w: %w", reason, cmp.Or(r.d.failure, r.d.feedFailure, io.ErrUnexpectedEOF)), 0)
 }
 
 func (r *Reader) readRemote(p []byte) (int, error) {
