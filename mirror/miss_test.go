@@ -21,7 +21,7 @@ const mib = 1 << 20
 
 // overSlowLink runs a test of a mirror that reads through, with the options that go beyond the RFC,
 // over a link of 1 MiB a second. received counts the bytes that the remote's bodies yield.
-func overSlowLink(t *testing.T, test func(e *env, received *atomic.Int64)) {
+func overSlowLink(t *testing.T, test func(e *env, received *atomic.Int64), changes ...func(*mirror.Options)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		e, received := newEnv(t, nil), new(atomic.Int64)
@@ -31,10 +31,12 @@ func overSlowLink(t *testing.T, test func(e *env, received *atomic.Int64)) {
 			}
 		}
 		e.policy.routeReads(mirror.ReadThrough)
+		options := &mirror.Options{VFS: e.disk, WithoutRemoteScan: true, Verify: true, StreamMisses: true, DetachDownloads: true}
+		for _, change := range changes {
+			change(options)
+		}
 		var err error
-		e.m, err = mirror.Open(t.Context(), dir, throttle.New(retry.New(e.remote, nil), &throttle.Options{BytesPerSecond: mib}), e.policy, &mirror.Options{
-			VFS: e.disk, WithoutRemoteScan: true, Verify: true, StreamMisses: true, DetachDownloads: true,
-		})
+		e.m, err = mirror.Open(t.Context(), dir, throttle.New(retry.New(e.remote, nil), &throttle.Options{BytesPerSecond: mib}), e.policy, options)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -137,6 +139,35 @@ func TestAWriteWaitsForNoDownloadAndItsReaderKeepsItsVersion(t *testing.T) {
 		}
 		e.wantLocal("x", "new")
 	})
+}
+
+func TestAReaderOfADownloadKeepsItsVersionWhenAWriteOvertakes(t *testing.T) {
+	overSlowLink(t, func(e *env, _ *atomic.Int64) {
+		e.policy.routePuts(mirror.WriteMirror)
+		e.store("x", big(4*mib))
+		ctx, cancel := context.WithTimeout(e.Context(), time.Second)
+		defer cancel()
+		_ = e.h.Fetch("x").Wait(ctx) // the download goes on
+		result, err := e.m.Get(e.Context(), "x", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer result.Body.Close()
+		e.remote.setHook(func(_ context.Context, c call) error {
+			if c.op == objectstore.OpGet {
+				<-time.After(time.Second) // so a new GET arrives after the write
+			}
+			return nil
+		})
+		e.within(time.Second*3/4, func() { e.put("x", "new") })
+		old, err := io.ReadAll(result.Body)
+		if err != nil || string(old) != big(4*mib) {
+			t.Errorf("%d bytes, %v", len(old), err)
+		}
+		e.wantRead("x", nil, "new")
+		e.sleep(time.Minute)
+		e.wantLocal("x", "new")
+	}, func(o *mirror.Options) { o.DiskTimeout, o.MaxCopyDelay = 2*time.Second, time.Second/10 })
 }
 
 func TestAColdReadOfWrongBytesFails(t *testing.T) {

@@ -1,6 +1,7 @@
 package sidecar
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
@@ -55,9 +56,7 @@ func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *obje
 	if options.Version == "" {
 		c.unconfirmed.shown(path, result.Meta.ETag)
 	}
-	switch result.Body.(type) {
-	case nil, io.ReaderAt, objectstore.FileBody:
-	default:
+	if isArriving(result.Body) {
 		result.Body = arrivingBody{result.Body}
 	}
 	return result, nil
@@ -66,6 +65,11 @@ func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *obje
 // readMirror reads from the mirror, or from the upstream if the mirror's disk fails.
 func (c *fallback) readMirror(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	result, err := c.Mirror.Get(ctx, path, options)
+	if err == nil && isArriving(result.Body) {
+		if err := awaitFirstBytes(result); err != nil {
+			return c.upstream.Get(ctx, path, options) // the client has seen nothing, so a newer version will do
+		}
+	}
 	local, failed := errors.AsType[*mirror.Local](err)
 	if !failed || ctx.Err() != nil {
 		return result, err
@@ -73,6 +77,32 @@ func (c *fallback) readMirror(ctx context.Context, path objectstore.Path, option
 	c.metrics.fallbackReads.Inc()
 	c.logger.Warn("local read failed; falling back to upstream", "path", path.String(), "error", local)
 	return c.upstream.Get(ctx, path, options)
+}
+
+// isArriving reports whether a body comes over the network, and not from a copy.
+func isArriving(body io.ReadCloser) bool {
+	switch body.(type) {
+	case nil, io.ReaderAt, objectstore.FileBody:
+		return false
+	}
+	return true
+}
+
+// awaitFirstBytes reads ahead in the body of a result, and closes it if that fails. A read that shares
+// a download cannot go on if the download fails and the object has been replaced.
+func awaitFirstBytes(result *objectstore.GetResult) error {
+	body := result.Body
+	buffered := bufio.NewReaderSize(body, int(min(result.End-result.Start, arrivingBuffer)))
+	_, err := buffered.Peek(1)
+	if err != nil && err != io.EOF {
+		_ = body.Close() // it was only read
+		return err
+	}
+	result.Body = struct {
+		io.Reader
+		io.Closer
+	}{buffered, body}
+	return nil
 }
 
 // arrivingBody is a body that comes over the network. The endpoint would wait for a full buffer

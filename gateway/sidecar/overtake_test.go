@@ -71,7 +71,7 @@ func (l *ledger) wantFresh(s *scene) {
 	defer l.mu.Unlock()
 	version, answered := map[int]int{http.StatusOK: l.numbers[got.body], http.StatusNotFound: l.deleted}[got.status]
 	if !answered || version < oldest {
-		s.Errorf("a read after change %d gets %d: %v", oldest, version, got)
+		s.Errorf("a read after change %d gets %d: %v\n%s", oldest, version, got, &s.log)
 	}
 }
 
@@ -83,51 +83,67 @@ func (lingering) Removed(objectstore.Path)                         {}
 
 func TestWritesThatOvertakeEachOtherLeaveNoStaleCopy(t *testing.T) {
 	need.Long(t)
-	kit.EachSeed(t, need.Seeds(t, 12, 5000), func(t *testing.T, seed uint64) {
-		inScene(t, func(s *scene) {
-			var mu sync.Mutex
-			random := rand.New(rand.NewPCG(seed, 0))
-			draw := func(n int) int {
-				mu.Lock()
-				defer mu.Unlock()
-				return random.IntN(n)
+	kit.EachSeed(t, need.Seeds(t, 12, 5000), overtake)
+}
+
+// A seed does not fix the order of goroutines that wake together, so each runs several times.
+func TestAReadGoesOnWhenTheDownloadThatItSharesEnds(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"the reader comes while the download pauses": 1862018153,
+		"the disk stalls, and the object is deleted": 1717430375,
+	} {
+		t.Run(name, func(t *testing.T) {
+			for range 15 {
+				overtake(t, seed)
 			}
-			pause := func(milliseconds int) { pass(time.Duration(1+draw(milliseconds)) * time.Millisecond) }
-			s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, _ string) error {
-				if op != vfs.OpOpen && op != vfs.OpRead && s.Context().Err() == nil && draw(4) == 0 {
-					pause([]int{20, 400, 2500}[seed%3])
-				}
-				return nil
-			})
-			bucket := &ledger{Store: memory.New(nil), pause: func() { pause([]int{10, 400}[draw(2)]) }, numbers: map[string]int{}}
-			s.given.Upstream, s.given.WriteOnce, s.given.Warm = bucket, true, seed%2 == 0
-			s.keep(lingering{&mirror.KeepAll{WithoutWarming: true}}, nil)
-			s.start()
-			var clients sync.WaitGroup
-			for client := range 3 {
-				clients.Go(func() {
-					for i := range 25 {
-						name := fmt.Sprint(client, "/", i)
-						ctx := context.WithValue(s.Context(), changeName{}, name)
-						switch draw(8) {
-						case 0:
-							_ = s.mirror.Delete(ctx, "k") // there may be none
-						case 1, 2:
-							_, _ = s.mirror.Put(ctx, "k", objectstore.Bytes([]byte(name)), nil) // its copy may fail
-						default:
-							pause(600)
-						}
-						bucket.tell(name)
-						bucket.wantFresh(s)
-					}
-				})
-			}
-			clients.Wait()
-			pass(time.Minute)
-			if s.Status().BusyPaths > 0 {
-				s.Error("the path stays busy")
-			}
-			bucket.wantFresh(s)
 		})
+	}
+}
+
+func overtake(t *testing.T, seed uint64) {
+	inScene(t, func(s *scene) {
+		var mu sync.Mutex
+		random := rand.New(rand.NewPCG(seed, 0))
+		draw := func(n int) int {
+			mu.Lock()
+			defer mu.Unlock()
+			return random.IntN(n)
+		}
+		pause := func(milliseconds int) { pass(time.Duration(1+draw(milliseconds)) * time.Millisecond) }
+		s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, _ string) error {
+			if op != vfs.OpOpen && op != vfs.OpRead && s.Context().Err() == nil && draw(4) == 0 {
+				pause([]int{20, 400, 2500}[seed%3])
+			}
+			return nil
+		})
+		bucket := &ledger{Store: memory.New(nil), pause: func() { pause([]int{10, 400}[draw(2)]) }, numbers: map[string]int{}}
+		s.given.Upstream, s.given.WriteOnce, s.given.Warm = bucket, true, seed%2 == 0
+		s.keep(lingering{&mirror.KeepAll{WithoutWarming: true}}, nil)
+		s.start()
+		var clients sync.WaitGroup
+		for client := range 3 {
+			clients.Go(func() {
+				for i := range 25 {
+					name := fmt.Sprint(client, "/", i)
+					ctx := context.WithValue(s.Context(), changeName{}, name)
+					switch draw(8) {
+					case 0:
+						_ = s.mirror.Delete(ctx, "k") // there may be none
+					case 1, 2:
+						_, _ = s.mirror.Put(ctx, "k", objectstore.Bytes([]byte(name)), nil) // its copy may fail
+					default:
+						pause(600)
+					}
+					bucket.tell(name)
+					bucket.wantFresh(s)
+				}
+			})
+		}
+		clients.Wait()
+		pass(time.Minute)
+		if s.Status().BusyPaths > 0 {
+			s.Error("the path stays busy")
+		}
+		bucket.wantFresh(s)
 	})
 }

@@ -250,9 +250,15 @@ func (d *Queue) run(f *Flight) {
 	defer cancel()
 	release := func() { d.Lines.Finish(f.turn) }
 	stop := func() {
-		// Readers of a version that is gone have only this GET. Nobody waits for its turn meanwhile.
 		target := f.target.Load()
-		if target == nil || !d.Dir.Disk.Trails() || !target.IsRetired() || !target.IsRead() {
+		if target == nil || !d.Dir.Disk.Trails() {
+			cancel()
+			return
+		}
+		// A write does not wait for this turn, so it could replace the object before a new GET arrives.
+		// The readers therefore keep this GET, and no others join them.
+		target.Retire()
+		if !target.IsRead() {
 			cancel()
 		}
 	}

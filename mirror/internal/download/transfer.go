@@ -254,7 +254,7 @@ func (t *transfer) giveWay(ctx context.Context) error {
 		return nil
 	}
 	t.d.priority.giveWay(ctx, func() bool { return t.f.awaited() || t.draft.IsRead() })
-	if t.draft.IsRetired() {
+	if t.draft.IsRetired() && !t.draft.IsRead() { // a reader may have come during the pause
 		return cmp.Or(ctx.Err(), source.ErrReplaced)
 	}
 	return nil
