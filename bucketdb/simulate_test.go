@@ -54,6 +54,9 @@ func TestRareSchedules(t *testing.T) {
 	t.Run("a pull stops at a revision that was pushed before the file's content", func(t *testing.T) {
 		simulateAll(t, slices.Values([]uint64{11190}), variant{})
 	})
+	t.Run("a clone of an earlier revision lacks payloads that the log had then", func(t *testing.T) {
+		simulateAll(t, slices.Values([]uint64{1400475133}), variant{trims: true})
+	})
 }
 
 // simulateAll runs the schedules of some seeds, and logs what they have reached.

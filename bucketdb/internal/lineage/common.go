@@ -213,7 +213,11 @@ func (c *comparison) isExact(ctx context.Context, common int64) (bool, error) {
 			return false, err
 		}
 	}
-	if !c.local.Reaches(next.After.WithoutChunks()) {
+	end := next.After.WithoutChunks()
+	if c.local.Forgets > end.Forgets {
+		end.Payload = 0 // a pull that stops at a revision may end before payloads that were forgotten
+	}
+	if !c.local.Reaches(end) {
 		return true, nil
 	}
 	if had, err := c.hadCommit(ctx, next); err != nil || had {
