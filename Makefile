@@ -151,7 +151,7 @@ roles:
 # New seeds of each simulation, for this time. The limit on a package's time only ends a hang.
 EXPLORE := 2m
 explore:
-	GO=$(GO) GOGC=400 tools/explore.sh $(EXPLORE) $(TEST) -timeout $(if $(filter file,$(origin EXPLORE)),40m,0)
+	GO=$(GO) GOGC=400 tools/explore.sh $(EXPLORE) $(TEST) -p $(AT_A_TIME) -timeout $(if $(filter file,$(origin EXPLORE)),40m,0)
 
 # Hours of fixed seeds and of kills, the whole crash sweep, and every planted bug.
 long:

@@ -124,7 +124,7 @@ func TestBatchesListAsOne(t *testing.T) {
 // TestMillionFilesListInBoundedMemory takes minutes: STARDUST_LONG=1.
 func TestMillionFilesListInBoundedMemory(t *testing.T) {
 	need.BeforeRelease(t)
-	dir := t.TempDir()
+	dir := need.FastDir(t)
 	const count = 1_000_000
 	for i := range count {
 		f, err := os.Create(fmt.Sprintf("%s/%032d", dir, (i*7919)%count))
