@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"filippo.io/age"
@@ -78,10 +79,16 @@ func TestAnEncryptedFileIsPushedEncrypted(t *testing.T) {
 	db := openEncrypted(t, filepath.Join(need.FastDir(t), "db"), mine)
 	secret := bytes.Repeat([]byte("this is a secret. "), 1000)
 	put(t, db, "private name", secret)
-	put(t, db, "large", noise.Bytes(1, 3<<20))
+	large := noise.Bytes(1, 3<<20)
+	put(t, db, "large", large)
 	mustPush(t, db, store)
 	for path, data := range objects(t, store) {
-		for _, readable := range []string{"secret", "private", "SDp\x01", "SDb\x01"} {
+		// Four given bytes can occur by chance in megabytes of ciphertext, but hardly near its ends.
+		ends := string(data[:min(len(data), 1024)]) + string(data[max(0, len(data)-1024):])
+		if strings.Contains(ends, "SDp\x01") || strings.Contains(ends, "SDb\x01") {
+			t.Errorf("%q has the magic of a plain pack or batch", path)
+		}
+		for _, readable := range []string{"secret", "private", string(large[:32])} {
 			if bytes.Contains(data, []byte(readable)) {
 				t.Errorf("%q has %q in it", path, readable)
 			}
