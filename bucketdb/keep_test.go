@@ -215,6 +215,28 @@ func TestContentStaysWithinItsBound(t *testing.T) {
 	mustBeWhole(t, openDB(t, path))
 }
 
+func TestContentLeavesThatArrivedDuringAnEviction(t *testing.T) {
+	const files, size, most = 8, 256 << 10, 1 << 20
+	store, origin := newStore(), newDB(t)
+	for i := range files {
+		put(t, origin, fmt.Sprint(i), noise.Bytes(uint64(i), size))
+	}
+	mustPush(t, origin, store)
+	db := openDB(t, cloneKeeping(t, store, most))
+	f := mustFetch(t, db, store)
+	for i := range files {
+		content(t, db, fmt.Sprint(i))
+	}
+	if err := f.inner.Keeper().Trim(t.Context()); err != nil { // the tables name none of it yet
+		t.Fatal(err)
+	}
+	f.Close()
+	info, err := db.Info()
+	if err != nil || info.StoredBytes > most {
+		t.Errorf("%d bytes are stored, %v", info.StoredBytes, err)
+	}
+}
+
 // TestAFileKeepsWhatItIsToldTo uses pulls to keep all content, then less, then all again.
 func TestAFileKeepsWhatItIsToldTo(t *testing.T) {
 	store := newStore()

@@ -277,6 +277,9 @@ func (k *Keeper) Flush(ctx context.Context) error {
 			delete(k.landed, all[i].chunk.ID)
 			k.bytes -= all[i].location.Stored
 		}
+		if k.room != nil {
+			k.room.fetched.Add(all[i].location.Stored)
+		}
 	}
 	// They may be of a purged file.
 	for _, location := range spare {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
@@ -41,6 +42,10 @@ type room struct {
 
 	mu   sync.Mutex
 	used map[int64]struct{} // rows that were read lately
+
+	// fetched counts the bytes that the tables have named since the last search for victims. They can
+	// leave, although they may have been in the heap, and so part of left, at that time.
+	fetched atomic.Int64
 
 	turn *semaphore.Weighted // held while room is made; guards what follows
 	most int64               // bytes that the content may take
@@ -110,9 +115,11 @@ func (r *room) trim(ctx context.Context, ahead int64) error {
 		return err
 	}
 	at, _ := r.db.Position(ctx) // a file without one makes no commit that reaches a bucket
-	if ahead == 0 && takes <= r.left && at == r.at {
+	if ahead == 0 && takes <= r.left && at == r.at && r.fetched.Load() <= r.most/8 {
 		return nil
 	}
+	r.left = 0
+	r.fetched.Store(0)
 	// Evict an eighth more than needed, so that the next chunk does not trigger another
 	// eviction.
 	goal := r.most - max(r.most/8, ahead)
@@ -140,7 +147,7 @@ func (r *room) trim(ctx context.Context, ahead int64) error {
 			return lacking // the next trim tries again
 		}
 	}
-	r.left, r.at = 0, at
+	r.at = at
 	if exhausted {
 		r.left = takes + r.most/8
 	}
@@ -185,8 +192,9 @@ func (r *room) choose(ctx context.Context, bytes int64, lost map[int64]bool) (vi
 	err = r.db.read(ctx, func(v *catalog.View) error {
 		known := new(Places)
 		// Scan from the hand to the end, then twice from the start, since recently read
-		// chunks survive the first pass.
-		for _, after := range []int64{r.hand, 0, 0} {
+		// chunks survive the first pass. The last spares none, however often they are read.
+		for pass, after := range []int64{r.hand, 0, 0} {
+			spared := func(row int64) bool { return r.spare(row) && pass < 2 }
 			var inner error
 			err := v.LocalChunks(after, func(c *catalog.Chunk) bool {
 				if !has(known, c.ID) {
@@ -198,7 +206,7 @@ func (r *room) choose(ctx context.Context, bytes int64, lost map[int64]bool) (vi
 					known = new(Places)
 					return true // only the file has it
 				}
-				if !chosen[c.ID] && !lost[known.Chunks[0].Chunk] && !r.spare(c.ID) {
+				if !chosen[c.ID] && !lost[known.Chunks[0].Chunk] && !spared(c.ID) {
 					chosen[c.ID] = true
 					victims = append(victims, Whereabouts{*c, known})
 					bytes -= c.Stored
