@@ -62,7 +62,8 @@ func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *obje
 	return result, nil
 }
 
-// readMirror reads from the mirror, or from the upstream if the mirror's disk fails.
+// readMirror reads from the mirror. It reads from the upstream instead if the mirror's disk fails,
+// or if a download fails before its first byte.
 func (c *fallback) readMirror(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	result, err := c.Mirror.Get(ctx, path, options)
 	if err == nil && isArriving(result.Body) {

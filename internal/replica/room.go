@@ -43,8 +43,8 @@ type room struct {
 	mu   sync.Mutex
 	used map[int64]struct{} // rows that were read lately
 
-	// fetched counts the bytes that the tables have named since the last search for victims. They can
-	// leave, although they may have been in the heap, and so part of left, at that time.
+	// fetched counts the bytes that the Keeper has recorded in the tables since the last eviction.
+	// That eviction could not see those chunks, so another is worth trying even if the file has not grown.
 	fetched atomic.Int64
 
 	turn *semaphore.Weighted // held while room is made; guards what follows
@@ -115,7 +115,8 @@ func (r *room) trim(ctx context.Context, ahead int64) error {
 		return err
 	}
 	at, _ := r.db.Position(ctx) // a file without one makes no commit that reaches a bucket
-	if ahead == 0 && takes <= r.left && at == r.at && r.fetched.Load() <= r.most/8 {
+	littleHasChanged := takes <= r.left && at == r.at && r.fetched.Load() <= r.most/8
+	if ahead == 0 && littleHasChanged {
 		return nil
 	}
 	r.left = 0

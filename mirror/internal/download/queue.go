@@ -255,7 +255,7 @@ func (d *Queue) run(f *Flight) {
 			cancel()
 			return
 		}
-		// A write does not wait for this turn, so it could replace the object before a new GET arrives.
+		// A write waits only briefly for this turn, so it could replace the object before a new GET arrives.
 		// The readers therefore keep this GET, and no others join them.
 		target.Retire()
 		if !target.IsRead() {
