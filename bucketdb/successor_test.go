@@ -151,3 +151,39 @@ func TestACloneTellsASecondBucketOfAForgottenPayload(t *testing.T) {
 	mustPush(t, mustClone(t, first), second)
 	mustBeReplica(t, db, mustClone(t, second))
 }
+
+func TestABookmarkDoesNotVouchForABucketThatWentBack(t *testing.T) {
+	db, behind, store := newDB(t), newDB(t), newStore()
+	put(t, db, "a", []byte("first"))
+	mustPush(t, db, store)
+	restore := backUp(t, store)
+	uploadUnnamed(t, db, "without a name")
+	put(t, db, "b", []byte("second"))
+	put(t, db, "c", []byte("first"))
+	must(t, errOf(Copy(t.Context(), db, behind, nil)))
+	must(t, errOf(db.Purge(t.Context(), []string{"/b"}, nil)))
+	at := put(t, db, "d", []byte("first")).Revision
+	must(t, errOf(Push(t.Context(), db, store, &PushOptions{At: at})))
+
+	// This clone never has the payload, and uses its row for content that it then erases.
+	other := mustClone(t, store)
+	put(t, other, "e", []byte("third"))
+	put(t, other, "e", []byte("fourth"))
+	must(t, errOf(other.Erase(t.Context(), "e", nil)))
+	put(t, other, "f", []byte("fifth"))
+
+	restore()
+	mustPush(t, behind, store)
+	err := errOf(Push(t.Context(), other, store, nil))
+	if !errors.Is(err, ErrDiverged) {
+		t.Errorf("push: %v", err)
+	}
+	mustHavePayload(t, mustClone(t, store), "without a name")
+
+	path := other.Replica().Path()
+	must(t, other.Close(), errOf(Replay(t.Context(), path, store, nil)))
+	mustPush(t, openDB(t, path), store)
+	clone := mustClone(t, store)
+	mustHavePayload(t, clone, "without a name")
+	mustHavePayload(t, clone, "fifth")
+}

@@ -209,3 +209,16 @@ func (c *comparison) bookmarked(ctx context.Context) (*batchlog.Batch, error) {
 	}
 	return l, nil
 }
+
+// bookmarkReaches reports whether the bookmark shows that both sides have had the same rows up to a revision.
+// It shows nothing of a log that has gone back since, which another replica may have filled again.
+func (c *comparison) bookmarkReaches(ctx context.Context, revision int64) (bool, error) {
+	if c.bookmark.Revision < revision || c.bookmark.Revision > c.head.After.Transaction {
+		return false, nil
+	}
+	if c.bookmark.State == 0 { // a replay hands down only the revision, and carries the unnamed payloads itself
+		return true, nil
+	}
+	marked, err := c.bookmarked(ctx)
+	return marked != nil, err
+}

@@ -90,8 +90,9 @@ func (c *comparison) hadContent(ctx context.Context, rows replica.Reader, end re
 			return false, err
 		}
 	}
-	if c.bookmark.Revision >= end.Transaction {
-		return true, nil
+	vouched, err := c.bookmarkReaches(ctx, end.Transaction)
+	if err != nil || vouched {
+		return vouched, err
 	}
 	lacks, err := c.lacksUnnamed(ctx, rows, end)
 	return !lacks, err
