@@ -37,7 +37,7 @@ demo:
 # "make release-check PARTS=slow". Each part is a target too.
 ci: PARTS := serial race lint size
 ci: export STARDUST_WITHOUT := wine,qemu,mingw,sshfs,ceph,oldest-python,newest-python,$(STARDUST_WITHOUT)
-release-check: PARTS := race-all test-platforms explore packages planted small encrypted roles slow
+release-check: PARTS := explore race-all test-platforms packages planted small encrypted roles slow
 release-check: platform-deps pythons
 
 # A missing program stops them, unless STARDUST_WITHOUT names it. What went untested is named

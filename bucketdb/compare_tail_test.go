@@ -147,3 +147,26 @@ func TestABookmarkAtAnUnfinishedPushProvesWhatCameBefore(t *testing.T) {
 	mustPush(t, other, store)
 	mustBeReplica(t, other, mustClone(t, store))
 }
+
+func TestAPullKeepsAPayloadThatTheBucketHasUnderOtherChunkRows(t *testing.T) {
+	for _, forgets := range []bool{false, true} {
+		store, one, other := twins(t, forgets)
+		for _, name := range []string{"a", "b", "c"} {
+			put(t, one, name, []byte(name))
+		}
+		pushTwoChunks(t, one, store)
+		third := mustClone(t, store)
+		mustPush(t, third, store)
+		uploadUnnamed(t, third, "the same")
+		put(t, other, "named", []byte("the same"))
+		put(t, other, "later", []byte("later"))
+		mustPush(t, other, store)
+		mustPull(t, third, store)
+		mustHavePayload(t, third, "the same")
+		mustBeReplica(t, other, third)
+
+		put(t, third, "again", []byte("the same"))
+		mustPush(t, third, store)
+		mustBeReplica(t, third, mustClone(t, store))
+	}
+}

@@ -21,7 +21,7 @@ func (w *world) observeReplicas() {
 		if err := now.checkPast(); err != nil {
 			w.fail("equal: replica %d: %v", i, err)
 		}
-		if !now.keeps(m.seen) {
+		if !now.keeps(m.seen.withChunkRowsOf(now)) {
 			w.fail("kept: replica %d lost a commit or a payload between %+v and %+v", i, m.seen.at, now.at)
 		}
 		if m.session != nil && !w.oracle.endsBatch(now) {

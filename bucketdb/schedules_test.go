@@ -159,9 +159,11 @@ func (s *simulation) arrive() {
 func (s *simulation) push(i int) {
 	_, err := Push(s.t.Context(), s.dbs[i], s.store(), s.options())
 	if err == nil {
-		at, err := s.dbs[i].Replica().Position(s.t.Context())
-		if err != nil {
-			s.t.Fatal(err)
+		// The file may have pulled the chunks of another's unfinished push, which a later push abandons.
+		at, rows := rowsOf(s.t, s.dbs[i])
+		at.Chunk = 0
+		for _, p := range rows.Payloads {
+			at.Chunk = max(at.Chunk, p.LastChunk())
 		}
 		s.acked = append(s.acked, ack{at, s.tip(s.dbs[i], at)})
 		s.there(at)
