@@ -201,7 +201,7 @@ func (w *world) proofIsGone(db *memoryTables, bookmarks []replica.Bookmark, n in
 		// Without a bookmark it takes the log's last forget, transaction and payloads without a name.
 		return db.forgot != s.forgot && !marked.equalButChunks(s) &&
 			(s.forgot != nil && !slices.ContainsFunc(db.journal, func(e memoryEntry) bool { return e.last == s.at.Forgets }) ||
-				!db.hadLastOf(s) || s.endsWithPayloadNotIn(db))
+				!db.hadLastOf(s) || s.endsWithPayloadNotIn(db) || db.lostTraceOfPayloadIn(s))
 	}
 	if !s.keeps(db) || s.forgot == nil || marked.keeps(db) {
 		return false
@@ -225,6 +225,26 @@ func (t *memoryTables) endsWithPayloadNotIn(other *memoryTables) bool {
 	named := namedBy(t.records)
 	for i := len(t.payloads) - 1; i >= 0 && !named[t.payloads[i].Digest]; i-- {
 		if !listsPayload(other.payloads, t.payloads[i]) {
+			return true
+		}
+	}
+	return false
+}
+
+// lostTraceOfPayloadIn reports whether the tables have forgotten an unnamed payload of a log, and the names of all
+// later ones, too long ago for their journal. They then look like a clone that has never had that payload.
+func (t *memoryTables) lostTraceOfPayloadIn(log *memoryTables) bool {
+	removal, _ := (&memoryDB{memoryTables: *t}).RemovalSince(context.Background(), log.at) // it never fails
+	if removal != nil {
+		return false
+	}
+	namedInLog, named := namedBy(log.records), namedBy(t.records)
+	for _, p := range slices.Backward(log.payloads) {
+		has := listsPayload(t.payloads, p)
+		if has && named[p.Digest] {
+			return false
+		}
+		if !has && !namedInLog[p.Digest] {
 			return true
 		}
 	}

@@ -171,7 +171,7 @@ func (w *world) onlyNeededIsLeft() {
 		w.fail("spare: the head has none after a GC")
 	}
 	for _, b := range o.batches {
-		if o.holds(b.path) && (b.Removes() || b.Number <= base.Number) {
+		if o.holds(b.path) && (o.callsForBase(b) || b.Number <= base.Number) {
 			w.fail("garbage: batch %d is left, and the base is %d", b.Number, base.Number)
 		}
 	}
@@ -194,6 +194,22 @@ func (w *world) onlyNeededIsLeft() {
 			}
 		}
 	}
+}
+
+// callsForBase reports whether only a new base frees what a batch has removed. Abandoned chunks in packs
+// need none: a GC deletes or rewrites packs without it.
+func (o *oracle) callsForBase(b loggedBatch) bool {
+	if !b.Abandons || b.Rows.Removal != nil || b.Snapshot != (digest.Digest{}) {
+		return b.Removes()
+	}
+	for _, c := range o.chunks {
+		for _, at := range c.places {
+			if c.gone == b.Number && strings.HasPrefix(string(at.pack), batchlog.Prefix) && o.holds(at.pack) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // uncompressed returns the rows in a snapshot of batch n, which the log need not name.

@@ -47,7 +47,7 @@ func TestAKilledPushMakesNobodyDiverged(t *testing.T) {
 	mustBeReplica(t, other, mustClone(t, store))
 }
 
-// The abandoned chunk is small enough to lie in a batch, where the second GC would not look.
+// The second GC begins at the spare snapshot, and so after the batch that abandons the chunk.
 func TestAbandonedChunksGoAfterAGCHasSparedThem(t *testing.T) {
 	db, store := newDB(t), newStore()
 	put(t, db, "a", []byte("first"))
