@@ -149,10 +149,10 @@ func (b *plainBody) File() *os.File {
 }
 
 // openBody returns the result of a read of [start, end) of the local copy of path
-// that h is open on. The result's Body owns h.
-func (m *Mirror) openBody(ctx context.Context, path objectstore.Path, h *local.OpenFile, start, end int64) *objectstore.GetResult {
+// that h is open on. The result's Body owns h. version is the one that the caller has named, if any.
+func (m *Mirror) openBody(ctx context.Context, path objectstore.Path, version string, h *local.OpenFile, start, end int64) *objectstore.GetResult {
 	if m.options.Verify || m.options.DiskTimeout > 0 {
-		return m.openVerified(ctx, path, h, start, end)
+		return m.openVerified(ctx, path, version, h, start, end)
 	}
 	b := &plainBody{reader: plainReader{m, h, path}}
 	b.body.reader, b.start, b.size = &b.reader, start, end-start

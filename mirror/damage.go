@@ -36,9 +36,9 @@ type damagedRest struct {
 	remote   source.Reader
 }
 
-func (m *Mirror) newDamagedRest(ctx context.Context, path objectstore.Path, e *local.Entry, end int64, damage error) *damagedRest {
+func (m *Mirror) newDamagedRest(ctx context.Context, path objectstore.Path, id string, e *local.Entry, end int64, damage error) *damagedRest {
 	ctx, cancel := context.WithCancel(ctx)
-	version := source.Version{Remote: m.witness, Object: e.Meta(path), Stall: m.options.StallTimeout}
+	version := source.Version{Remote: m.witness, Object: e.Meta(path), ID: id, Stall: m.options.StallTimeout}
 	return &damagedRest{
 		m: m, ctx: ctx, cancel: cancel, path: path, entry: e, busy: make(chan struct{}, 1),
 		remote: source.Reader{Version: version, End: end, Cause: local.Fail("read the local copy", path, damage)},

@@ -95,7 +95,7 @@ func (m *Mirror) serve(ctx context.Context, path objectstore.Path, options *obje
 		_ = m.local.Files.Release(h)
 		return nil, err
 	}
-	return m.openBody(ctx, path, h, start, end), nil
+	return m.openBody(ctx, path, options.Version, h, start, end), nil
 }
 
 // answer handles requests that need no file, from the metadata in memory: another

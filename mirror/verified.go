@@ -15,10 +15,11 @@ import (
 // is a miss: the copy is dropped, and the read goes on without it (damage.go). So does a read that
 // meets a stalled disk, but its copy stays.
 type verifiedReader struct {
-	m    *Mirror
-	ctx  context.Context //nolint:containedctx // that of the Get whose body this is
-	path objectstore.Path
-	end  int64 // of the read
+	m       *Mirror
+	ctx     context.Context //nolint:containedctx // that of the Get whose body this is
+	path    objectstore.Path
+	version string // that the caller has named, if any
+	end     int64  // of the read
 
 	mu     sync.RWMutex
 	h      *local.OpenFile // nil after damage, and after close
@@ -32,8 +33,8 @@ type verifiedBody struct {
 	reader verifiedReader
 }
 
-func (m *Mirror) openVerified(ctx context.Context, path objectstore.Path, h *local.OpenFile, start, end int64) *objectstore.GetResult {
-	b := &verifiedBody{reader: verifiedReader{m: m, ctx: ctx, path: path, end: end, h: h}}
+func (m *Mirror) openVerified(ctx context.Context, path objectstore.Path, version string, h *local.OpenFile, start, end int64) *objectstore.GetResult {
+	b := &verifiedBody{reader: verifiedReader{m: m, ctx: ctx, path: path, version: version, end: end, h: h}}
 	b.body.reader, b.start, b.size = &b.reader, start, end-start
 	describe(&b.result, path, h.Entry, start, end)
 	b.result.Body = b
@@ -72,7 +73,7 @@ func (r *verifiedReader) leaveCopy(damage error) *damagedRest {
 	h := r.h
 	r.h = nil
 	if h != nil {
-		r.rest = r.m.newDamagedRest(r.ctx, r.path, h.Entry, r.end, damage)
+		r.rest = r.m.newDamagedRest(r.ctx, r.path, r.version, h.Entry, r.end, damage)
 	}
 	rest, closed := r.rest, r.closed
 	r.mu.Unlock()

@@ -378,3 +378,21 @@ func TestNoReadHasBytesOfTwoVersionsWhileAnotherClientOverwrites(t *testing.T) {
 		t.Error("no read ended well")
 	}
 }
+
+func TestAReadOfAnEarlierVersionOutlastsItsDamagedCopy(t *testing.T) {
+	need.Long(t)
+	t.Setenv("AWS_CA_BUNDLE", "")
+	around := newWeather(1)
+	_, client, other := sidecarBefore(t, s3test.StartMinIO(t), "behind", "", around, false)
+	want := strings.Repeat("a", 300_000)
+	id := client.must("PUT", "k", "", want).header.Get("X-Amz-Version-Id")
+	client.must("GET", "k", "", "")
+	other.must("PUT", "k", "", "later")
+	around.flipBits(400_000)
+	for range 2 {
+		got := client.must("GET", "k", "versionId="+id, "")
+		if got.body != want {
+			t.Errorf("got %d bytes, which are not that version's", len(got.body))
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 type Version struct {
 	Remote     objectstore.Store
 	Object     objectstore.ObjectMeta
+	ID         string // if the caller has named the version, which then need not be the latest
 	Extensions objectstore.Extensions
 	Stall      time.Duration // zero means no limit
 }
@@ -22,7 +23,7 @@ type Version struct {
 // OpenRange makes get a GET of the bytes [from, to). The error is ErrReplaced if the remote no longer
 // has the version.
 func (v Version) OpenRange(ctx context.Context, get *Get, from, to int64) error {
-	options := &objectstore.GetOptions{Range: objectstore.Bounded(from, to), Extensions: v.Extensions}
+	options := &objectstore.GetOptions{Range: objectstore.Bounded(from, to), Version: v.ID, Extensions: v.Extensions}
 	if IsStrong(v.Object.ETag) {
 		options.IfMatch = v.Object.ETag
 	}
