@@ -7,10 +7,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/collect"
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -102,4 +104,25 @@ func TestAReloadThatStoppedWhereABatchEndsGoesOn(t *testing.T) {
 	}
 	mustPull(t, clone, store)
 	mustBeReplica(t, db, clone)
+}
+
+func TestACloneOfTheLatestRevisionPushesAfterAnUnusedChunkRow(t *testing.T) {
+	store, empty := newStore(), newOracle().db
+	db, clone := empty.clone(), empty.clone()
+	db.gate = func(context.Context, string) error { return nil }
+	clone.gate = db.gate
+	write := func(to *memoryDB, text string, c change) {
+		to.data[digest.Of([]byte(text))] = []byte(text)
+		c.chunks, c.time = [][]byte{[]byte(text)}, time.Unix(1+to.at.Transaction, 0)
+		to.write(&c)
+	}
+	write(db, "old", change{label: "a"})
+	write(db, "new", change{overwrite: 1})
+	write(db, "", change{forget: new(memoryForget)})
+	write(db, "new", change{label: "b", skips: true})
+	must(t, newPusher(db, new(PushOptions).normalize()).run(t.Context(), store))
+	options := &PullOptions{At: db.at.Transaction}
+	must(t, newPuller(clone, options.normalize()).run(t.Context(), store))
+	write(clone, "the clone's", change{label: "c"})
+	must(t, newPusher(clone, new(PushOptions).normalize()).run(t.Context(), store))
 }

@@ -179,6 +179,9 @@ func (s *State) Truncate(ctx context.Context, revision int64, least replica.Posi
 	})
 	end.Chunk = min(end.Chunk, s.Position.Chunk)
 	end.Payload = min(end.Payload, s.Position.Payload)
+	if end.WithoutChunks() == s.Position.WithoutChunks() {
+		end = s.Position // or a clone would use the last chunk rows again, and seem to have diverged
+	}
 	s.chunks.cutAfter(end.Chunk)
 	s.Position, s.Gaps = end, s.Gaps.Before(end.Transaction)
 	return err
