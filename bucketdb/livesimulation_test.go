@@ -150,7 +150,7 @@ func (w *world) judgeAnswer(a *ask) {
 		a.never = true
 		w.count("answers: not written", 1)
 	case e != nil && e.Code == CodeNotHere:
-		if revision == 0 {
+		if revision == 0 && !a.idle { // a forget that finds nothing leaves no trace
 			w.fail("told: the write %q is not in the log: %v", a.label, a.err)
 		}
 		w.count("answers: not here", 1)

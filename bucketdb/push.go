@@ -238,7 +238,9 @@ func (p *pusher) sendAfter(ctx context.Context, r *relation) error {
 	case r.Unfinished && p.abandoned: // or two pushes could go on abandoning each other
 		return &DivergedError{Revision: r.End.Transaction, What: "another file is being pushed there"}
 	}
-	if p.goal == (replica.Position{}) || p.goal.Forgets != r.Local.Forgets {
+	// Another push may have brought later chunks, but not the commits. No batch may end before those.
+	partlyPassed := !p.goal.Reaches(r.End) && !r.End.Reaches(p.goal)
+	if p.goal == (replica.Position{}) || p.goal.Forgets != r.Local.Forgets || partlyPassed {
 		if err := p.setGoal(ctx, "push", r.Local, r.End, p.log.Store.String()); err != nil {
 			return err
 		}

@@ -4,11 +4,15 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"sync"
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 // killPush ends a push after its first batch.
@@ -100,4 +104,42 @@ func TestUnnamedFreesTheChunksOfAPushThatOthersWroteAfter(t *testing.T) {
 		t.Errorf("gc: %+v", report)
 	}
 	mustBeReplica(t, live.DB, mustClone(t, store))
+}
+
+func TestAPushOfARevisionGoesOnAfterLaterChunksCameFirst(t *testing.T) {
+	store, db, _ := twins(t, false)
+	at := put(t, db, "a", []byte("a")).Revision
+	put(t, db, "b", []byte("b"))
+	put(t, db, "c", []byte("c"))
+	var once sync.Once
+	overtaken := storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+		_, isBatch := batchlog.Number(path)
+		if op == objectstore.OpPut && isBatch {
+			once.Do(func() { pushTwoChunks(t, db, store) })
+		}
+		return storetest.Fault{}
+	}})
+	must(t, errOf(Push(t.Context(), db, overtaken, &PushOptions{At: at})))
+	end, _ := rowsOf(t, mustClone(t, store))
+	if end.Transaction != at {
+		t.Errorf("the bucket is at %+v, want revision %d", end, at)
+	}
+	mustPush(t, db, store)
+	mustBeReplica(t, db, mustClone(t, store))
+}
+
+func TestNoBatchIsWrittenThatEndsBeforeItBegins(t *testing.T) {
+	store, db, _ := twins(t, false)
+	b, err := bucket.Open(t.Context(), store)
+	must(t, err)
+	options := new(PushOptions).normalize()
+	log := b.NewWriter(options.Now, options.random)
+	log.Last, err = b.Head(t.Context())
+	must(t, err)
+	batch := log.Next()
+	batch.After.Chunk--
+	if log.Append(t.Context(), batch) == nil {
+		t.Error("the log took it")
+	}
+	mustBeReplica(t, db, mustClone(t, store))
 }

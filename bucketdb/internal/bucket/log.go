@@ -66,6 +66,9 @@ func (w *Writer) Next() *bucketformat.Batch {
 // Append writes a batch that Next began, which becomes Last. It returns ErrTaken, ErrTooLarge, or the
 // errors of [batchlog.Log.Append].
 func (w *Writer) Append(ctx context.Context, b *bucketformat.Batch) error {
+	if !b.After.Reaches(b.Before) { // every reader would take it for damage
+		return fmt.Errorf("batch %d would end before it begins, and was not written", b.Number)
+	}
 	// The log keeps the format that all releases read until a batch needs more.
 	b.Expiring = b.Expiring || b.Removes() || b.Base.Number > 0 || len(b.Moves)+len(b.Retired) > 0
 	data := b.Encode()
