@@ -238,7 +238,7 @@ func (p *pusher) sendAfter(ctx context.Context, r *relation) error {
 	case r.Unfinished && p.abandoned: // or two pushes could go on abandoning each other
 		return &DivergedError{Revision: r.End.Transaction, What: "another file is being pushed there"}
 	}
-	// Another push may have brought later chunks, but not the commits. No batch may end before those.
+	// Another push may have sent chunks beyond the goal, but not its commits. The goal must then include those chunks.
 	partlyPassed := !p.goal.Reaches(r.End) && !r.End.Reaches(p.goal)
 	if p.goal == (replica.Position{}) || p.goal.Forgets != r.Local.Forgets || partlyPassed {
 		if err := p.setGoal(ctx, "push", r.Local, r.End, p.log.Store.String()); err != nil {

@@ -18,7 +18,7 @@ type verifiedReader struct {
 	m       *Mirror
 	ctx     context.Context //nolint:containedctx // that of the Get whose body this is
 	path    objectstore.Path
-	version string // that the caller has named, if any
+	version string // GetOptions.Version of the read
 	end     int64  // of the read
 
 	mu     sync.RWMutex

@@ -160,7 +160,8 @@ func (s *State) DropForgotten() {
 }
 
 // Truncate drops the transactions after a revision, which must be readable. It also drops the
-// content after what the others name, but keeps that up to a position.
+// content after what the others name, but keeps that up to a position. If it drops no transaction
+// and no payload, all chunks stay too.
 func (s *State) Truncate(ctx context.Context, revision int64, least replica.Position) error {
 	records := &s.records.index
 	records.cutAfter(revision)
@@ -180,7 +181,7 @@ func (s *State) Truncate(ctx context.Context, revision int64, least replica.Posi
 	end.Chunk = min(end.Chunk, s.Position.Chunk)
 	end.Payload = min(end.Payload, s.Position.Payload)
 	if end.WithoutChunks() == s.Position.WithoutChunks() {
-		end = s.Position // or a clone would use the last chunk rows again, and seem to have diverged
+		end = s.Position // otherwise a clone would reuse the last chunk rows, and seem to have diverged
 	}
 	s.chunks.cutAfter(end.Chunk)
 	s.Position, s.Gaps = end, s.Gaps.Before(end.Transaction)

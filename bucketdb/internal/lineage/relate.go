@@ -212,6 +212,7 @@ func (c *comparison) bookmarked(ctx context.Context) (*batchlog.Batch, error) {
 
 // bookmarkReaches reports whether the bookmark shows that both sides have had the same rows up to a revision.
 // It shows nothing of a log that has gone back since, which another replica may have filled again.
+// Another file has no batches that would rule that out, so an ordinary bookmark of a file shows nothing either.
 func (c *comparison) bookmarkReaches(ctx context.Context, revision int64) (bool, error) {
 	if c.bookmark.Revision < revision || c.bookmark.Revision > c.head.After.Transaction {
 		return false, nil

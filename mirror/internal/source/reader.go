@@ -15,7 +15,7 @@ import (
 type Version struct {
 	Remote     objectstore.Store
 	Object     objectstore.ObjectMeta
-	ID         string // if the caller has named the version, which then need not be the latest
+	ID         string // the version id to ask for; empty asks for the latest
 	Extensions objectstore.Extensions
 	Stall      time.Duration // zero means no limit
 }
