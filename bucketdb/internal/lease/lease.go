@@ -160,9 +160,10 @@ func (w *Writer) exclusively(ctx context.Context, wait func() error) error {
 	return err
 }
 
-// awaitSlot reads the log until nobody is ahead of this writer.
+// awaitSlot reads the log until nobody is ahead of this writer. It grants at most one request on the way.
+// A grant that loses its race is tried again after the next wait, so that two writers cannot keep out a third.
 func (w *Writer) awaitSlot(ctx context.Context) (err error) {
-	began, mayGrant := now(), true
+	began, mayGrant, owesGrant := now(), true, true
 	current := w.expectsNoBatch()
 	_, hasDeadline := ctx.Deadline()
 	for err == nil {
@@ -176,13 +177,13 @@ func (w *Writer) awaitSlot(ctx context.Context) (err error) {
 			if err == nil {
 				err = w.log.Read(ctx, ahead)
 			}
-			current = true
+			current, mayGrant = true, owesGrant
 		case !current:
 			err = w.log.CatchUp(ctx)
 			current = true
 		case mayGrant:
-			current = !errors.Is(w.grantRequest(ctx), bucket.ErrTaken)
-			mayGrant = false
+			owesGrant = errors.Is(w.grantRequest(ctx), bucket.ErrTaken)
+			current, mayGrant = !owesGrant, false
 		default:
 			return nil
 		}

@@ -85,6 +85,7 @@ func (w *Writer) requestIfStarved(ctx context.Context) {
 }
 
 // grantRequest appends a lease for the oldest open request, if it is time to look for one.
+// If that request is this writer's own, it grants none.
 func (w *Writer) grantRequest(ctx context.Context) error {
 	w.mu.Lock()
 	due, since := w.requests.due && !w.order.isOwner(w.bucket.ID), w.requests.since
@@ -102,6 +103,9 @@ func (w *Writer) grantRequest(ctx context.Context) error {
 			return err
 		}
 		writer, open := w.accept(meta.Path)
+		if open && writer == w.bucket.ID {
+			return nil
+		}
 		if open {
 			return w.appendEmpty(ctx, func(b *bucketformat.Batch) bool {
 				b.Writer = writer
@@ -113,7 +117,7 @@ func (w *Writer) grantRequest(ctx context.Context) error {
 	return nil
 }
 
-// accept returns the writer of a request, if that is another's and open. More may follow, so the next write lists them again.
+// accept returns the writer of a request, and whether that is open. More may follow, so the next write lists them again.
 func (w *Writer) accept(path objectstore.Path) (writer bucketformat.Nonce, open bool) {
 	digits, name, _ := strings.Cut(strings.TrimPrefix(string(path), RequestPrefix), "-")
 	n, errNumber := strconv.ParseInt(digits, 10, 64)
@@ -124,7 +128,7 @@ func (w *Writer) accept(path objectstore.Path) (writer bucketformat.Nonce, open 
 	writer = bucketformat.Nonce(id)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	open = writer != w.bucket.ID && w.requests.lastBatch[writer] <= n && n <= batchlog.NumberOf(w.order.head)
+	open = w.requests.lastBatch[writer] <= n && n <= batchlog.NumberOf(w.order.head)
 	w.requests.due = w.requests.due || open
 	return writer, open
 }
