@@ -106,23 +106,35 @@ func TestAReloadThatStoppedWhereABatchEndsGoesOn(t *testing.T) {
 	mustBeReplica(t, db, clone)
 }
 
-func TestACloneOfTheLatestRevisionPushesAfterAnUnusedChunkRow(t *testing.T) {
-	store, empty := newStore(), newOracle().db
-	db, clone := empty.clone(), empty.clone()
-	db.gate = func(context.Context, string) error { return nil }
-	clone.gate = db.gate
+func TestACloneOfTheLatestRevisionPushesAfterUnusedRows(t *testing.T) {
 	write := func(to *memoryDB, text string, c change) {
 		to.data[digest.Of([]byte(text))] = []byte(text)
 		c.chunks, c.time = [][]byte{[]byte(text)}, time.Unix(1+to.at.Transaction, 0)
 		to.write(&c)
 	}
-	write(db, "old", change{label: "a"})
-	write(db, "new", change{overwrite: 1})
-	write(db, "", change{forget: new(memoryForget)})
-	write(db, "new", change{label: "b", skips: true})
-	must(t, newPusher(db, new(PushOptions).normalize()).run(t.Context(), store))
-	options := &PullOptions{At: db.at.Transaction}
-	must(t, newPuller(clone, options.normalize()).run(t.Context(), store))
-	write(clone, "the clone's", change{label: "c"})
-	must(t, newPusher(clone, new(PushOptions).normalize()).run(t.Context(), store))
+	for name, leaveRow := range map[string]func(*memoryDB){
+		"a chunk": func(db *memoryDB) {
+			write(db, "", change{forget: new(memoryForget)})
+			write(db, "new", change{label: "b", skips: true})
+		},
+		"a payload": func(db *memoryDB) {
+			write(db, "forgotten", change{unnamed: true})
+			write(db, "", change{forget: &memoryForget{unnamed: true}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			store, empty := newStore(), newOracle().db
+			db, clone := empty.clone(), empty.clone()
+			db.gate = func(context.Context, string) error { return nil }
+			clone.gate = db.gate
+			write(db, "old", change{label: "a"})
+			write(db, "new", change{overwrite: 1})
+			leaveRow(db)
+			must(t, newPusher(db, new(PushOptions).normalize()).run(t.Context(), store))
+			options := &PullOptions{At: db.at.Transaction}
+			must(t, newPuller(clone, options.normalize()).run(t.Context(), store))
+			write(clone, "the clone's", change{label: "c"})
+			must(t, newPusher(clone, new(PushOptions).normalize()).run(t.Context(), store))
+		})
+	}
 }

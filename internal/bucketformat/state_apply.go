@@ -161,7 +161,7 @@ func (s *State) DropForgotten() {
 
 // Truncate drops the transactions after a revision, which must be readable. It also drops the
 // content after what the others name, but keeps that up to a position. If it drops no transaction
-// and no payload, all chunks stay too.
+// and no payload, the state stays as it is.
 func (s *State) Truncate(ctx context.Context, revision int64, least replica.Position) error {
 	records := &s.records.index
 	records.cutAfter(revision)
@@ -173,6 +173,13 @@ func (s *State) Truncate(ctx context.Context, revision int64, least replica.Posi
 	if records.size > 0 {
 		end.Transaction = records.at(records.size - 1).row
 	}
+	later, err := s.Payloads(ctx, end.Payload, s.Position.Payload, 1)
+	if err != nil {
+		return err
+	}
+	if end.Transaction == s.Position.Transaction && len(later) == 0 {
+		return nil // otherwise a clone would reuse the last rows, and seem to have diverged
+	}
 	s.payloads.index.cutAfter(end.Payload)
 	err = s.EachPayload(ctx, func(p *replica.Payload) error {
 		end.Chunk = max(end.Chunk, p.LastChunk())
@@ -180,9 +187,6 @@ func (s *State) Truncate(ctx context.Context, revision int64, least replica.Posi
 	})
 	end.Chunk = min(end.Chunk, s.Position.Chunk)
 	end.Payload = min(end.Payload, s.Position.Payload)
-	if end.WithoutChunks() == s.Position.WithoutChunks() {
-		end = s.Position // otherwise a clone would reuse the last chunk rows, and seem to have diverged
-	}
 	s.chunks.cutAfter(end.Chunk)
 	s.Position, s.Gaps = end, s.Gaps.Before(end.Transaction)
 	return err
