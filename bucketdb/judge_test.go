@@ -164,7 +164,7 @@ func (w *world) judgeDiverged(p *process) {
 	}
 	for _, s := range o.states[p.length:] {
 		taken := slices.ContainsFunc(db.payloads, func(p replica.Payload) bool { return p.Row <= s.at.Payload && !s.hasHad(p) })
-		if !s.keeps(db) && !db.includes(s) || taken { // the log has used its number for another
+		if !s.keeps(db) && !db.includes(s) || taken || db.storedApartFrom(s) { // the log has used its number for another
 			w.count("divergences", 1)
 			return
 		}
@@ -172,6 +172,16 @@ func (w *world) judgeDiverged(p *process) {
 	if !w.lacksProof(p) {
 		w.fail("told: a %s said that two have diverged which have not: %v", p.kind, p.err)
 	}
+}
+
+// storedApartFrom reports whether the tables have never had a chunk that a log got before one of its payloads.
+// If they have that payload too, then each side has stored it without knowing of the other.
+func (t *memoryTables) storedApartFrom(log *memoryTables) bool {
+	if t.forgot != nil || log.forgot != nil || len(log.payloads) == 0 || !t.includes(log) || log.keeps(t) {
+		return false
+	}
+	last := log.payloads[len(log.payloads)-1].LastChunk()
+	return slices.ContainsFunc(log.chunks, func(c replica.Chunk) bool { return c.Row < last && !slices.Contains(t.chunks, c) })
 }
 
 // lacksProof reports whether a process had to refuse to go on, since missing rows prove nothing.
