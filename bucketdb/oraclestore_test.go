@@ -198,9 +198,12 @@ func (w *world) onlyNeededIsLeft() {
 
 // callsForBase reports whether only a new base frees what a batch has removed. Abandoned chunks in packs
 // need none: a GC deletes or rewrites packs without it.
+// Nor does a removal that only announces revisions which the log never had.
 func (o *oracle) callsForBase(b loggedBatch) bool {
-	if !b.Abandons || b.Rows.Removal != nil || b.Snapshot != (digest.Digest{}) {
-		return b.Removes()
+	r := b.Rows.Removal
+	dropsRows := r != nil && len(r.Edits)+len(r.Payloads)+len(r.Chunks) > 0
+	if dropsRows || b.After.Forgets != b.Before.Forgets || b.Snapshot != (digest.Digest{}) {
+		return true
 	}
 	for _, c := range o.chunks {
 		for _, at := range c.places {
