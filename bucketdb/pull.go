@@ -61,6 +61,8 @@ type puller struct {
 	local replica.Position
 	last  *batchlog.Batch // the last batch that the file has, or nil
 	head  *batchlog.Batch // the last batch of the log when the pull looked, or nil
+	// stayed says that the file has kept its own state, which may differ from the head's even at the same position.
+	stayed bool
 }
 
 func newPuller(db database, o PullOptions) *puller {
@@ -100,7 +102,7 @@ func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) 
 		return err
 	}
 	p.report.ForgottenSince = p.options.At != 0 && p.head != nil && p.head.After.Forgets > p.local.Forgets
-	if p.head != nil && p.head.After == p.local {
+	if p.head != nil && p.head.After == p.local && !p.stayed {
 		setBookmark(p.db, p.bucket, p.head, check.Inventory{}, "")
 	}
 	return nil

@@ -39,7 +39,8 @@ func (p *puller) reload(ctx context.Context, log *bucket.View) error {
 // reloadRevision is reload up to the revision of the options, as it was before later forgets.
 func (p *puller) reloadRevision(ctx context.Context, head *batchlog.Batch) error {
 	at := p.options.At
-	if at == p.local.Transaction {
+	p.stayed = at == p.local.Transaction
+	if p.stayed {
 		return nil
 	}
 	// The file was compared with the head. A push that stopped at the revision may have left out

@@ -138,3 +138,24 @@ func TestACloneOfTheLatestRevisionPushesAfterUnusedRows(t *testing.T) {
 		})
 	}
 }
+
+func TestAPullOfTheFilesOwnRevisionLetsNoPushUndoAForget(t *testing.T) {
+	db, store := newDB(t), newStore()
+	var last stardust.Record
+	for _, text := range []string{"first", "second", "third", "fourth"} {
+		last = put(t, db, "f", []byte(text))
+	}
+	mustPush(t, db, store)
+	other := mustClone(t, store)
+	forget(t, db, 1)
+	mustPush(t, db, store)
+	forget(t, other, 3) // now both have the same position, but different rows
+	must(t, errOf(Pull(t.Context(), other, store, &PullOptions{At: last.Revision})))
+	forget(t, other, 2)
+	_, err := Push(t.Context(), other, store, nil)
+	if !errors.Is(err, ErrBehind) {
+		t.Fatalf("the push: %v", err)
+	}
+	mustPull(t, other, store)
+	mustBeReplica(t, db, other)
+}
