@@ -65,7 +65,7 @@ func (l *scriptedLog) Append(_ context.Context, _ *bucket.Writer, b *bucketforma
 // mustAcquireAfter takes a lease, and checks who gets one meanwhile.
 func (l *scriptedLog) mustAcquireAfter(t *testing.T, others ...bucketformat.Nonce) {
 	t.Helper()
-	time.Sleep(time.Second)
+	<-time.After(time.Second) // the last lease runs out
 	before := len(l.owners)
 	kit.Must(t, l.writer.Acquire(t.Context(), Term))
 	got := l.owners[before:]
