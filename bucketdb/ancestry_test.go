@@ -100,16 +100,27 @@ func (c *pastCommit) latest(key int64) int64 {
 
 // hasHad reports whether the tables have a payload, or have forgotten it.
 func (t *memoryTables) hasHad(p replica.Payload) bool {
-	had := listsPayload(t.payloads, p)
-	for f := t.forgot; f != nil && !had; f = f.parent {
-		had = p.Row <= t.at.Payload && listsPayload(f.payloads, p)
+	return listsPayload(t.payloads, p) || p.Row <= t.at.Payload && t.forgot.dropped(p)
+}
+
+// dropped reports whether a forget, or one before it, has dropped a payload.
+func (f *pastForget) dropped(p replica.Payload) bool {
+	for f != nil && !listsPayload(f.payloads, p) {
+		f = f.parent
 	}
-	return had
+	return f != nil
 }
 
 // keeps reports whether the tables have, or have forgotten, all commits and payloads of others.
 func (t *memoryTables) keeps(other *memoryTables) bool {
-	return t.commit.follows(other.commit) && !slices.ContainsFunc(other.payloads, func(p replica.Payload) bool { return !t.hasHad(p) })
+	lacks := func(p replica.Payload) bool {
+		if t.hasHad(p) {
+			return false
+		}
+		// A push that stops at a revision may end before the row of a forgotten file's payload.
+		return !t.forgot.dropped(p) || !namedBy(other.records)[p.Digest]
+	}
+	return t.commit.follows(other.commit) && !slices.ContainsFunc(other.payloads, lacks)
 }
 
 // includes reports whether the tables have all that happened to others, but for chunks that no
