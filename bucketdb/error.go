@@ -112,7 +112,7 @@ func adviseReader(err error) error { return advise(err, pullRights) }
 
 // behind returns the error of a file at one position that is to send to a place at a later one.
 func behind(place string, local, end replica.Position) error {
-	if end.Forgets > local.Forgets {
+	if end.Forgets > local.Forgets && local.WithoutChunks() != (replica.Position{}) {
 		return &forgottenSinceError{place, local.Transaction, end.Transaction}
 	}
 	return fmt.Errorf("%w: %s has revisions up to %d, the file up to %d", ErrBehind, place, end.Transaction, local.Transaction)

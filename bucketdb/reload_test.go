@@ -159,3 +159,15 @@ func TestAPullOfTheFilesOwnRevisionLetsNoPushUndoAForget(t *testing.T) {
 	mustPull(t, other, store)
 	mustBeReplica(t, db, other)
 }
+
+func TestAnEmptyFileIsToldToPullEvenAfterAForget(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "f", []byte("first"))
+	put(t, db, "f", []byte("second"))
+	forget(t, db, 1)
+	mustPush(t, db, store)
+	_, err := Push(t.Context(), newDB(t), store, nil)
+	if !errors.Is(err, ErrBehind) || !strings.Contains(err.Error(), "pull first") {
+		t.Errorf("the push: %v", err)
+	}
+}
