@@ -100,7 +100,8 @@ func (c *pastCommit) latest(key int64) int64 {
 
 // hasHad reports whether the tables have a payload, or have forgotten it.
 func (t *memoryTables) hasHad(p replica.Payload) bool {
-	return listsPayload(t.payloads, p) || p.Row <= t.at.Payload && t.forgot.dropped(p)
+	forgotten := p.Row <= t.at.Payload && t.forgot.dropped(p)
+	return forgotten || listsPayload(t.payloads, p)
 }
 
 // dropped reports whether a forget, or one before it, has dropped a payload.

@@ -163,8 +163,10 @@ func (w *world) judgeDiverged(p *process) {
 		return
 	}
 	for _, s := range o.states[p.length:] {
+		// The log has used the row number of one of the file's payloads for another.
 		taken := slices.ContainsFunc(db.payloads, func(p replica.Payload) bool { return p.Row <= s.at.Payload && !s.hasHad(p) })
-		if !s.keeps(db) && !db.includes(s) || taken || db.storedApartFrom(s) { // the log has used its number for another
+		eachHasMore := !s.keeps(db) && !db.includes(s)
+		if eachHasMore || taken || db.storedApartFrom(s) {
 			w.count("divergences", 1)
 			return
 		}
