@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"runtime/metrics"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/chunk"
@@ -80,21 +79,7 @@ func TestManyUploadsKeepToTheBudget(t *testing.T) {
 	p := newPlace(t, budget)
 	data := noise.Bytes(1, 8<<20)
 	runtime.GC()
-	before := heapObjects()
-	var peak atomic.Int64
-	watch := func() {
-		now := heapObjects()
-		if now-before > budget+slack { // may include unswept garbage
-			runtime.GC()
-			now = heapObjects()
-		}
-		for {
-			old := peak.Load()
-			if now <= old || peak.CompareAndSwap(old, now) {
-				return
-			}
-		}
-	}
+	watch := &heapWatch{before: heapObjects(), limit: budget + slack}
 	var work sync.WaitGroup
 	for range 200 {
 		work.Go(func() {
@@ -113,18 +98,40 @@ func TestManyUploadsKeepToTheBudget(t *testing.T) {
 		})
 	}
 	work.Wait()
-	if taken := peak.Load() - before; taken > budget+slack {
-		t.Errorf("uploads took %d bytes, the budget is %d", taken, budget)
-	} else {
-		t.Logf("uploads took %d MiB of a budget of %d", taken>>20, budget>>20)
+	if watch.peak > budget+slack {
+		t.Errorf("uploads took %d bytes, the budget is %d", watch.peak, budget)
 	}
 	if held := p.Held(); held != 0 {
 		t.Errorf("%d bytes are still in use", held)
 	}
 }
 
-// tryDraft stores a payload in small writes, calling watch for each.
-func (p *place) tryDraft(t *testing.T, data []byte, watch func()) (*Draft, error) {
+// heapWatch finds how far the heap grows beside concurrent callers. Past the limit, it
+// stops them and collects: a collection keeps whatever is allocated while it runs.
+type heapWatch struct {
+	before, limit int64
+
+	running sync.RWMutex // each caller holds it for reading
+	peak    int64        // the greatest growth that a collection left
+}
+
+// look measures the heap. The caller holds w.running for reading.
+func (w *heapWatch) look() {
+	w.running.RUnlock()
+	defer w.running.RLock()
+	if heapObjects()-w.before <= w.limit {
+		return
+	}
+	w.running.Lock()
+	defer w.running.Unlock()
+	runtime.GC()
+	w.peak = max(w.peak, heapObjects()-w.before)
+}
+
+// tryDraft stores a payload in small writes, and looks at the heap after each.
+func (p *place) tryDraft(t *testing.T, data []byte, watch *heapWatch) (*Draft, error) {
+	watch.running.RLock()
+	defer watch.running.RUnlock()
 	u, err := p.NewUpload(t.Context())
 	if err != nil {
 		return nil, err
@@ -136,7 +143,7 @@ func (p *place) tryDraft(t *testing.T, data []byte, watch func()) (*Draft, error
 			return nil, err
 		}
 		data = data[n:]
-		watch()
+		watch.look()
 	}
 	return u.Detach(t.Context())
 }
