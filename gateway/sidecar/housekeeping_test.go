@@ -212,6 +212,32 @@ func (s *scene) sendEveryRequest(slow vfs.Op, delay time.Duration) {
 	}
 }
 
+// The read begins in the temporary file, which is installed before the disk has answered.
+func TestAnInstallationDoesNotRenewTheWaitForASlowDisk(t *testing.T) {
+	delays := map[vfs.Op]time.Duration{vfs.OpOpen: time.Millisecond, vfs.OpRead: DefaultDiskTimeout * 3 / 4}
+	inScene(t, func(s *scene) {
+		s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, name string) error {
+			if strings.Contains(name, "cold") && filepath.Ext(name) != ".meta" {
+				_ = clock.Sleep(s.Context(), delays[op])
+			}
+			return nil
+		})
+		s.write("cold", 600<<10)
+		s.keep(&mirror.KeepAll{WithoutWarming: true}, nil)
+		s.start()
+		s.mirror.Handle().Prefetch("cold")
+		synctest.Wait()
+		for range 2 {
+			began := time.Now()
+			s.read("cold")
+			took := time.Since(began)
+			if took > DefaultDiskTimeout {
+				s.Errorf("the read took %v", took)
+			}
+		}
+	})
+}
+
 // crash starts another sidecar on the files as they are now.
 func (s *scene) crash() {
 	left := vfs.NewSimulated()

@@ -16,7 +16,8 @@ import (
 type files struct {
 	room   Room
 	staged *local.Staged
-	// Once it is installed, the readers that are left read the copy, or else the spare.
+	// Once it is installed, the readers that are left read the spare, or else the copy. The spare
+	// needs no checksums from the disk, and keeps counting the time that they have waited for it.
 	copy  *local.OpenFile
 	spare vfs.File
 	// removing has an element while the temporary file is being removed.
@@ -59,10 +60,10 @@ func (d *Draft) Install(ctx context.Context) (*local.Entry, error) {
 		d.Retire()
 		return nil, err
 	}
-	// If the copy is installed slowly or not at all, this lets the readers finish all the same.
+	// This lets the readers finish, even if the copy is installed slowly or not at all.
 	var spare vfs.File
 	if d.IsRead() || d.table.Dir.Disk.Trails() { // a reader may come until the next step
-		spare, _ = d.table.Dir.FS.Open(d.files.staged.Temp) // without it they go on in the remote
+		spare, _ = d.files.staged.Reopen() // without it they go on in the copy, or in the remote
 	}
 	var md local.Metadata
 	d.change(func() {
@@ -86,7 +87,7 @@ func (d *Draft) Install(ctx context.Context) (*local.Entry, error) {
 	// Opened within the turn, the copy lets its readers finish whatever is written next.
 	var opened *local.OpenFile
 	var unopened error
-	if err == nil && d.IsRead() {
+	if err == nil && spare == nil && d.IsRead() {
 		opened, unopened = d.table.Dir.Open(ctx, d.path, e)
 	}
 	d.change(func() {

@@ -106,6 +106,15 @@ func (s *Staged) Flush(ctx context.Context) error {
 	return Fail("write the temporary file", s.Path, queue.Flush(ctx))
 }
 
+// Reopen opens the flushed file for reads that go on after Finish. The error is that of the file system.
+func (s *Staged) Reopen() (vfs.File, error) {
+	queue, ok := s.W.(*stall.Writer)
+	if !ok {
+		return s.d.FS.Open(s.Temp)
+	}
+	return queue.Reopen()
+}
+
 // Finish ends the writing, unless it has ended: no write can fail any more. The
 // error is a Local.
 func (s *Staged) Finish() (err error) {

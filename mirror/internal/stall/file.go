@@ -18,7 +18,7 @@ type file struct {
 	inner vfs.File
 	// slow is the time.Duration of the slow reads since the last fast one. They share one limit, or a
 	// disk that is always just in time would hold a request up as long as a stuck one.
-	slow atomic.Int64
+	slow *atomic.Int64
 }
 
 // ReadAt implements io.ReaderAt.

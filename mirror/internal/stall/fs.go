@@ -74,7 +74,10 @@ func (f *FS) Last(call func() error) error {
 func stalled(op, name string) error { return &fs.PathError{Op: op, Path: name, Err: ErrStalled} }
 
 // Open implements vfs.FS. The File is no vfs.OSFile: the kernel would wait without a limit.
-func (f *FS) Open(name string) (vfs.File, error) {
+func (f *FS) Open(name string) (vfs.File, error) { return f.open(name, new(atomic.Int64)) }
+
+// open opens a file whose slow reads are counted in slow.
+func (f *FS) open(name string, slow *atomic.Int64) (vfs.File, error) {
 	var opened vfs.File
 	var err error
 	undo := func() {
@@ -88,7 +91,7 @@ func (f *FS) Open(name string) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &file{fs: f, name: name, inner: opened}, nil
+	return &file{fs: f, name: name, inner: opened, slow: slow}, nil
 }
 
 // Create implements vfs.FS. If that takes long, the Writer queues bytes for a file that is yet to be made.
@@ -97,7 +100,7 @@ func (f *FS) Create(name string) (vfs.Writer, error) {
 	if f.Err() != nil {
 		return nil, stalled("create", name)
 	}
-	w := &Writer{file: file{fs: f, name: name}, moved: make(chan struct{}), created: make(chan struct{})}
+	w := &Writer{file: file{fs: f, name: name, slow: new(atomic.Int64)}, moved: make(chan struct{}), created: make(chan struct{})}
 	wait := f.Background(func() {
 		w.w, w.createErr = f.create(name)
 		w.inner = w.w

@@ -223,6 +223,10 @@ func (w *Writer) ReadAt(p []byte, off int64) (done int, err error) {
 	return done, err
 }
 
+// Reopen opens the flushed file for reads that outlast the Writer. The slow reads of both share one
+// limit. Its errors are those of [FS.Open].
+func (w *Writer) Reopen() (vfs.File, error) { return w.fs.open(w.name, w.slow) }
+
 // readQueued reads the first bytes of p if they are queued. Otherwise it returns how many are not.
 func (w *Writer) readQueued(p []byte, off int64) (n int, queued bool) {
 	w.mu.Lock()
