@@ -77,7 +77,7 @@ func IsRemoved(name string) bool { return Windows && strings.HasPrefix(name, rem
 func Rename(from, to string) error { return rename(from, to) }
 
 // Displace is [Rename] over a file that [OpenFile] may have open. Where Windows cannot do that in one
-// step, as on FAT, the name leads nowhere for a moment.
+// step, as on FAT, the name leads nowhere for a moment. In this process, [Open] waits for that to pass.
 func Displace(from, to string) error { return displace(from, to) }
 
 // Patiently runs a rename or a removal. Windows refuses those while another program, such as a virus

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"syscall"
@@ -34,10 +35,17 @@ func FileID(path string) ([2]uint64, error) {
 }
 
 func openFile(path string, flag int, perm fs.FileMode) (*os.File, error) {
+	attributes := uint32(windows.FILE_ATTRIBUTE_NORMAL)
 	if flag == os.O_RDONLY {
-		return createFile(path, flag, perm, windows.FILE_FLAG_BACKUP_SEMANTICS) // it may be a directory
+		attributes = windows.FILE_FLAG_BACKUP_SEMANTICS // it may be a directory
 	}
-	return createFile(path, flag, perm, windows.FILE_ATTRIBUTE_NORMAL)
+	f, err := createFile(path, flag, perm, attributes)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return f, err
+	}
+	displacing.RLock() // the file may be on its way
+	defer displacing.RUnlock()
+	return createFile(path, flag, perm, attributes)
 }
 
 func createNameless(dir, prefix string) (*os.File, error) {

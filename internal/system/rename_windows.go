@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"time"
 
@@ -59,10 +60,15 @@ func moveAside(path string) (aside string, err error) {
 	return aside, move(path, aside, 0)
 }
 
+// displacing is held while displace may leave a name without its file.
+var displacing sync.RWMutex
+
 func displace(from, to string) error {
 	if err := renameAtOnce(from, to); !mayBeOpen(err) {
 		return err
 	}
+	displacing.Lock()
+	defer displacing.Unlock()
 	aside, err := moveAside(to)
 	if err != nil {
 		return rename(from, to) // it may be the source that is open
