@@ -107,7 +107,7 @@ func TestManyUploadsKeepToTheBudget(t *testing.T) {
 }
 
 // heapWatch finds how far the heap grows beside concurrent callers. Past the limit, it
-// stops them and collects: a collection keeps whatever is allocated while it runs.
+// collects garbage. The callers pause for that, or their new garbage would count as live.
 type heapWatch struct {
 	before, limit int64
 

@@ -43,7 +43,7 @@ func openFile(path string, flag int, perm fs.FileMode) (*os.File, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return f, err
 	}
-	displacing.RLock() // the file may be on its way
+	displacing.RLock() // displace may have moved the file aside
 	defer displacing.RUnlock()
 	return createFile(path, flag, perm, attributes)
 }

@@ -16,8 +16,8 @@ import (
 type files struct {
 	room   Room
 	staged *local.Staged
-	// Once it is installed, the readers that are left read the spare, or else the copy. The spare
-	// needs no checksums from the disk, and keeps counting the time that they have waited for it.
+	// Once the draft is installed, its readers finish in the spare: a second handle of the temporary file.
+	// The copy is opened only if there is no spare, since it would give them a new disk timeout.
 	copy  *local.OpenFile
 	spare vfs.File
 	// removing has an element while the temporary file is being removed.
