@@ -34,7 +34,10 @@ func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *M
 	}
 	m.drafts = m.newDrafts()
 	m.downloads = m.newDownloads()
-	m.evictions = &evictor{local: m.local, ordering: m.ordering, stats: &m.counters, marker: &m.marker, discard: m.discard}
+	m.evictions = &evictor{
+		local: m.local, ordering: m.ordering, stats: &m.counters, marker: &m.marker,
+		patience: o.MaxCopyDelay, discard: m.discard,
+	}
 	m.scanner = &scanner{m: m}
 	return m
 }

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/mirror/internal/order"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -17,7 +18,8 @@ const maxBulk = 1000
 // Delete implements objectstore.Store. It waits for the path's turn, so that
 // it doesn't overtake an earlier write, and then deletes the remote object and
 // the local copy in parallel. A failure of one does not affect the other; the
-// remote's error is returned before a [Local]. With Options.MaxCopyDelay it waits only for the remote.
+// remote's error is returned before a [Local]. With Options.MaxCopyDelay it takes no turn, and
+// waits no longer than that for the disk.
 func (m *Mirror) Delete(ctx context.Context, path objectstore.Path) error {
 	leave, err := m.enter(objectstore.OpDelete, path)
 	if err != nil {
@@ -123,6 +125,7 @@ func (m *Mirror) deleteTogether(ctx context.Context, paths []objectstore.Path) m
 			}
 		}
 	}
+	ctx = clock.WithSharedWait(ctx)
 	left := map[objectstore.Path]bool{}
 	for _, path := range paths {
 		left[path] = true

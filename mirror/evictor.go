@@ -3,7 +3,9 @@ package mirror
 import (
 	"context"
 	"sync"
+	"time"
 
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/internal/order"
 	"github.com/stardustdb/stardust/objectstore"
@@ -16,12 +18,14 @@ type evictor struct {
 	ordering *order.Lines
 	stats    *counters
 	marker   *marker
+	patience time.Duration // Options.MaxCopyDelay
 	discard  func(objectstore.Path, reason) discarded
 
 	wg     sync.WaitGroup
 	mu     sync.Mutex
 	queue  []*eviction
 	busy   bool
+	since  time.Time // when it last became busy
 	closed bool
 }
 
@@ -59,17 +63,30 @@ func (v *evictor) supersede(ctx context.Context, path objectstore.Path, etag str
 	}
 	v.forget(path, etag)
 	v.enqueue(path, e)
-	if v.local.Disk.Trails() {
-		if v.marker.refused.Load() { // only the removal then keeps the copy from being found after a crash
-			wait := v.local.Disk.Background(func() { <-done })
-			wait()
+	v.await(ctx, done)
+}
+
+// await waits for the removal of a stale copy, which closes done, for as long as a call may.
+func (v *evictor) await(ctx context.Context, done <-chan struct{}) {
+	switch {
+	case !v.local.Disk.Trails():
+		select {
+		case <-done:
+		case <-ctx.Done():
 		}
-		return
+	case v.marker.refused.Load(): // only the removal then keeps the copy from being found after a crash
+		wait := v.local.Disk.Background(func() { <-done })
+		wait()
+	case !v.isBehind(): // readers in other processes see the files, and not the index
+		clock.Await(ctx, done, v.patience)
 	}
-	select {
-	case <-done:
-	case <-ctx.Done():
-	}
+}
+
+// isBehind reports whether removals have been going on for longer than a call would wait.
+func (v *evictor) isBehind() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.busy && time.Since(v.since) >= v.patience
 }
 
 // enqueue takes the eviction's turn.
@@ -105,6 +122,7 @@ func (v *evictor) push(e *eviction) {
 	v.queue = append(v.queue, e)
 	if !v.busy {
 		v.busy = true
+		v.since = time.Now() //nolint:forbidigo // how long it takes, whatever the time is
 		v.wg.Go(v.work)
 	}
 }

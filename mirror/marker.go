@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// With Options.MaxCopyDelay, a call that makes a copy stale returns before the files are gone. After a
+// With Options.MaxCopyDelay, a call that makes a copy stale may return before the files are gone. After a
 // crash the next mirror would find them, and serve them while its remote is slow or down.
 //
 // So the first such call creates an empty file, the marker, which is removed once the disk has caught up.

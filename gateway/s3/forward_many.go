@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/gateway/s3/internal/rename"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -103,12 +104,13 @@ func (x forwards) deleteMany() error {
 	}
 	response, answer, err := x.exchangeDocument(request)
 	_, prefix := x.upstream().S3Location()
+	ctx := clock.WithSharedWait(x.context())
 	for _, object := range asked.Object {
 		key := strings.TrimPrefix(object.Key, prefix)
 		if err == nil && object.VersionID == "" && answer.Root == "DeleteResult" && !answer.Failed[key] {
-			x.upstream().Deleted(x.context(), objectstore.Path(key))
+			x.upstream().Deleted(ctx, objectstore.Path(key))
 		} else {
-			x.upstream().Invalidate(x.context(), objectstore.Path(key), err)
+			x.upstream().Invalidate(ctx, objectstore.Path(key), err)
 		}
 	}
 	if err != nil {
