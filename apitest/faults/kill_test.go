@@ -96,6 +96,7 @@ func TestKilledProcessLosesNothingAcknowledged(t *testing.T) {
 func killOne(t *testing.T, path string, n int) (names []string) {
 	t.Helper()
 	command := kit.Child(t, "TestKilledProcess", path)
+	command.Stderr = t.Output() // has the stacks, if it hangs
 	out, err := command.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -117,5 +117,12 @@ func (d *database) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, v
 	if d.c.side.names != usualNames {
 		m.memory = vfs.NewSharedMemory(d.c.memoryPath(), flags)
 	}
+	if system.Windows && m.memory != nil {
+		m.memory = polledMemory{m.memory}
+	}
 	return m, flags, nil
 }
+
+// polledMemory hides the driver's timed wait for a lock, which never ends under Wine.
+// SQLite then sleeps and tries again, as it does in its default build.
+type polledMemory struct{ vfs.SharedMemory }
