@@ -93,14 +93,15 @@ func TestALargeUploadDelaysNoOtherWriteAndIsSentOnce(t *testing.T) {
 }
 
 func TestExclusiveTransactionsOfSeveralMachinesTakeTurns(t *testing.T) {
-	for _, work := range []time.Duration{0, 2 * time.Second} {
+	// A long transaction waits for one of each other machine, and for no more.
+	for work, limit := range map[time.Duration]time.Duration{0: 4 * time.Second, 2 * time.Second: 9 * time.Second} {
 		inCluster(t, func(t *testing.T, c *cluster) {
 			all := []server{c.start(s3Trip, LiveOptions{}), c.start(s3Trip, LiveOptions{}), c.start(3*s3Trip, LiveOptions{})}
 			var callers sync.WaitGroup
 			for _, m := range all {
 				callers.Go(func() {
 					for range 8 {
-						c.within(5*work+4*time.Second, "a transaction", func() error { return errOf(m.nextNumber(work)) })
+						c.within(limit, "a transaction", func() error { return errOf(m.nextNumber(work)) })
 					}
 				})
 			}

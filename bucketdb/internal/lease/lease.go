@@ -160,7 +160,8 @@ func (w *Writer) exclusively(ctx context.Context, wait func() error) error {
 	return err
 }
 
-// awaitSlot reads the log until nobody is ahead of this writer. It grants at most one request on the way.
+// awaitSlot reads the log until nobody is ahead of this writer. It grants one request on the way, and one more
+// after each long lease. That ends, because it grants only requests that are older than its own.
 // A grant that loses its race is tried again after the next wait, so that two writers cannot keep out a third.
 func (w *Writer) awaitSlot(ctx context.Context) (err error) {
 	began, mayGrant, owesGrant := now(), true, true
@@ -173,6 +174,9 @@ func (w *Writer) awaitSlot(ctx context.Context) (err error) {
 		case !hasDeadline && w.isKeptWaiting(began):
 			return ErrHeld
 		case ahead > 0:
+			if w.waitsInLine() {
+				owesGrant = true
+			}
 			err = clock.Sleep(ctx, pause)
 			if err == nil {
 				err = w.log.Read(ctx, ahead)

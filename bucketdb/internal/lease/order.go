@@ -66,6 +66,11 @@ func (o *order) isLeasedToOther(writer bucketformat.Nonce) bool {
 	return o.head != nil && o.head.Writer != writer && now().Sub(o.seen) < min(o.head.Lease(), maxTerm)
 }
 
+// isLongLeasedToOther reports whether another writer has had its lease for starvedWait.
+func (o *order) isLongLeasedToOther(writer bucketformat.Nonce) bool {
+	return o.isLeasedToOther(writer) && now().Sub(o.leasedSince) >= starvedWait
+}
+
 // ahead returns how many batches of others should come before this writer's, and when to ask for them.
 // waited is how long it has waited so far.
 func (w *Writer) ahead(waited time.Duration) (batches int, pause time.Duration) {

@@ -32,7 +32,8 @@ const (
 
 // requests is what a writer knows about its own request, and about those of others.
 type requests struct {
-	sent time.Time // its own open one, or zero
+	sent   time.Time // its own open one, or zero
+	stored bool      // the bucket has taken that
 
 	due    bool          // it should list them before its next batch
 	leased time.Duration // how long it has had leases since it last did
@@ -49,7 +50,7 @@ func (r *requests) observe(previous, head *batchlog.Batch, own bucketformat.Nonc
 	}
 	r.lastBatch[head.Writer] = n
 	if head.Writer == own {
-		r.sent = time.Time{}
+		r.sent, r.stored = time.Time{}, false
 		r.due = r.due || n%listEvery == 0
 	}
 	if n%listEvery == 0 {
@@ -65,22 +66,38 @@ func (r *requests) noteLease(held time.Duration) {
 	r.due = r.due || r.leased >= starvedWait
 }
 
+// waitsInLine reports whether this writer waits behind a long lease with an open request. It then makes a listing due,
+// since racing for the next batch would overtake older requests.
+func (w *Writer) waitsInLine() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	waits := w.requests.stored && w.order.isLongLeasedToOther(w.bucket.ID)
+	w.requests.due = w.requests.due || waits
+	return waits
+}
+
 // requestIfStarved leaves a request, and repeats it now and then. If that fails, the writer can still win a race.
 func (w *Writer) requestIfStarved(ctx context.Context) {
 	w.mu.Lock()
 	id, c := w.bucket.ID, &w.contest
 	waitsLong := w.order.isLeasedToOther(id) && now().Sub(c.began) >= starvedWait && !slices.Contains(w.order.busy, id)
-	starved := waitsLong || c.losses >= starvedLosses
+	starved := waitsLong || w.order.isLongLeasedToOther(id) || c.losses >= starvedLosses
 	sends := starved && !w.order.isOwner(id) && now().Sub(w.requests.sent) >= grantTerm
 	if sends {
 		w.requests.sent = now()
 	}
 	path := requestsFrom(batchlog.NumberOf(w.order.head)) + "-" + hex.EncodeToString(id[:])
 	w.mu.Unlock()
-	if sends {
-		ctx, cancel := context.WithTimeout(ctx, grantTerm)
-		defer cancel()
-		_ = bucket.Create(ctx, w.bucket.Store, objectstore.Path(path), objectstore.Bytes(nil))
+	if !sends {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, grantTerm)
+	defer cancel()
+	err := bucket.Create(ctx, w.bucket.Store, objectstore.Path(path), objectstore.Bytes(nil))
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err == nil {
+		w.requests.stored = !w.requests.sent.IsZero() // a grant may have closed it already
 	}
 }
 
@@ -110,7 +127,7 @@ func (w *Writer) grantRequest(ctx context.Context) error {
 			return w.appendEmpty(ctx, func(b *bucketformat.Batch) bool {
 				b.Writer = writer
 				b.SetLease(grantTerm)
-				return true
+				return !w.Owns() // its own request may have been granted during the listing
 			})
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"iter"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -86,5 +87,24 @@ func TestAWriterGrantsOnlyRequestsThatAreOlderThanItsOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		newScriptedLog(t, distant, self).mustAcquireAfter(t, distant)
 		newScriptedLog(t, self, distant).mustAcquireAfter(t)
+	})
+}
+
+// grantingStore gives the writer a lease while it lists the requests.
+type grantingStore struct {
+	objectstore.Store
+	log *scriptedLog
+}
+
+func (s grantingStore) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
+	s.log.lease(self)
+	return s.Store.List(ctx, options)
+}
+
+func TestAWriterKeepsALeaseThatIsGrantedDuringItsListing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newScriptedLog(t, self, distant)
+		l.writer.bucket.Store = grantingStore{l.writer.bucket.Store, l}
+		l.mustAcquireAfter(t, self)
 	})
 }
