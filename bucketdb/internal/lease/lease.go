@@ -16,7 +16,7 @@
 //
 //  1. [Writer.Await] reads the log until no other writer is ahead; order.go says who is.
 //  2. [Writer.Append] tries the PUT. After a lost race, the caller begins again.
-//  3. A writer that keeps losing leaves a request. Another then appends a lease for it; see request.go.
+//  3. A writer that keeps losing or waiting leaves a request. Another then appends a lease for it; see request.go.
 //  4. [Writer.Acquire] appends a lease for the writer itself, and [Writer.Renew] keeps it.
 package lease
 
@@ -160,8 +160,8 @@ func (w *Writer) exclusively(ctx context.Context, wait func() error) error {
 	return err
 }
 
-// awaitSlot reads the log until nobody is ahead of this writer. It grants one request on the way, and one more
-// after each long lease. That ends, because it grants only requests that are older than its own.
+// awaitSlot reads the log until nobody is ahead of this writer. It may grant one request on the way, and one more
+// after each long lease. Its own turn still comes, because it grants only requests that are older than its own.
 // A grant that loses its race is tried again after the next wait, so that two writers cannot keep out a third.
 func (w *Writer) awaitSlot(ctx context.Context) (err error) {
 	began, mayGrant, owesGrant := now(), true, true

@@ -66,7 +66,7 @@ func (o *order) isLeasedToOther(writer bucketformat.Nonce) bool {
 	return o.head != nil && o.head.Writer != writer && now().Sub(o.seen) < min(o.head.Lease(), maxTerm)
 }
 
-// isLongLeasedToOther reports whether another writer has had its lease for starvedWait.
+// isLongLeasedToOther reports whether another writer has a long lease: one that has lasted starvedWait or more.
 func (o *order) isLongLeasedToOther(writer bucketformat.Nonce) bool {
 	return o.isLeasedToOther(writer) && now().Sub(o.leasedSince) >= starvedWait
 }

@@ -32,8 +32,8 @@ const (
 
 // requests is what a writer knows about its own request, and about those of others.
 type requests struct {
-	sent   time.Time // its own open one, or zero
-	stored bool      // the bucket has taken that
+	sent   time.Time // when it last sent its own open request, or zero
+	stored bool      // that request is in the bucket
 
 	due    bool          // it should list them before its next batch
 	leased time.Duration // how long it has had leases since it last did
@@ -66,8 +66,8 @@ func (r *requests) noteLease(held time.Duration) {
 	r.due = r.due || r.leased >= starvedWait
 }
 
-// waitsInLine reports whether this writer waits behind a long lease with an open request. It then makes a listing due,
-// since racing for the next batch would overtake older requests.
+// waitsInLine reports whether this writer has an open request and waits for a long lease to end.
+// If so, it makes a listing due: by racing for the next batch, the writer would overtake older requests.
 func (w *Writer) waitsInLine() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
