@@ -8,9 +8,9 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +19,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"golang.org/x/sys/unix"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
@@ -77,11 +78,19 @@ func (s *server) begin(conn net.Conn, protocol, name string, content []byte) upl
 	return upload{protocol, name, conn}
 }
 
-// finish sends the rest of an upload, and reports whether it is stored. Otherwise it must be told to try again.
+// finish sends the rest of an upload, and reports whether it is stored.
 func (u upload) finish(t *testing.T, content []byte) bool {
 	t.Helper()
+	u.sendRest(content)
+	return u.isStored(t)
+}
+
+func (u upload) sendRest(content []byte) { _, _ = u.conn.Write(content[pauseAt:]) }
+
+// isStored reads the answer. An upload that is not stored must be told to try again.
+func (u upload) isStored(t *testing.T) bool {
+	t.Helper()
 	defer u.conn.Close()
-	_, _ = u.conn.Write(content[pauseAt:])
 	answer, err := http.ReadResponse(bufio.NewReader(u.conn), nil)
 	if err != nil {
 		t.Fatalf("%s got no answer: %v", u.name, err)
@@ -122,6 +131,28 @@ func serveWithFewFiles(t *testing.T, program string) *server {
 	return s
 }
 
+// occupyMemory leaves uploads paused until the test ends, so that each later one needs a file.
+func (s *server) occupyMemory(content []byte) {
+	s.t.Helper()
+	others := s.namelessFiles()
+	for i := range 20 {
+		s.begin(s.dial(), "api", fmt.Sprint("paused", i), content)
+	}
+	kit.Eventually(s.t, "an upload waits in a file", func() bool { return s.namelessFiles() > others })
+}
+
+// namelessFiles counts the server's open files that no directory lists.
+func (s *server) namelessFiles() (count int) {
+	links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", s.cmd.Process.Pid))
+	for _, link := range links {
+		target, _ := os.Readlink(link) // it may be closed by now
+		if strings.HasSuffix(target, " (deleted)") {
+			count++
+		}
+	}
+	return count
+}
+
 func TestAServerShortOfDescriptorsSaysSo(t *testing.T) {
 	program := peertest.Program(t)
 	content := noise.Bytes(1, uploadSize)
@@ -129,11 +160,15 @@ func TestAServerShortOfDescriptorsSaysSo(t *testing.T) {
 	t.Run("a few uploads too many wait for their turn", func(t *testing.T) {
 		s := serveWithFewFiles(t, program)
 		var uploads []upload
-		for i := range 60 {
+		for i := range 56 { // 52 have descriptors, and the queue has room for 6
 			uploads = append(uploads, s.begin(s.dial(), protocols()[i%3], fmt.Sprint(i), content))
 		}
+		// The server may have admitted them in any order, so none waits for another's answer.
 		for _, u := range uploads {
-			if !u.finish(t, content) {
+			u.sendRest(content)
+		}
+		for _, u := range uploads {
+			if !u.isStored(t) {
 				t.Errorf("upload %s was refused", u.name)
 			}
 		}
@@ -174,6 +209,7 @@ func TestAServerShortOfDescriptorsSaysSo(t *testing.T) {
 
 	t.Run("something else has taken them", func(t *testing.T) {
 		s := serveWithFewFiles(t, program)
+		s.occupyMemory(content)
 		var conns []net.Conn
 		for range 40 {
 			conn := s.dial()
@@ -188,17 +224,13 @@ func TestAServerShortOfDescriptorsSaysSo(t *testing.T) {
 			protocol := protocols()[i%4]
 			uploads = append(uploads, s.begin(conn, protocol, fmt.Sprint(protocol, i), content))
 		}
-		refused := map[string]bool{}
-		for _, u := range slices.Backward(uploads) { // the first keep the memory, so the last need files
-			if !u.finish(t, content) {
-				refused[u.protocol] = true
+		for _, u := range uploads {
+			if u.finish(t, content) {
+				t.Errorf("upload %s was not refused", u.name)
 			}
 		}
 		if err := unix.Prlimit(s.cmd.Process.Pid, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 200, Max: 200}, nil); err != nil {
 			t.Fatal(err)
-		}
-		if len(refused) != len(protocols()) {
-			t.Errorf("only these were refused: %v", refused)
 		}
 		if !s.begin(s.dial(), "api", "later", content).finish(t, content) {
 			t.Error("the server does not recover")
