@@ -31,7 +31,8 @@ func (r *Reader) readWaiting(ctx context.Context, p []byte) (int, error) {
 func (r *Reader) next(ctx context.Context, buffer []byte, limit int64) ([]byte, error) {
 	if r.waits {
 		r.downloads.Store(true)
-		n, err := r.ReadAt(ctx, buffer[:min(int64(len(buffer)), limit)], r.position)
+		size := min(r.toBlockEnd(ctx, int64(len(buffer))), limit)
+		n, err := r.ReadAt(ctx, buffer[:size], r.position)
 		if n > 0 {
 			return buffer[:n], nil // the next call meets the error again
 		}
@@ -39,6 +40,21 @@ func (r *Reader) next(ctx context.Context, buffer []byte, limit int64) ([]byte, 
 	}
 	data, err := r.ahead.at(ctx, r, r.position)
 	return data[:min(int64(len(data)), limit)], r.store.gone(ctx, &r.payload, err)
+}
+
+// toBlockEnd shortens a read from the position so that it ends where a block does, if it reaches such a place.
+// A block that two reads share would be read from the file, and checked, twice.
+func (r *Reader) toBlockEnd(ctx context.Context, size int64) int64 {
+	end := r.position + size
+	if r.draft != nil || end >= r.payload.Size {
+		return size
+	}
+	at, err := r.locate(ctx, end)
+	excess := (end - at.start) % blockSize
+	if err != nil || excess >= size {
+		return size // the read that gets there reports the error
+	}
+	return size - excess
 }
 
 // copyBuffer returns the buffer for next, and a function that gives it back.
