@@ -11,6 +11,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -20,6 +21,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 const (
@@ -54,10 +56,8 @@ func stamp(body []byte, n uint64) []byte {
 // measure writes with all clients for a while, and then reads what was written.
 func measure(t *testing.T, d time.Duration, to *target) figures {
 	t.Helper()
-	base := make([]byte, bodySize)
-	for i := range base {
-		base[i] = byte(rand.Uint32())
-	}
+	// The rates depend on where chunks are cut, so every target gets the same mix of bodies.
+	bases := slices.Collect(slices.Chunk(noise.Bytes(1, 16*bodySize), bodySize))
 	var f figures
 	var names []string
 	var mu sync.Mutex
@@ -91,6 +91,7 @@ func measure(t *testing.T, d time.Duration, to *target) figures {
 	f.WriteBytes, f.WriteSeconds = run(func() (int64, error) {
 		n := count.Add(1)
 		name := fmt.Sprintf("load/%d/%d", n%directories, n)
+		base := bases[n%uint64(len(bases))]
 		if err := to.put(name, content(base, n)); err != nil {
 			return 0, err
 		}
