@@ -163,7 +163,7 @@ func TestAServerShortOfDescriptorsSaysSo(t *testing.T) {
 		for i := range 56 { // 52 have descriptors, and the queue has room for 6
 			uploads = append(uploads, s.begin(s.dial(), protocols()[i%3], fmt.Sprint(i), content))
 		}
-		// The server may have admitted them in any order, so none waits for another's answer.
+		// Send all before reading any answer: the first upload may be queued behind the others.
 		for _, u := range uploads {
 			u.sendRest(content)
 		}

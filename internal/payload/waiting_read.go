@@ -42,7 +42,7 @@ func (r *Reader) next(ctx context.Context, buffer []byte, limit int64) ([]byte, 
 	return data[:min(int64(len(data)), limit)], r.store.gone(ctx, &r.payload, err)
 }
 
-// toBlockEnd shortens a read from the position so that it ends where a block does, if it reaches such a place.
+// toBlockEnd shortens the next read to the last block boundary within it, if there is one.
 // A block that two reads share would be read from the file, and checked, twice.
 func (r *Reader) toBlockEnd(ctx context.Context, size int64) int64 {
 	end := r.position + size
@@ -52,7 +52,7 @@ func (r *Reader) toBlockEnd(ctx context.Context, size int64) int64 {
 	at, err := r.locate(ctx, end)
 	excess := (end - at.start) % blockSize
 	if err != nil || excess >= size {
-		return size // the read that gets there reports the error
+		return size // an error is left to the read that meets it
 	}
 	return size - excess
 }
