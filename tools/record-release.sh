@@ -48,6 +48,11 @@ rm ../files/nothing && stardust rm files.db nothing
 stardust patch files.db docs/note.txt 'color red' && keep
 stardust backup files.db backup.db
 
+# Fast commits raise the tables to version 8.
+cp files.db fast.db
+stardust fast-commits fast.db on
+echo fast | stardust put fast.db - fast.txt
+
 stardust store put ../files/docs/note.txt ./store/docs/note.txt
 stardust mirror warm --upstream "file://$PWD/store" --dir mirror
 echo "file://$PWD/store" >mirror-identity

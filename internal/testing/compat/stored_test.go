@@ -18,6 +18,9 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
+// firstWithForgotten is release 0.6, the first whose record has files that have forgotten.
+const firstWithForgotten = "c762c764"
+
 func TestWhatEveryReleaseStoredIsReadAndWritten(t *testing.T) {
 	t.Parallel()
 	path := peertest.Program(t)
@@ -38,13 +41,17 @@ func TestWhatEveryReleaseStoredIsReadAndWritten(t *testing.T) {
 		run("bucket", func(p program) { p.checkBucket("bucket") })
 		run("encrypted bucket", func(p program) { p.checkBucket("encrypted-bucket", key) })
 		run("lazy clone", program.checkLazyClone)
-		if !offered["flag forget --save"] {
-			return // its buckets could not forget
+		all := releases(t)
+		if slices.Index(all, release) < slices.Index(all, firstWithForgotten) {
+			return
 		}
 		run("file that has forgotten", func(p program) { p.checkForgotten("forgotten.db", "expired-bucket") })
 		run("encrypted file that has forgotten", func(p program) {
 			p.checkForgotten("encrypted-forgotten.db", "encrypted-expired-bucket", key)
 		})
+		if offered["command fast-commits"] {
+			run("file with fast commits", func(p program) { p.checkDatabase("fast.db") })
+		}
 	})
 }
 
@@ -157,7 +164,7 @@ func (p program) checkForgotten(db, bucket string, flags ...string) {
 	p.run(append(flags, "gc", url, "--keep=0s")...)
 	p.run(append(flags, "clone", url, clone)...)
 	p.checkOutput("night 4", append(flags, "cat", clone, "nightly/report")...)
-	p.checkOutput("written later", append(flags, "cat", clone, "docs/note.txt")...)
+	p.checkOutput("carried", append(flags, "cat", clone, "docs/note.txt")...)
 	p.run(append(flags, "check", clone)...)
 }
 
