@@ -3,13 +3,13 @@ package s3
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/xml"
 	"errors"
 	"fmt"
 	"net/http"
 	"time"
 
+	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/gateway/s3/internal/lifecycle"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
@@ -45,22 +45,14 @@ func (h *Handler) inForce(ctx context.Context, bucket string, c *lifecycle.Confi
 	if c.SetBy == "" {
 		return true
 	}
-	for access := range h.options.Credentials {
-		if h.keyMark(access) == c.SetBy {
-			ask := h.options.Authorize
-			return ask == nil || ask(ctx, Access{AccessKey: access, Bucket: bucket, Write: true})
+	for access, secret := range h.options.Keys() {
+		// Release 0.8 stored the fingerprint of an empty secret, so its rules name only the access key.
+		if c.SetBy == auth.Fingerprint(access, secret) || c.SetBy == auth.Fingerprint(access, "") {
+			authorize := h.options.Authorize
+			return authorize == nil || authorize(ctx, Access{AccessKey: access, Bucket: bucket, Write: true})
 		}
 	}
 	return false
-}
-
-// keyMark tells an access key from a later one of the same name. It has too few bits to confirm a
-// guess of the secret. That of an anonymous client is empty.
-func (h *Handler) keyMark(access string) string {
-	if access == "" {
-		return ""
-	}
-	return fmt.Sprintf("%s/%.2x", access, sha256.Sum256([]byte(h.options.Credentials[access])))
 }
 
 // getLifecycle serves GetBucketLifecycleConfiguration.
@@ -85,7 +77,7 @@ func (x settings) putLifecycle() error {
 	if x.options.SaveLifecycle == nil {
 		return s3err.LifecycleUnsupported.New("a lifecycle configuration")
 	}
-	c := lifecycle.Configuration{XMLName: xml.Name{Local: "LifecycleConfiguration"}, SetBy: x.h.keyMark(x.identity.AccessKey)}
+	c := lifecycle.Configuration{XMLName: xml.Name{Local: "LifecycleConfiguration"}, SetBy: x.identity.Fingerprint()}
 	err := x.readDocument("LifecycleConfiguration", false, func(child xmlChild) error {
 		if child.name() != "Rule" {
 			return child.skip()

@@ -194,10 +194,11 @@ func (o Options) normalize(store objectstore.Store) (Options, error) {
 		}
 	}
 	o.Buckets = maps.Clone(o.Buckets)
-	o.Credentials = maps.Clone(o.Credentials)
 	if o.Keys == nil {
-		o.Keys = func() map[string]string { return o.Credentials }
+		fixed := maps.Clone(o.Credentials)
+		o.Keys = func() map[string]string { return fixed }
 	}
+	o.Credentials = nil // Keys is the handler's one source of keys
 	if o.Buckets == nil {
 		o.Buckets = make(map[string]objectstore.Store)
 	}

@@ -51,6 +51,20 @@ type Identity struct {
 // IsAmong reports whether the key that signed is among some secret keys, by access key.
 func (id Identity) IsAmong(secrets map[string]string) bool { return secrets[id.AccessKey] == id.secret }
 
+// Fingerprint returns the [Fingerprint] of the key that signed, or "" for an anonymous request.
+func (id Identity) Fingerprint() string {
+	if id.AccessKey == "" {
+		return ""
+	}
+	return Fingerprint(id.AccessKey, id.secret)
+}
+
+// Fingerprint returns a text that distinguishes a key from a later key of the same name.
+// The text may be stored, since it has too few bits to confirm a guess of the secret.
+func Fingerprint(accessKey, secret string) string {
+	return fmt.Sprintf("%s/%.2x", accessKey, sha256.Sum256([]byte(secret)))
+}
+
 // Verify finds out who sent a request, whose query is q. Its error is a
 // [s3err.Failure].
 func (v *Verifier) Verify(r *http.Request, q Query) (Identity, error) {
