@@ -124,11 +124,11 @@ slow:
 
 # The race detector watches the packages that tools/concurrent.sh finds. It leaves out the tests that say so,
 # and these packages: one goroutine's arithmetic, programs in other languages, and simulations.
-SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/chunk ./internal/testing/... ./internal/dust ./mirror/simtest ./tools/...
+SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/storage/chunk ./internal/testing/... ./internal/base/dust ./mirror/simtest ./tools/...
 
 # The race detector leaves SQLite, zstd, Argon2 and the search for cut points alone: they
 # compute on memory of their own, and watching them took three quarters of the time.
-COMPUTING := github.com/ncruces/go-sqlite3-wasm github.com/klauspost/compress golang.org/x/crypto/argon2 github.com/stardustdb/stardust/internal/chunk
+COMPUTING := github.com/ncruces/go-sqlite3-wasm github.com/klauspost/compress golang.org/x/crypto/argon2 github.com/stardustdb/stardust/internal/storage/chunk
 UNWATCHED := $(COMPUTING:%='-gcflags=%/...=-dwarf=false -race=false')
 
 # Without a C compiler, which the race detector builds with, the tests run all the same.

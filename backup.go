@@ -3,8 +3,8 @@ package stardust
 import (
 	"context"
 
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/engine"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 // BackupOptions are the options of [DB.Backup]. A nil pointer means the zero

@@ -5,10 +5,10 @@ import (
 	"cmp"
 	"io"
 
-	"github.com/stardustdb/stardust/internal/chunk"
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/engine"
-	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/storage/chunk"
 )
 
 // The words for edits in messages.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/engine"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/engine"
 )
 
 // heldTurn is the turn of a batch.

@@ -1,9 +1,9 @@
 package stardust
 
 import (
-	"github.com/stardustdb/stardust/internal/dust"
-	"github.com/stardustdb/stardust/internal/request"
-	"github.com/stardustdb/stardust/internal/tree"
+	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/db/request"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // PluginObjects is the name of the objects plugin in Call and Stream.

@@ -3,7 +3,7 @@ package stardust
 import (
 	"context"
 
-	"github.com/stardustdb/stardust/internal/engine"
+	"github.com/stardustdb/stardust/internal/db/engine"
 )
 
 // CompactOptions are the options of [DB.Compact]. A nil pointer means the zero

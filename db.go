@@ -9,12 +9,12 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/engine"
-	"github.com/stardustdb/stardust/internal/replica"
-	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 // DB is an open database file. All methods may be called concurrently. Close it

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"github.com/stardustdb/stardust/internal/dust"
+	"github.com/stardustdb/stardust/internal/base/dust"
 )
 
 // A Document is a value, usually an object or an array of objects, that a call

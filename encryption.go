@@ -8,8 +8,8 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 // Encryption enables encryption and holds the keys that open a database. A new file

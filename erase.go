@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/clock"
-	"github.com/stardustdb/stardust/internal/engine"
-	"github.com/stardustdb/stardust/internal/tree"
+	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // While a reader keeps erased bytes in the file, [DB.Erase] compacts again after these pauses: about three seconds in all.

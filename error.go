@@ -5,16 +5,16 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/stardustdb/stardust/internal/addressspace"
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/engine"
-	"github.com/stardustdb/stardust/internal/payload"
-	"github.com/stardustdb/stardust/internal/status"
-	"github.com/stardustdb/stardust/internal/system"
-	"github.com/stardustdb/stardust/internal/tree"
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/addressspace"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
 // Status classifies why a call failed. A Status is an error, so that

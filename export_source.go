@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/transfer/exporter"
-	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // exportSource is what an export reads: the tree at one revision.

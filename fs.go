@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"path"
 
-	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 // FS returns the tree as a read-only file system of io/fs, with ReadDir, Stat, ReadFile,

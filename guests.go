@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
 // AcceptGuests lets other processes write the file through this one, if they open it with

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/stardustdb/stardust/internal/salvage"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/db/salvage"
 )
 
 // HealOptions say where [DB.Heal] looks for intact content: in a database, a directory or both.

@@ -11,12 +11,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/engine"
-	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
 	"github.com/stardustdb/stardust/internal/transfer/importer"
-	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // ImportOptions are the options of [Tree.Import]. A nil pointer means the zero

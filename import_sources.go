@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/importer"
-	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // ImportSource is a local file or directory, and where [Tree.ImportSources] puts it.

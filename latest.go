@@ -3,11 +3,11 @@ package stardust
 import (
 	"context"
 
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/engine"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// A live database may have to catch up with its bucket before a read; internal/engine/catchup.go has the rules.
+// A live database may have to catch up with its bucket before a read; internal/db/engine/catchup.go has the rules.
 
 // beforeRead precedes a read at a revision, or of the latest state.
 func (db *DB) beforeRead(ctx context.Context, at int64) error {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/engine"
-	"github.com/stardustdb/stardust/internal/retain"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/db/retain"
 )
 
 // seriesWarning is what a maintenance knows of the series that keep more than their owner may expect.

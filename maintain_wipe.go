@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 )
 
 // wipePatience is how long [DB.Maintain] leaves a wipe to the erase that has begun it.

@@ -4,10 +4,10 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/engine"
-	"github.com/stardustdb/stardust/internal/request"
-	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/db/request"
+	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 // DefaultMemoryBudget is the default for Options.MemoryBudget, in bytes.

@@ -6,9 +6,9 @@ import (
 	"iter"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/attributes"
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/tree"
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 // FileInfo describes a file or directory. It implements fs.FileInfo.

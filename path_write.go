@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/tree"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // MkdirOptions are the options of [Tree.Mkdir]. A nil pointer means the zero value.

@@ -7,8 +7,8 @@ import (
 	"io"
 	"math"
 
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 // readFileTrust is the size up to which ReadFile takes a record's word for how much memory it needs.

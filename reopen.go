@@ -6,8 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
 // A handle normally stays with the file that it has opened. It moves on to the one now at its path in two cases,

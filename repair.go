@@ -5,9 +5,9 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/engine"
-	"github.com/stardustdb/stardust/internal/salvage"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/db/salvage"
+	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
 // maxProblems bounds the problems that a report keeps.

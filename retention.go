@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/engine"
-	"github.com/stardustdb/stardust/internal/retain"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/db/retain"
 )
 
 // ForgetOptions select the revisions that [DB.Forget] keeps; docs/retention.md has the rules.

@@ -3,7 +3,7 @@ package stardust
 import (
 	"context"
 
-	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 // Place is a file or a bucket that the database pushes to or pulls from.

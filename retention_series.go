@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/engine"
-	"github.com/stardustdb/stardust/internal/retain"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/db/retain"
 )
 
 // Series is the runs of one job: those with one [RunOptions.Series], the imports with the same host

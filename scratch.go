@@ -3,7 +3,7 @@ package stardust
 import (
 	"context"
 
-	"github.com/stardustdb/stardust/internal/engine"
+	"github.com/stardustdb/stardust/internal/db/engine"
 )
 
 // Scratch holds payloads that are uploaded only to become part of another, such as the parts of

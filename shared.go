@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/clock"
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/holder"
-	"github.com/stardustdb/stardust/internal/status"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/holder"
+	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
 const (

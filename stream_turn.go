@@ -4,8 +4,8 @@ import (
 	"context"
 	"io"
 
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/payload"
 )
 
 // turn lets one call of a stream at a time do its work. While that call waits for its

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
 // A temporary database is an ordinary file in a directory of its own.

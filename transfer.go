@@ -3,8 +3,8 @@ package stardust
 import (
 	"runtime"
 
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/transfer"
-	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // Progress reports the progress of an import or export. Numbers only grow.

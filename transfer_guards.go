@@ -8,14 +8,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/localname"
-	"github.com/stardustdb/stardust/internal/status"
+	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/exporter"
 	"github.com/stardustdb/stardust/internal/transfer/importer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
-	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // An import or export that deletes has guards, which look for signs of a mistake. These are the

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/dust"
-	"github.com/stardustdb/stardust/internal/engine"
+	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
 // Tree is the files and directories of one database, or of a [Snapshot] of it, and the

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/tree"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // MaxNodes is the maximum number of nodes in one Create.

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"strconv"
 
-	"github.com/stardustdb/stardust/internal/dust"
+	"github.com/stardustdb/stardust/internal/base/dust"
 )
 
 // A Value is one value in a [Document], with everything beneath it. It lets a

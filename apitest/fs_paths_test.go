@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // TestOddPathsOfTheFS opens paths that are invalid for io/fs or do not exist.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
-	"github.com/stardustdb/stardust/internal/fileurl"
+	"github.com/stardustdb/stardust/internal/base/fileurl"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 

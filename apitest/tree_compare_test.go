@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/treepath"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 )
 
 // importTiny stores distinct tiny files, fifty to a directory, beneath a path.

@@ -20,7 +20,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	gateway "github.com/stardustdb/stardust/gateway/s3"
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	memstore "github.com/stardustdb/stardust/objectstore/memory"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 )
 
 // busyServer is a server with many files, one of which is rewritten again and again.

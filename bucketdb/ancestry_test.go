@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 // ancestry has every commit and forget that was made in a world, each with the one before it. It

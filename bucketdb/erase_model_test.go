@@ -17,10 +17,10 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
-	"github.com/stardustdb/stardust/internal/treepath"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
-	"github.com/stardustdb/stardust/internal/replica"
-	"github.com/stardustdb/stardust/internal/silence"
+	"github.com/stardustdb/stardust/internal/base/silence"
+	"github.com/stardustdb/stardust/internal/db/replica"
 )
 
 // follower applies the batches of other writers to a file. Its methods may be called concurrently.

@@ -8,7 +8,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
-	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
 // A group has about groupBytes of chunks at most, and its rows take about groupMemory.

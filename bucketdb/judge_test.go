@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/db/replica"
 )
 
 // observeReplicas checks the files that a pull or a session has changed.

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

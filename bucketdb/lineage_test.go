@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/db/replica"
 )
 
 func TestAPullDropsNoPayloadThatTheLogNeverHad(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/bucketformat"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 )
 
 // Progress reports the progress of a Push, Pull or Clone. All numbers only grow, the

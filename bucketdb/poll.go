@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 )
 
 // pollResult is what one look at a file or a bucket has found.

@@ -11,14 +11,14 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
-	"github.com/stardustdb/stardust/internal/clock"
-	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
 // With Live, Replicate holds the file as a live database, and the service's processes are its guests.
 //
-// The file is marked as live, so that no guest takes over; see internal/engine/live.go. It gets the mark only
+// The file is marked as live, so that no guest takes over; see internal/db/engine/live.go. It gets the mark only
 // while the bucket has all its commits, and cannot get ahead afterwards. So it may be lost at any time.
 
 const (

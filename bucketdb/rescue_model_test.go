@@ -14,9 +14,9 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
-	"github.com/stardustdb/stardust/internal/tree"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

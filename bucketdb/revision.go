@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 // checkRevision refuses to stop at a revision that does not exist or that the

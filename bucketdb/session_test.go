@@ -8,11 +8,11 @@ import (
 	"sync"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/payload"
-	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -3,7 +3,7 @@ package bucketdb
 import (
 	"sync"
 
-	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/db/replica"
 )
 
 // tally keeps the Report of a push, pull or copy, and tells its progress. It may be used concurrently.

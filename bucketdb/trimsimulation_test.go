@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/bucketformat"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 

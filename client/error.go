@@ -8,7 +8,7 @@ import (
 	"net/http"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/redact"
+	"github.com/stardustdb/stardust/internal/base/redact"
 )
 
 // maxProblem bounds how much of an error's document is read, in bytes.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/treepath"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 )
 
 // Deletion is a file or directory that was removed, and whose name is still free.

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/treepath"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 )
 
 // AttributeFile is the attribute with a node's permissions, owner and the like.

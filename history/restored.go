@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/tree"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // restoring returns the context for edits that restore some paths to a revision. If a path was complete at that

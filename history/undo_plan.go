@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/treepath"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 )
 
 // undo is the plan of an Undo. It compares paths and content rather than entities and revisions,

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 )
 
 // A Clock is a Mirror's only source of time: for retry backoff, the remote

@@ -3,7 +3,7 @@ package objectstore
 import (
 	"time"
 
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 )
 
 // Backoff says how long to wait between retries: a random time between zero and a bound

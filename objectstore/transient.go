@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // Transient marks err as one that a retry of the same call may fix, such as a server's

@@ -1,9 +1,9 @@
 #!/bin/sh
-# Prints the version, which stands in internal/release. With an argument such as 1.2.3, it sets
+# Prints the version, which stands in internal/base/release. With an argument such as 1.2.3, it sets
 # the version there, and in the manifests and lock files that cannot read it.
 set -eu
 cd -- "$(dirname -- "$0")/.."
-home=internal/release/version.go
+home=internal/base/release/version.go
 
 edit() { # a script for sed, files
 	script=$1

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/plant"
 )
@@ -481,7 +481,7 @@ func runSweep(t *testing.T, seeds iter.Seq[uint64]) {
 
 func TestTheSweepCatchesPlantedBugs(t *testing.T) {
 	need.Long(t)
-	const reconcile = "../../internal/container/reconcile.go"
+	const reconcile = "../../internal/storage/container/reconcile.go"
 	for name, bug := range map[string]plant.Bug{
 		"the notes count what the index lacks": {File: reconcile, Right: "return c.markAt(f, indexed)\n}", Wrong: "return c.log0.log, nil\n}"},
 		"a failed commit stays in the log":     {File: reconcile, Right: "erase = func() error { return c.eraseAfter(indexed) }", Wrong: "erase, _ = func() error { return nil }, indexed"},

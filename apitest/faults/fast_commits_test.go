@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -287,7 +287,7 @@ func TestAnEraseLeavesNoCarriedCopy(t *testing.T) {
 
 func TestTheTestsOfFastCommitsCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
-	const carried = "../../internal/catalog/carried.go"
+	const carried = "../../internal/storage/catalog/carried.go"
 	for test, bug := range map[string]plant.Bug{
 		"TestSmallCommitsSurviveEveryPowerCut": {File: carried, Right: "copies != nil || t.unflushed", Wrong: "t.unflushed"},
 		"TestAFailedFlushLosesNoFastCommit":    {File: carried, Right: "Flush(copies)", Wrong: "Flush(nil)"},

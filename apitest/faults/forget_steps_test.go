@@ -39,7 +39,7 @@ func TestActsBetweenTheStepsOfAForget(t *testing.T) {
 
 func TestTheStepsCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
-	const steps, confirm = "../../internal/engine/forget_steps.go", "../../internal/catalog/forget_confirm.go"
+	const steps, confirm = "../../internal/db/engine/forget_steps.go", "../../internal/storage/catalog/forget_confirm.go"
 	for name, bug := range map[string]plant.Bug{
 		"a new tag or pin is overlooked": {File: steps, Right: "!s.steps.Drops(pin.First, pin.Last)", Wrong: "true"},
 		"a new policy is overlooked":     {File: steps, Right: "policy != s.decision.Policy", Wrong: "policy < 0"},

@@ -22,7 +22,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
-	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/plant"
@@ -335,7 +335,7 @@ func TestReadsBesideCommitsSeeOneSnapshot(t *testing.T) {
 
 func TestAMissedInvalidationIsCaught(t *testing.T) {
 	need.Long(t)
-	const catalog = "../../internal/catalog/"
+	const catalog = "../../internal/storage/catalog/"
 	for name, bug := range map[string]plant.Bug{
 		"a changed node":  {File: catalog + "apply.go", Right: "t.noteChange(n)", Wrong: ""},
 		"a forget":        {File: catalog + "catalog.go", Right: "conn.sq.TotalChanges()-changes != t.changed.accounted", Wrong: "false"},

@@ -238,7 +238,7 @@ func TestTransactionsOfKilledProcessesAreSerializable(t *testing.T) {
 
 func TestPlantedAnomaliesAreCaught(t *testing.T) {
 	need.Long(t)
-	const file, right = "../../internal/commit/read.go", "seen == e.Seen"
+	const file, right = "../../internal/db/commit/read.go", "seen == e.Seen"
 	for name, bug := range map[string]plant.Bug{
 		"a write skew": {File: file, Right: right, Wrong: right + " || e.Verb == Stat"},
 		"a phantom":    {File: file, Right: right, Wrong: right + " || e.Verb == List"},

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 // batch is a transaction that is being built.

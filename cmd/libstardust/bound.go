@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 //export stardust_db_bind

@@ -16,7 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/libstardust/internal/appends"
-	"github.com/stardustdb/stardust/internal/logqueue"
+	"github.com/stardustdb/stardust/internal/base/logqueue"
 )
 
 // database is what a handle of a database stands for. See stardust_db_bind for those that are bound.

@@ -9,7 +9,7 @@ import (
 	"context"
 
 	"github.com/stardustdb/stardust"
-	queue "github.com/stardustdb/stardust/internal/commit"
+	queue "github.com/stardustdb/stardust/internal/db/commit"
 )
 
 //export stardust_db_batch_exclusive

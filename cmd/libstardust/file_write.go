@@ -13,7 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/libstardust/internal/appends"
-	"github.com/stardustdb/stardust/internal/spool"
+	"github.com/stardustdb/stardust/internal/base/spool"
 )
 
 const writeFlags = C.STARDUST_EXCLUSIVE | C.STARDUST_APPEND | C.STARDUST_SHARED

@@ -15,10 +15,10 @@ import (
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/payload"
-	"github.com/stardustdb/stardust/internal/rewrite"
-	"github.com/stardustdb/stardust/internal/seal"
-	"github.com/stardustdb/stardust/internal/spool"
+	"github.com/stardustdb/stardust/internal/base/spool"
+	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/storage/rewrite"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 // fileWriter is a file that is being written, as the content of a stream.

@@ -69,7 +69,7 @@ static enum part part_of(const char *path, const struct stat *file) {
 	return PARTS;
 }
 
-/* The names are those of internal/holder/socket.go. */
+/* The names are those of internal/db/holder/socket.go. */
 static int names_a_holder(const struct sockaddr_un *name) {
 	if (name->sun_family != AF_UNIX) return 0;
 	if (name->sun_path[0] != '\0') return memmem(name->sun_path, sizeof name->sun_path, "-guests.socket", 14) != NULL;
@@ -85,7 +85,7 @@ static int is_our_socket(int fd) {
 	return names_a_holder(&own) || names_a_holder(&peer);
 }
 
-/* The names are those of internal/spool and internal/container/reserve.go. */
+/* The names are those of internal/base/spool and internal/storage/container/reserve.go. */
 static int is_our_temporary(const char *path) {
 	const char *name = strrchr(path, '/');
 	return name != NULL && (starts_with(name, "/.stardust-spool-") || starts_with(name, "/.stardust-reserve-"));

@@ -11,7 +11,7 @@ import "C"
 import (
 	"unsafe"
 
-	"github.com/stardustdb/stardust/internal/release"
+	"github.com/stardustdb/stardust/internal/base/release"
 )
 
 // main is never called: the package is built as a library.

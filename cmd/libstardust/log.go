@@ -10,7 +10,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/stardustdb/stardust/internal/logqueue"
+	"github.com/stardustdb/stardust/internal/base/logqueue"
 )
 
 //export libstardust_db_set_log

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/release"
+	"github.com/stardustdb/stardust/internal/base/release"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 

@@ -12,8 +12,8 @@ import (
 	"unsafe"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 // result is the outcome of a call: a document, an error, or both.

@@ -7,7 +7,7 @@ import "C"
 
 import (
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/retain"
+	"github.com/stardustdb/stardust/internal/db/retain"
 )
 
 //export stardust_db_set_retention

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 )
 
 //export libstardust_db_atomically

@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // transferReport is a report as documents show it.

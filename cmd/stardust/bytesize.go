@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/parse"
+	"github.com/stardustdb/stardust/internal/base/parse"
 )
 
 // byteSize is a flag with a number of bytes, such as 10GiB.

@@ -12,8 +12,8 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/parse"
-	"github.com/stardustdb/stardust/internal/treepath"
+	"github.com/stardustdb/stardust/internal/base/parse"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 )
 
 func newFindCommand(e *env) *cobra.Command {

@@ -16,7 +16,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
-	"github.com/stardustdb/stardust/internal/retain"
+	"github.com/stardustdb/stardust/internal/db/retain"
 )
 
 // forget holds the flags of the command.

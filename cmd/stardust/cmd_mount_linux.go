@@ -14,7 +14,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/gateway/mount"
-	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
 // mountGrace is how long a mount that is told to stop waits for a stopped holder. It is as long as a

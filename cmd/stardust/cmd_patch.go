@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/parse"
+	"github.com/stardustdb/stardust/internal/base/parse"
 )
 
 // maxPatch bounds the text of a patch, in bytes.

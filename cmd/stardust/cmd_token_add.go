@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/gateway/accounts"
-	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/base/localname"
 )
 
 func newTokenAddCommand(e *env) *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/accounts"
-	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/base/localname"
 )
 
 func newUserAddCommand(e *env) *cobra.Command {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/release"
+	"github.com/stardustdb/stardust/internal/base/release"
+	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
 // build says which program this is.

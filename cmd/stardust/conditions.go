@@ -9,8 +9,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/localname"
-	"github.com/stardustdb/stardust/internal/parse"
+	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/base/parse"
 )
 
 // The digits of a digest that --digest takes; ls -l prints 12.

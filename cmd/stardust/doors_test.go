@@ -49,46 +49,46 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "history/scope.go", Right: "	if !within {", Wrong: "	if !within && false {",
 		},
 		"settings travel with a copy": {
-			File: root + "internal/tree/attributes.go", Right: "return attributes.IsBucketSetting(m.Name)", Wrong: "return false",
+			File: root + "internal/db/tree/attributes.go", Right: "return attributes.IsBucketSetting(m.Name)", Wrong: "return false",
 		},
 		"hosts share a series": {
-			File: root + "internal/engine/runs.go", Right: "Host: row.Host, ", Wrong: "",
+			File: root + "internal/db/engine/runs.go", Right: "Host: row.Host, ", Wrong: "",
 		},
 		"puts are no series": {
-			File: root + "internal/engine/runs.go", Right: ", Files: row.Files", Wrong: "",
+			File: root + "internal/db/engine/runs.go", Right: ", Files: row.Files", Wrong: "",
 		},
 		"each commit of a command is a run": {
-			File: root + "internal/retain/decide.go", Right: "ended[run.ID] = true", Wrong: "",
+			File: root + "internal/db/retain/decide.go", Right: "ended[run.ID] = true", Wrong: "",
 		},
 		"age counts from a state's beginning": {
-			File: root + "internal/retain/window.go", Right: "order[i+1].time.Sub(start)", Wrong: "state.time.Sub(start)",
+			File: root + "internal/db/retain/window.go", Right: "order[i+1].time.Sub(start)", Wrong: "state.time.Sub(start)",
 		},
 		"runs are ordered by their commits": {
-			File: root + "internal/retain/count.go", Right: "cmp.Or(a.time.Compare(b.time), cmp.Compare(a.index, b.index))", Wrong: "cmp.Compare(a.index, b.index)",
+			File: root + "internal/db/retain/count.go", Right: "cmp.Or(a.time.Compare(b.time), cmp.Compare(a.index, b.index))", Wrong: "cmp.Compare(a.index, b.index)",
 		},
 		"a server leaves no day": {
-			File: root + "internal/retain/policy.go", Right: "p.Within == 0 && unattended", Wrong: "false",
+			File: root + "internal/db/retain/policy.go", Right: "p.Within == 0 && unattended", Wrong: "false",
 		},
 		"readers in other processes are not seen": {
-			File: root + "internal/container/pins.go", Right: "_ = c.locks.Set(at, false)", Wrong: "",
+			File: root + "internal/storage/container/pins.go", Right: "_ = c.locks.Set(at, false)", Wrong: "",
 		},
 		"a link keeps nothing": {
 			File: root + "gateway/server/link.go", Right: "link.At != 0 && !fate.gone", Wrong: "false && !fate.gone",
 		},
 		"the state shared with a replica goes": {
-			File: root + "internal/engine/pins.go", Right: "if !detaching.takes(b) {", Wrong: "if false {",
+			File: root + "internal/db/engine/pins.go", Right: "if !detaching.takes(b) {", Wrong: "if false {",
 		},
 		"a purge leaves upload parts": {
-			File: root + "internal/engine/forget.go", Right: "			rows = append(rows, p.ID)\n", Wrong: "			_ = p\n",
+			File: root + "internal/db/engine/forget.go", Right: "			rows = append(rows, p.ID)\n", Wrong: "			_ = p\n",
 		},
 		"a purge leaves names in runs": {
-			File: root + "internal/engine/forget.go", Right: "f.also = r.Purge.Also()", Wrong: "f.also = r.Purge.Also(); clear(f.also.Notes)",
+			File: root + "internal/db/engine/forget.go", Right: "f.also = r.Purge.Also()", Wrong: "f.also = r.Purge.Also(); clear(f.also.Notes)",
 		},
 		"expiry is silent": {
 			File: root + "maintain.go", Right: "	m.report(&x)\n", Wrong: "",
 		},
 		"new content keeps the old metadata": {
-			File: root + "internal/commit/content.go", Right: "if attributes.WrittenOverS3(etag) {", Wrong: "if len(etag) < 0 {",
+			File: root + "internal/db/commit/content.go", Right: "if attributes.WrittenOverS3(etag) {", Wrong: "if len(etag) < 0 {",
 		},
 	} {
 		t.Run(name, func(t *testing.T) { bug.Check(t, "TestHistoryHoldsAcrossTheDoors") })

@@ -17,7 +17,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/bucketmetrics"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 )
 
 // defaultStopTimeout ends before the 30 seconds after which Kubernetes kills a container.

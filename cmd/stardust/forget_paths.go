@@ -8,9 +8,9 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
-	"github.com/stardustdb/stardust/internal/ignore"
-	"github.com/stardustdb/stardust/internal/localname"
-	"github.com/stardustdb/stardust/internal/tree"
+	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // purged is an argument of --path or --pattern. Their order matters, since the last one that matches decides.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/gateway/sidecar"
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 

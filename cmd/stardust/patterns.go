@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/ignore"
-	"github.com/stardustdb/stardust/internal/parse"
+	"github.com/stardustdb/stardust/internal/base/parse"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // longestPatternFile bounds a file of patterns, in bytes.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 )
 
 // commandGrace is how long a command may take to end once it was asked to.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
 // errOwnFile says that a file is the database, which would grow without end if it

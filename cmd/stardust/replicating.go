@@ -15,7 +15,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/child"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/tree"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // warnMissed says if a time has selected a revision that was committed while an earlier one was lost, and so

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/redact"
+	"github.com/stardustdb/stardust/internal/base/redact"
 )
 
 // run runs one command line and returns its exit code. The first SIGINT, SIGHUP or

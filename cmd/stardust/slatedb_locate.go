@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/fileurl"
+	"github.com/stardustdb/stardust/internal/base/fileurl"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )

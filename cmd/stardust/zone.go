@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/parse"
+	"github.com/stardustdb/stardust/internal/base/parse"
 )
 
 // setLocalZone makes the variable TZ count where package time takes it for UTC. It must be

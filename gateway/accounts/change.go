@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/stardustdb/stardust/internal/newfile"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/newfile"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // lockSuffix ends the name of an empty file beside the accounts. A change holds

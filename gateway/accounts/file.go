@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/gateway/grant"
-	"github.com/stardustdb/stardust/internal/parse"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/parse"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // User may log in with a password.

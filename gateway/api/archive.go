@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 )
 
 const (

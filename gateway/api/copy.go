@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/history"
-	"github.com/stardustdb/stardust/internal/treepath"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 )
 
 func (h *Handler) copy(ctx context.Context, in *CopyRequest) (record stardust.Record, err error) {

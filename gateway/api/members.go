@@ -13,7 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/parse"
+	"github.com/stardustdb/stardust/internal/base/parse"
 )
 
 // maxSmallDocument bounds a login or the request for a link, in bytes.

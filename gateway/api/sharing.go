@@ -14,7 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
-	"github.com/stardustdb/stardust/internal/chunk"
+	"github.com/stardustdb/stardust/internal/storage/chunk"
 )
 
 // No index leads from a chunk to its files, so a comparison walks the tree, within these

@@ -8,7 +8,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/gateway/grant"
-	"github.com/stardustdb/stardust/internal/chunk"
+	"github.com/stardustdb/stardust/internal/storage/chunk"
 )
 
 func TestSharingIsFoundWhereverTheClientMayLook(t *testing.T) {

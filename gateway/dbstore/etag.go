@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	fileattributes "github.com/stardustdb/stardust/internal/attributes"
+	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
 )
 
 // attributeETag holds a [keptETag].

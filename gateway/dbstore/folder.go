@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
-	fileattributes "github.com/stardustdb/stardust/internal/attributes"
+	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

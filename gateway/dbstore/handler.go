@@ -9,7 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/s3"
-	fileattributes "github.com/stardustdb/stardust/internal/attributes"
+	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/stardustdb/stardust"
-	fileattributes "github.com/stardustdb/stardust/internal/attributes"
+	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/db/payload"
 )
 
 // flush is commit for a program that closes a descriptor, unless more is to come.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/base/localname"
 )
 
 // errnoOf maps a database error to an errno.

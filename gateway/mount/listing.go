@@ -12,7 +12,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/base/localname"
 )
 
 // listing reads a directory, one page of the tree after another. An offset is

@@ -13,7 +13,7 @@ import (
 	"syscall"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/base/localname"
 )
 
 // Other processes and machines write the database, too. The kernel has one size and one set of

@@ -14,7 +14,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/gateway/s3/internal/rename"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/gateway/server"
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 )
 
 // line is a request: its method, path and body, and then headers with their values. "DIR" stands for

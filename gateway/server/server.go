@@ -18,7 +18,7 @@ import (
 
 	"github.com/stardustdb/stardust/gateway/internal/admission"
 	"github.com/stardustdb/stardust/gateway/internal/hostname"
-	"github.com/stardustdb/stardust/internal/spool"
+	"github.com/stardustdb/stardust/internal/base/spool"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // openLocks reads the locks that a file keeps, if it is named. With an error there are none.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/net/webdav"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 )
 
 // attribute has the properties that clients define: members named

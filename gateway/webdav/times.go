@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 )
 
 // The properties by which Windows, and rclone and ownCloud's clients, set the modification time.

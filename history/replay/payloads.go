@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/db/commit"
 )
 
 // parallelUploads is how many uploads run at a time; their commits share the wait for the disk.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/tree"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // asideName returns a name of at most longest bytes for the source's side of a conflict.

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/readset"
+	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
 // noteReads remembers what a commit has read, if it is a batch, for the step that it is part of.

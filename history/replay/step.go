@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/readset"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
 // change is what a commit of the source did to one node. Nil records stand for absence.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/readset"
+	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
 // Where nodes take each other's names in a ring, a commit removes one of them and makes it anew

@@ -3,7 +3,7 @@ package transfer
 import (
 	"io/fs"
 
-	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 

@@ -3,7 +3,7 @@ package transfer
 import (
 	"os"
 
-	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 

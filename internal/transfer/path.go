@@ -5,7 +5,7 @@ import (
 	"path"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/base/localname"
 )
 
 // Join returns the path of a name in a directory.

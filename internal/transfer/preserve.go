@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 
-	"github.com/stardustdb/stardust/internal/redact"
+	"github.com/stardustdb/stardust/internal/base/redact"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

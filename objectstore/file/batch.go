@@ -8,7 +8,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // batchSize is how many names of a directory are kept in memory. A larger

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/fileurl"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/fileurl"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

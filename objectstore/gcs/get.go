@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/stardustdb/stardust/internal/crc"
+	"github.com/stardustdb/stardust/internal/base/crc"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"github.com/stardustdb/stardust/internal/redact"
+	"github.com/stardustdb/stardust/internal/base/redact"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )

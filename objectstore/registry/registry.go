@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/fileurl"
-	"github.com/stardustdb/stardust/internal/redact"
+	"github.com/stardustdb/stardust/internal/base/fileurl"
+	"github.com/stardustdb/stardust/internal/base/redact"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/internal/opener"
 	"github.com/stardustdb/stardust/objectstore/prefix"

@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/silence"
+	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

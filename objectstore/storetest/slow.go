@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/internal/intercept"
 	"github.com/stardustdb/stardust/objectstore/internal/pace"

@@ -6,7 +6,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/bucketformat"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )

@@ -5,9 +5,9 @@ import (
 	"io"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/internal/bucketformat"
-	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
+	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
 // State is the state that a log has after some batch.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/stardustdb/stardust/internal/bucketformat"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 )
 
 // longestRequest is the size in bytes from which a range is divided, so that several connections share it.

@@ -3,7 +3,7 @@
 package crypt
 
 import (
-	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io"
 	"sync"
 
-	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -7,9 +7,9 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/replica"
-	"github.com/stardustdb/stardust/internal/status"
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 // GC moves chunks to other packs, and tells no replica. A Fetcher learns of it when a pack is gone.

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
 // The tail of a state is the content that came after its last transaction: payloads without a name,

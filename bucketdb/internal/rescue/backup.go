@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/history/replay"
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/tree"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // backup is a lost backup on its way back.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
-	"github.com/stardustdb/stardust/internal/attributes"
-	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/db/commit"
 )
 
 // One commit has at most so many edits, and so many bytes of their paths and attributes.

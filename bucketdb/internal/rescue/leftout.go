@@ -11,7 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
-	"github.com/stardustdb/stardust/internal/tree"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // changedTags returns the names of the tags that were set or removed after a revision.

@@ -33,7 +33,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 const (

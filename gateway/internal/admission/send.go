@@ -17,7 +17,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 // Errors returned by an Area.

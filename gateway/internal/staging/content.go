@@ -9,9 +9,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/stardustdb/stardust/internal/newfile"
-	"github.com/stardustdb/stardust/internal/seal"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/newfile"
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 // File name suffixes of an upload.

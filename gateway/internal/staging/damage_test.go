@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 func TestADamagedEncryptedUploadCanBeResumed(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 // Upload describes an upload. It is a copy: nothing that a caller does to it has an

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/engine"
-	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 // Engine returns the engine that the database's new calls use.

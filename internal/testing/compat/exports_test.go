@@ -141,6 +141,9 @@ func nameOf(o types.Object) string {
 		return o.Name()
 	case o.Pkg().Path() == module:
 		return "stardust." + o.Name()
+	case strings.HasPrefix(o.Pkg().Path(), module+"/internal/"):
+		// No program can name the package, so its directory is not a part of the promise.
+		return "internal/" + o.Pkg().Name() + "." + o.Name()
 	}
 	return strings.TrimPrefix(o.Pkg().Path(), module+"/") + "." + o.Name()
 }

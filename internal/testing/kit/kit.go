@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/base/clock"
 )
 
 // Must ends the test if one of the errors is not nil.

@@ -27,47 +27,50 @@ var clouds = []string{"github.com/aws/", "github.com/Azure/", "golang.org/x/oaut
 
 var rules = []rule{
 	{"", []string{module + "/objectstore", module + "/mirror", module + "/slatedb", module + "/gateway", "net/http", "github.com/aws/"}, "the database knows no store, no SDK and no HTTP"},
-	{"internal/catalog", []string{module + "/internal/heap", module + "/internal/container", "net/http"}, "the catalog knows SQLite only"},
-	{"internal/tree", []string{module + "/internal/commit", module + "/internal/payload", module + "/internal/heap", module + "/internal/container", "net/http"}, "the tree's rules read the catalog alone"},
-	{"internal/commit", []string{module + "/internal/payload", module + "/internal/transfer", module + "/internal/heap", module + "/internal/container", "net/http"}, "commits write the catalog and know no bytes of payloads"},
-	{"internal/heap", []string{module + "/internal/catalog", "net/http"}, "the heap lies beneath the catalog"},
-	{"internal/btree", []string{module + "/", "net/http"}, "pages of SQLite's are a format and depend on nothing of ours"},
-	{"internal/engine", []string{module + "/internal/request", module + "/internal/replica", module + "/objectstore", "net/http"}, "the engine knows neither callers' documents nor buckets"},
-	{"internal/request", []string{module + "/internal/engine", module + "/internal/commit", module + "/internal/payload", "net/http"}, "requests are read before anything is done"},
-	{"internal/salvage", []string{module + "/internal/payload", module + "/internal/commit", module + "/internal/transfer", "net/http"}, "what is left of a file is read without what keeps a whole one"},
-	{"internal/payload", []string{module + "/internal/dust", "net/http"}, "the payload engine lies between the catalog, the heap and the API"},
-	{"internal/transfer", []string{module + "/internal/catalog", module + "/internal/payload", module + "/internal/heap", module + "/internal/container", module + "/internal/commit", module + "/objectstore", "net/http"}, "transfers know the database by the interfaces that it gives them"},
+	{"internal/base", []string{module + "/internal/storage", module + "/internal/transfer", module + "/internal/db"}, "base is the lowest layer"},
+	{"internal/storage", []string{module + "/internal/transfer", module + "/internal/db"}, "storage lies on base alone"},
+	{"internal/transfer", []string{module + "/internal/db"}, "transfers lie beneath the engine"},
+	{"internal/storage/catalog", []string{module + "/internal/storage/heap", module + "/internal/storage/container", "net/http"}, "the catalog knows SQLite only"},
+	{"internal/db/tree", []string{module + "/internal/db/commit", module + "/internal/db/payload", module + "/internal/storage/heap", module + "/internal/storage/container", "net/http"}, "the tree's rules read the catalog alone"},
+	{"internal/db/commit", []string{module + "/internal/db/payload", module + "/internal/transfer", module + "/internal/storage/heap", module + "/internal/storage/container", "net/http"}, "commits write the catalog and know no bytes of payloads"},
+	{"internal/storage/heap", []string{module + "/internal/storage/catalog", "net/http"}, "the heap lies beneath the catalog"},
+	{"internal/storage/btree", []string{module + "/", "net/http"}, "pages of SQLite's are a format and depend on nothing of ours"},
+	{"internal/db/engine", []string{module + "/internal/db/request", module + "/internal/db/replica", module + "/objectstore", "net/http"}, "the engine knows neither callers' documents nor buckets"},
+	{"internal/db/request", []string{module + "/internal/db/engine", module + "/internal/db/commit", module + "/internal/db/payload", "net/http"}, "requests are read before anything is done"},
+	{"internal/db/salvage", []string{module + "/internal/db/payload", module + "/internal/db/commit", module + "/internal/transfer", "net/http"}, "what is left of a file is read without what keeps a whole one"},
+	{"internal/db/payload", []string{module + "/internal/base/dust", "net/http"}, "the payload engine lies between the catalog, the heap and the API"},
+	{"internal/transfer", []string{module + "/internal/storage/catalog", module + "/internal/db/payload", module + "/internal/storage/heap", module + "/internal/storage/container", module + "/internal/db/commit", module + "/objectstore", "net/http"}, "transfers know the database by the interfaces that it gives them"},
 	{"internal/transfer/importer", []string{module + "/internal/transfer/exporter"}, "the two directions do not know each other"},
 	{"internal/transfer/exporter", []string{module + "/internal/transfer/importer"}, "the two directions do not know each other"},
-	{"internal/transfer/localfs", []string{module + "/internal/ignore"}, "single local files know no transfer and its rules"},
-	{"internal/replica", []string{module + "/objectstore", "net/http"}, "rows know no store"},
-	{"internal/bucketformat", []string{module + "/objectstore", "net/http"}, "the bucket's bytes know no store"},
+	{"internal/transfer/localfs", []string{module + "/internal/transfer/ignore"}, "single local files know no transfer and its rules"},
+	{"internal/db/replica", []string{module + "/objectstore", "net/http"}, "rows know no store"},
+	{"bucketdb/internal/bucketformat", []string{module + "/objectstore", "net/http"}, "the bucket's bytes know no store"},
 	{"bucketdb", []string{module + "/gateway", module + "/slatedb", "github.com/aws/"}, "the database in a bucket knows stores by their interface"},
 	{"bucketdb/internal/batchlog", []string{module + "/bucketdb/internal/crypt", "net/http"}, "the log does not know whether its store encrypts"},
-	{"bucketdb/internal/crypt", []string{module + "/bucketdb/internal/batchlog", module + "/internal/bucketformat", module + "/internal/catalog", module + "/internal/container", "net/http"}, "objects are encrypted whatever they hold"},
+	{"bucketdb/internal/crypt", []string{module + "/bucketdb/internal/batchlog", module + "/bucketdb/internal/bucketformat", module + "/internal/storage/catalog", module + "/internal/storage/container", "net/http"}, "objects are encrypted whatever they hold"},
 	{"bucketdb/internal/bucket", bucketParts("crypt", "lineage", "check", "collect", "lazy"), "the objects of a database know neither keys nor who uses them"},
 	{"bucketdb/internal/lineage", bucketParts("crypt", "bucket", "check", "collect", "lazy"), "a comparison knows a log by its interface, so that a file can be one"},
 	{"bucketdb/internal/check", bucketParts("crypt", "lineage", "collect", "lazy"), "a check looks at the bucket alone, and changes nothing"},
 	{"bucketdb/internal/collect", bucketParts("crypt", "lineage", "lazy"), "a GC needs no replica"},
 	{"bucketdb/internal/lazy", bucketParts("crypt", "lineage", "check", "collect"), "fetching content moves no rows"},
 	{"bucketdb/internal/rescue", []string{module + "/objectstore", "net/http"}, "a rescue works on two open databases, and knows no store"},
-	{"internal/spool", []string{module + "/", "net/http"}, "a spool depends on nothing of ours but the system"},
-	{"internal/system", []string{module + "/", "net/http"}, "what the system gives depends on nothing of ours"},
+	{"internal/base/spool", []string{module + "/", "net/http"}, "a spool depends on nothing of ours but the system"},
+	{"internal/base/system", []string{module + "/", "net/http"}, "what the system gives depends on nothing of ours"},
 	{"bucketdb/internal/damage", []string{module + "/internal/", module + "/objectstore"}, "errors depend on nothing of ours"},
-	{"internal/dust", []string{module + "/", "net/http"}, "DUST is a format and depends on nothing of ours"},
-	{"internal/status", []string{module + "/", "net/http"}, "errors depend on nothing of ours"},
-	{"internal/digest", []string{module + "/", "net/http"}, "a digest depends on nothing of ours but its error"},
-	{"internal/ignore", []string{module + "/internal/transfer", module + "/internal/catalog", "net/http"}, "patterns know neither transfers nor the database"},
-	{"internal/parse", []string{module + "/", "net/http"}, "the readers of typed values depend on nothing of ours"},
+	{"internal/base/dust", []string{module + "/", "net/http"}, "DUST is a format and depends on nothing of ours"},
+	{"internal/base/status", []string{module + "/", "net/http"}, "errors depend on nothing of ours"},
+	{"internal/storage/digest", []string{module + "/", "net/http"}, "a digest depends on nothing of ours but its error"},
+	{"internal/transfer/ignore", []string{module + "/internal/transfer", module + "/internal/storage/catalog", "net/http"}, "patterns know neither transfers nor the database"},
+	{"internal/base/parse", []string{module + "/", "net/http"}, "the readers of typed values depend on nothing of ours"},
 	{"history", []string{module + "/objectstore", module + "/gateway", module + "/bucketdb", "net/http"}, "the history is read through the root's API alone"},
 	{"cmd/stardust/internal/ui", []string{module + "/cmd/stardust/internal/", module + "/gateway", "github.com/spf13/"}, "the terminal knows no command and opens nothing"},
 	{"cmd/stardust/internal/open", []string{module + "/cmd/stardust/internal/demo", module + "/gateway", "github.com/spf13/cobra"}, "opening knows no command"},
 	{"cmd/stardust/internal/demo", []string{module + "/cmd/stardust/internal/open", "github.com/spf13/"}, "the demo reaches commands through the functions that it is given"},
-	{"internal/treepath", []string{module + "/", "net/http"}, "the order of paths depends on nothing of ours"},
-	{"internal/crc", []string{module + "/", "net/http"}, "checksums depend on nothing of ours"},
-	{"internal/seal", []string{module + "/", "net/http"}, "encryption depends on nothing of ours"},
-	{"internal/chunk", []string{module + "/", "net/http"}, "chunking depends on nothing of ours"},
-	{"objectstore", []string{module + "/mirror", module + "/slatedb", module + "/gateway", module + "/internal/catalog", module + "/internal/container"}, "stores lie beneath the mirror, and beside the database"},
+	{"internal/base/treepath", []string{module + "/", "net/http"}, "the order of paths depends on nothing of ours"},
+	{"internal/base/crc", []string{module + "/", "net/http"}, "checksums depend on nothing of ours"},
+	{"internal/storage/seal", []string{module + "/", "net/http"}, "encryption depends on nothing of ours"},
+	{"internal/storage/chunk", []string{module + "/", "net/http"}, "chunking depends on nothing of ours"},
+	{"objectstore", []string{module + "/mirror", module + "/slatedb", module + "/gateway", module + "/internal/storage/catalog", module + "/internal/storage/container"}, "stores lie beneath the mirror, and beside the database"},
 	{"objectstore/registry", clouds, "a program depends only on the drivers that it registers"},
 	{"objectstore/memory", clouds, "a store in memory needs no cloud"},
 	{"objectstore/file", clouds, "a store in a directory needs no cloud"},
@@ -89,7 +92,7 @@ type license struct {
 }
 
 var licenses = []license{
-	{[]string{module + "/internal/transfer/importer", module + "/internal/transfer/exporter"}, []string{"", "internal/engine"}, "commands and programs reach the rules of a backup through the root package alone"},
+	{[]string{module + "/internal/transfer/importer", module + "/internal/transfer/exporter"}, []string{"", "internal/db/engine"}, "commands and programs reach the rules of a backup through the root package alone"},
 	{[]string{"net/http"}, []string{"gateway", "client", "cmd", "bench", "examples/attachments", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "objectstore/internal/wire", "internal/testing/kit", "internal/testing/s3test", "internal/testing/gcstest"}, "only gateways, clients, drivers and programs speak HTTP"},
 	{[]string{"github.com/aws/", "github.com/Azure/", "golang.org/x/oauth2"}, []string{"bench", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "internal/testing/s3test", "internal/testing/azuretest"}, "only drivers know a cloud's SDK"},
 }
@@ -169,10 +172,10 @@ func checkArrows(t *testing.T, p *listed) {
 			continue
 		}
 		for _, dep := range p.Deps {
-			if dep == module+"/internal/crc" && applies("gateway/s3/internal", r.folder) {
+			if dep == module+"/internal/base/crc" && applies("gateway/s3/internal", r.folder) {
 				continue // the arithmetic that the endpoint's checksums share with the mirror
 			}
-			if dep == module+"/internal/status" && r.folder == "internal/digest" || dep == module+"/internal/system" && r.folder == "internal/spool" {
+			if dep == module+"/internal/base/status" && r.folder == "internal/storage/digest" || dep == module+"/internal/base/system" && r.folder == "internal/base/spool" {
 				continue
 			}
 			for _, banned := range r.banned {

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/release"
+	"github.com/stardustdb/stardust/internal/base/release"
 )
 
 func TestManifestsHaveTheOneVersion(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // Every short test also runs on Windows, unless it opts out by one of these. A helper may call

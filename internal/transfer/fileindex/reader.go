@@ -9,8 +9,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/stardustdb/stardust/internal/seal"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 // Reader reads an index. It is for one goroutine. A nil Reader knows nothing.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/stardustdb/stardust/internal/seal"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
 // Writer makes an index under a temporary name. Its methods may be called

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 

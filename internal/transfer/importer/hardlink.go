@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 

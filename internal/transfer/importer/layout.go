@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/localname"
-	"github.com/stardustdb/stardust/internal/status"
+	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )

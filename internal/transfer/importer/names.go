@@ -4,7 +4,7 @@ import (
 	"context"
 	"iter"
 
-	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/base/localname"
 )
 
 // Transfers work with local names throughout. The two types here convert them on their way

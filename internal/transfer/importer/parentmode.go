@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )

@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/ignore"
-	"github.com/stardustdb/stardust/internal/status"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 

@@ -5,7 +5,7 @@ package localfs
 import (
 	"io/fs"
 
-	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 )
 
 // Owns reports false: ownership is unknown on this platform.

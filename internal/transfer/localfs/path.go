@@ -5,8 +5,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/stardustdb/stardust/internal/fileurl"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/fileurl"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // Resolved returns the absolute path without symbolic links, as far as it exists.

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 )
 
 // Restorer restores stored file metadata other than the time.

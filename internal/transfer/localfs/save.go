@@ -6,9 +6,9 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/stardustdb/stardust/internal/attributes"
-	"github.com/stardustdb/stardust/internal/newfile"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/newfile"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // Save writes a file under a temporary name and renames it over any existing file, so

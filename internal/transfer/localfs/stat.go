@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/attributes"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
 )
 

@@ -8,8 +8,8 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/stardustdb/stardust/internal/attributes"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // TargetBuffer refuses data too long for the target of a link.

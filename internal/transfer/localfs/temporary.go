@@ -11,7 +11,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // temporaryPrefix begins the names of files that are being written.

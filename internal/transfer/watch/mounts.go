@@ -4,7 +4,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // mounts are the file systems that are mounted beneath a directory. Only Linux tells.

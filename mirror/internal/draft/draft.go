@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/invariants"
+	"github.com/stardustdb/stardust/internal/base/invariants"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"

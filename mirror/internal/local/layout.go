@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/stardustdb/stardust/internal/invariants"
+	"github.com/stardustdb/stardust/internal/base/invariants"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 

@@ -4,7 +4,7 @@ import (
 	"hash/crc32"
 	"sync"
 
-	"github.com/stardustdb/stardust/internal/crc"
+	"github.com/stardustdb/stardust/internal/base/crc"
 )
 
 // A copy's checksums are made from its bytes as they arrive, never from its file: otherwise they would

@@ -16,7 +16,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/stardustdb/stardust/internal/invariants"
+	"github.com/stardustdb/stardust/internal/base/invariants"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -10,7 +10,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/silence"
+	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/clock"
-	"github.com/stardustdb/stardust/internal/silence"
+	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/silence"
 )
 
 // Line is what all bytes go through, one after the other. A nil Line has no limit. Its methods

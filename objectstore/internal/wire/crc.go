@@ -3,7 +3,7 @@ package wire
 import (
 	"encoding/base64"
 
-	"github.com/stardustdb/stardust/internal/crc"
+	"github.com/stardustdb/stardust/internal/base/crc"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -12,8 +12,8 @@ import (
 	"path"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/payload"
 )
 
 // Appender appends to the files of one database. It may be used concurrently.

@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/status"
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/parse"
+	"github.com/stardustdb/stardust/internal/base/parse"
 )
 
 // MayCreate is called before a missing database is made.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/silence"
+	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/retry"
 )

@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 const passphraseCommandFlag = "--passphrase-command"

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/parse"
+	"github.com/stardustdb/stardust/internal/base/parse"
 )
 
 // longestSecret bounds what is read of a file with a passphrase or keys.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/logqueue"
+	"github.com/stardustdb/stardust/internal/base/logqueue"
 )
 
 // flushTimeout bounds the wait for a standard error that has stalled.

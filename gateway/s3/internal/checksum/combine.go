@@ -3,7 +3,7 @@ package checksum
 import (
 	"slices"
 
-	"github.com/stardustdb/stardust/internal/crc"
+	"github.com/stardustdb/stardust/internal/base/crc"
 )
 
 // Combine returns the checksum of a whole object from those of its parts, or false

@@ -1,0 +1,28 @@
+package bucketformat
+
+import (
+	"bytes"
+
+	"github.com/stardustdb/stardust/internal/storage/seal"
+)
+
+const keyMagic = "SDk\x01"
+
+// EncodeKey returns the object that opens an encrypted database.
+func EncodeKey(s *seal.Slot) []byte { return append([]byte(keyMagic), s.Encode()...) }
+
+// DecodeKey decodes what EncodeKey made.
+func DecodeKey(b []byte) (seal.Slot, error) {
+	rest, found := bytes.CutPrefix(b, []byte(keyMagic[:3]))
+	switch {
+	case !found || len(rest) == 0:
+		return seal.Slot{}, corrupt("it has no key header")
+	case rest[0] != keyMagic[3]:
+		return seal.Slot{}, ErrNewer
+	}
+	slot, used, err := seal.DecodeSlot(rest[1:])
+	if err != nil || !used {
+		return seal.Slot{}, corrupt("it contains no key: %v", err)
+	}
+	return slot, nil
+}

@@ -1,0 +1,222 @@
+package commit
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/digest"
+)
+
+// overlay is the tree as the edits of a batch have left it so far: the tables, with those edits'
+// facts laid over them. It implements [tree.State]. A node keeps the revision that the tables give
+// it, and a new one has none.
+type overlay struct {
+	tables *catalog.View
+	// firstNew is the least entity that the tables cannot have.
+	firstNew int64
+
+	nodes map[int64]*editedNode
+	order []*editedNode // by their first edit
+	// names has the edited nodes that exist, by their directory and name.
+	names map[int64]map[string]*editedNode
+	// directories has those that were read from the tables, since many paths lead through the same.
+	directories map[slot]catalog.Node
+	// entered, unless it is nil, gets the directories in which a name is looked up, or that are listed.
+	entered map[int64]bool
+
+	// results has the node of each edit so far, as that edit left it.
+	results []catalog.Node
+	// brought has the sizes of the content that the edits bring.
+	brought map[digest.Digest]int64
+}
+
+// slot is a name in a directory.
+type slot struct {
+	parent int64
+	name   string
+}
+
+func slotOf(n *catalog.Node) slot { return slot{n.Parent, n.Name} }
+
+// editedNode is a node that an edit has facts of.
+type editedNode struct {
+	// before is the zero Node if the batch made it.
+	before, now catalog.Node
+	removed     bool
+	// The attributes, as compact JSON.
+	attributesBefore, attributes map[string][]byte
+	// successor is the node that stands for this one, if it had to be made anew.
+	successor *editedNode
+}
+
+func (e *editedNode) isNew() bool { return e.before.Entity == 0 }
+
+func newOverlay(tables *catalog.View, firstNew int64) *overlay {
+	return &overlay{
+		tables: tables, firstNew: firstNew, nodes: make(map[int64]*editedNode),
+		names: make(map[int64]map[string]*editedNode), directories: make(map[slot]catalog.Node),
+		brought: make(map[digest.Digest]int64),
+	}
+}
+
+func (o *overlay) enter(directory int64) {
+	if o.entered != nil && directory < o.firstNew {
+		o.entered[directory] = true
+	}
+}
+
+// Node implements tree.State.
+func (o *overlay) Node(entity int64) (catalog.Node, bool, error) {
+	e := o.nodes[entity]
+	if e != nil {
+		return e.now, !e.removed, nil
+	}
+	return o.tables.Node(entity)
+}
+
+// Child implements tree.State.
+func (o *overlay) Child(parent int64, name string) (n catalog.Node, found bool, err error) {
+	o.enter(parent)
+	e := o.names[parent][name]
+	if e != nil {
+		return e.now, true, nil
+	}
+	n, found = o.directories[slot{parent, name}]
+	if !found && parent < o.firstNew {
+		n, found, err = o.tables.Child(parent, name)
+		if found && err == nil && !n.File {
+			o.directories[slot{parent, name}] = n
+		}
+	}
+	return n, found && o.nodes[n.Entity] == nil, err
+}
+
+// Children implements tree.State. The edited children come first.
+func (o *overlay) Children(parent int64, after string, fn func(*catalog.Node) bool) error {
+	o.enter(parent)
+	edited := o.names[parent]
+	for _, name := range slices.Sorted(maps.Keys(edited)) {
+		if name > after && !fn(&edited[name].now) {
+			return nil
+		}
+	}
+	return o.tables.Children(parent, after, func(n *catalog.Node) bool { return o.nodes[n.Entity] != nil || fn(n) })
+}
+
+// HasChildren implements tree.State.
+func (o *overlay) HasChildren(parent int64) (has bool, err error) {
+	err = o.Children(parent, "", func(*catalog.Node) bool {
+		has = true
+		return false
+	})
+	return has, err
+}
+
+// Attributes implements tree.State.
+func (o *overlay) Attributes(entity int64, fn func(name string, value []byte) bool) error {
+	e := o.nodes[entity]
+	if e == nil {
+		return o.tables.Attributes(entity, fn)
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.attributes)) {
+		if !fn(name, e.attributes[name]) {
+			break
+		}
+	}
+	return nil
+}
+
+// Attribute implements tree.State.
+func (o *overlay) Attribute(entity int64, name string) ([]byte, error) {
+	e := o.nodes[entity]
+	if e != nil {
+		return e.attributes[name], nil
+	}
+	return o.tables.Attribute(entity, name)
+}
+
+// edit returns the edited node of an entity, which it reads from the tables the first time.
+func (o *overlay) edit(entity int64) (e *editedNode, err error) {
+	known := o.nodes[entity]
+	if known != nil {
+		return known, nil
+	}
+	e = &editedNode{now: catalog.Node{Entity: entity}}
+	o.nodes[entity] = e
+	o.order = append(o.order, e)
+	if entity >= o.firstNew {
+		return e, nil
+	}
+	e.before, err = tree.Node(o.tables, entity)
+	if err != nil {
+		return nil, err
+	}
+	e.now = e.before
+	err = o.tables.Attributes(entity, func(name string, value []byte) bool {
+		e.setAttribute(name, value)
+		return true
+	})
+	e.attributesBefore = maps.Clone(e.attributes)
+	return e, err
+}
+
+func (e *editedNode) setAttribute(name string, value []byte) {
+	if e.attributes == nil {
+		e.attributes = make(map[string][]byte)
+	}
+	e.attributes[name] = value
+}
+
+// absorb lays the facts of one edit over the tree.
+func (o *overlay) absorb(facts []catalog.Fact) error {
+	for group := range catalog.ByEntity(facts) {
+		e, err := o.edit(group[0].Entity)
+		if err != nil {
+			return err
+		}
+		delete(o.names[e.now.Parent], e.now.Name)
+		for i := range group {
+			e.apply(&group[i])
+		}
+		if e.removed {
+			continue
+		}
+		if o.names[e.now.Parent] == nil {
+			o.names[e.now.Parent] = make(map[string]*editedNode)
+		}
+		o.names[e.now.Parent][e.now.Name] = e
+	}
+	return nil
+}
+
+func (e *editedNode) apply(f *catalog.Fact) {
+	switch {
+	case f.Value.Kind == catalog.Retracted:
+		e.removed = e.removed || f.Attribute == catalog.AttributeName
+		delete(e.attributes, f.Attribute)
+	case f.Attribute == catalog.AttributeParent:
+		e.now.Parent = f.Value.Int
+	case f.Attribute == catalog.AttributeName:
+		e.now.Name = string(f.Value.Bytes)
+	case f.Attribute == catalog.AttributeDigest:
+		e.now.File, e.now.Digest = true, f.Value.Digest
+	default:
+		e.setAttribute(f.Attribute, f.Value.Bytes)
+	}
+}
+
+// final returns what has become of a node.
+func (o *overlay) final(n catalog.Node) catalog.Node {
+	e := o.nodes[n.Entity]
+	switch {
+	case e == nil:
+		return n
+	case e.successor != nil:
+		return e.successor.now
+	case e.removed:
+		return catalog.Node{}
+	}
+	return e.now
+}

@@ -1,0 +1,135 @@
+package commit
+
+import (
+	"fmt"
+
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+)
+
+// Check refuses a Put that could not be made now, whatever its content.
+func (e *Edit) Check(v *catalog.Lookup) error {
+	_, _, err := e.placeFile(v)
+	return err
+}
+
+// placeFile finds where a Put goes, and reports whether the file exists.
+func (e *Edit) placeFile(v tree.Nodes) (at tree.Place, there bool, err error) {
+	t := &e.At
+	at, there, err = t.find(v)
+	switch {
+	case err != nil:
+	case there && e.New && (at.Node.File || !t.ByPath):
+		err = t.taken(&at.Node)
+	case there && !at.Node.File:
+		err = t.wrongKind(&at.Node)
+	case !there && e.Expected != 0:
+		err = tree.Absent(t.Path, t.Names, at.Depth)
+	case !there:
+		err = e.checkParents(at)
+	}
+	return at, there, e.expect(&at.Node, err)
+}
+
+// checkParents refuses a new node for which too many directories are missing.
+func (e *Edit) checkParents(at tree.Place) error {
+	switch missing := len(e.At.Names) - 1 - at.Depth; {
+	case missing > 0 && (e.MaxParents == 0 || at.Depth < e.ExistingParents):
+		return tree.Absent(e.At.Path, e.At.Names, at.Depth)
+	case missing > e.MaxParents:
+		return e.At.refuse(tree.Invalid, fmt.Sprintf("%d directories are missing, at most %d fit in one commit", missing, e.MaxParents))
+	}
+	return nil
+}
+
+func (p *Plan) put(e *Edit) (catalog.Node, error) {
+	at, there, err := e.placeFile(p.state())
+	if err != nil {
+		return at.Node, err
+	}
+	size, err := p.sizeOf(e)
+	if err != nil {
+		return at.Node, err
+	}
+	if e.At.ByPath && !e.Copied {
+		p.puts = append(p.puts, e.At.Names)
+	}
+	if !there {
+		return p.create(e, at, catalog.Node{File: true, Digest: e.Digest, Size: size})
+	}
+	n, changes := at.Node, at.Node.Digest != e.Digest
+	if changes {
+		n.Digest, n.Size = e.Digest, size
+		if err := p.setContent(n.Entity, e.Digest, e.Changes, e.File != nil); err != nil {
+			return n, err
+		}
+	}
+	if _, err := p.describeNode(n.Entity, e.File, e.Speaks, changes); err != nil {
+		return n, err
+	}
+	return n, p.setAttributes(n.Entity, e.Changes, replacing)
+}
+
+// sizeOf returns the size of a Put's content, and refuses content that will not be published.
+func (p *Plan) sizeOf(e *Edit) (int64, error) {
+	if e.Brings && p.overlay != nil {
+		p.overlay.brought[e.Digest] = e.Size
+	}
+	if e.Brings {
+		return e.Size, nil
+	}
+	if p.overlay != nil {
+		size, brought := p.overlay.brought[e.Digest]
+		if brought {
+			return size, nil
+		}
+	}
+	payload, err := tree.Payload(&p.tx.View, "digest", e.Digest)
+	return payload.Size, err
+}
+
+func (p *Plan) mkdir(e *Edit) (catalog.Node, error) {
+	t := &e.At
+	at, there, err := t.find(p.state())
+	switch n := at.Node; {
+	case err != nil:
+		return n, err
+	case !there:
+		if err := e.checkParents(at); err != nil {
+			return n, err
+		}
+		if e.New {
+			p.relyOnFree(n.Entity, t.Names[at.Depth])
+		}
+		return p.create(e, at, catalog.Node{})
+	case n.File && t.ByPath:
+		return n, t.refuse(tree.OtherKind, "is a file, not a directory")
+	case e.New:
+		return n, t.taken(&n)
+	case n.Entity == catalog.Root && len(e.Changes) > 0:
+		return n, t.refuse(tree.Invalid, "the root has no attributes")
+	}
+	return at.Node, p.setAttributes(at.Node.Entity, e.Changes, replacing)
+}
+
+// create plans the new node of an edit, and the directories that lead to it from where its target ends.
+func (p *Plan) create(e *Edit, from tree.Place, n catalog.Node) (catalog.Node, error) {
+	n.Parent, n.Name = from.Node.Entity, e.At.name()
+	for _, name := range e.At.Names[from.Depth : len(e.At.Names)-1] {
+		directory := catalog.Node{Parent: n.Parent, Name: name}
+		p.makeNode(&directory)
+		n.Parent = directory.Entity
+	}
+	p.makeNode(&n)
+	if e.File != nil {
+		p.add(catalog.Raw(n.Entity, attributes.NameFile, e.File))
+	}
+	return n, p.changeAttributes(n.Entity, nil, e.Changes, replacing)
+}
+
+// makeNode gives a node its entity and collects its facts.
+func (p *Plan) makeNode(n *catalog.Node) {
+	n.Entity = p.newEntity()
+	p.facts = catalog.AppendNodeChange(p.facts, &catalog.Node{}, n)
+}

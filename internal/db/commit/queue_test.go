@@ -1,0 +1,111 @@
+package commit
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+)
+
+// testQueue is a queue over real tables. Its tests run in a synctest bubble.
+type testQueue struct {
+	*Queue
+	t *testing.T
+
+	syncs   int   // of chunks
+	syncErr error // what they return
+}
+
+func withQueue(t *testing.T, test func(*testing.T, *testQueue)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		c, err := catalog.Open("file:"+filepath.Join(t.TempDir(), "c.db"),
+			catalog.Options{Pragmas: []string{"PRAGMA journal_mode=wal", "PRAGMA synchronous=off", "PRAGMA mmap_size=0"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		q := &testQueue{t: t}
+		q.Queue = Start(c, func() error { q.syncs++; return q.syncErr }, time.Now, 0)
+		defer q.Close()
+		test(t, q)
+	})
+}
+
+// mkdir is a write that creates a directory in the root.
+func mkdir(name string) Write {
+	return Write{Plan: func(p *Plan) error {
+		_, err := p.plan(&Edit{Verb: Mkdir, At: Target{Names: []string{name}}, New: true})
+		return err
+	}}
+}
+
+// pause keeps the queue's goroutine busy until resume is called.
+func (q *testQueue) pause() (resume func()) {
+	gate := make(chan struct{})
+	go func() { _ = q.alone(q.t.Context(), func() error { <-gate; return nil }) }()
+	synctest.Wait()
+	return func() { close(gate) }
+}
+
+// together queues writes in order, so that they wait at the same time, and returns their
+// revisions and errors.
+func (q *testQueue) together(writes ...Write) ([]int64, []error) {
+	revisions, errs := make([]int64, len(writes)), make([]error, len(writes))
+	resume := q.pause()
+	var callers sync.WaitGroup
+	for i, w := range writes {
+		callers.Go(func() { revisions[i], errs[i] = q.Commit(q.t.Context(), w) })
+		synctest.Wait()
+	}
+	resume()
+	callers.Wait()
+	return revisions, errs
+}
+
+// mustHave checks the names in the root, given in order and with spaces between them.
+func (q *testQueue) mustHave(want string) {
+	q.t.Helper()
+	var names []string
+	err := q.catalog.Read(q.t.Context(), catalog.Live, func(v *catalog.View) error {
+		return v.Children(0, "", func(n *catalog.Node) bool { names = append(names, n.Name); return true })
+	})
+	if got := strings.Join(names, " "); err != nil || got != want {
+		q.t.Errorf("the root has %q, want %q: %v", got, want, err)
+	}
+}
+
+func TestAWriteWhoseCallerGaveUpIsNotMade(t *testing.T) {
+	withQueue(t, func(t *testing.T, q *testQueue) {
+		resume := q.pause()
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() { synctest.Wait(); cancel(); resume() }()
+		if _, err := q.Commit(ctx, mkdir("a")); !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v", err)
+		}
+		q.mustHave("")
+	})
+}
+
+func TestWritesAreRefusedWhileHeld(t *testing.T) {
+	withQueue(t, func(t *testing.T, q *testQueue) {
+		release, err := q.Hold(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := q.Commit(t.Context(), mkdir("a")); !errors.Is(err, ErrHeld) {
+			t.Errorf("while held: %v", err)
+		}
+		release()
+		if _, err := q.Commit(t.Context(), mkdir("b")); err != nil {
+			t.Errorf("afterwards: %v", err)
+		}
+		q.mustHave("b")
+	})
+}

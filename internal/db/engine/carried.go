@@ -1,0 +1,119 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/storage/heap"
+)
+
+// SetFastCommits turns that option on or off, in whichever process holds the file. It waits for no turn.
+func (e *Engine) SetFastCommits(ctx context.Context, on bool) error {
+	var was bool
+	err := e.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		was, err = v.FastCommits()
+		return err
+	})
+	switch {
+	case err != nil || was == on:
+	case e.guest != nil:
+		err = e.guest.setFastCommits(ctx, on)
+	default:
+		err = e.switchFastCommits(ctx, on)
+	}
+	if errors.Is(err, container.ErrEarlierRelease) {
+		return &status.Error{Status: status.Conflict, Code: status.CodeInUse, Err: err}
+	}
+	return err
+}
+
+func (e *Engine) switchFastCommits(ctx context.Context, on bool) error {
+	e.switching.Lock()
+	defer e.switching.Unlock()
+	defer e.Container.AdmitEarlier()
+	return e.Queue.Aside(ctx, false, func(tx *catalog.Tx) error {
+		tx.OnCommit(func() { e.Container.FlushFirstMarks(on) })
+		err := e.Catalog.SetFastCommits(tx, on)
+		if err == nil && on {
+			err = e.Container.ExcludeEarlier()
+		}
+		return err
+	})
+}
+
+func (g *guest) setFastCommits(ctx context.Context, on bool) error {
+	return g.link.use(ctx, func(to *peer) error {
+		if !to.hello.KnowsFastCommits {
+			return container.ErrEarlierRelease
+		}
+		_, err := to.ask(ctx, &message{Op: opFastCommits, On: on})
+		return err
+	})
+}
+
+// dropCopies is for a writer that opens or closes the file. After an error the copies stay, and lose nothing.
+func (e *Engine) dropCopies() {
+	if !e.Catalog.HasFastCommits() {
+		return
+	}
+	if err := e.Catalog.DropCopies(context.Background()); err != nil {
+		e.options.Logger.Warn("recent content stays in the tables for now", "path", e.Container.Path(), "error", err)
+	}
+}
+
+// findCopies sets copyEnds. Damage to the table of copies is no error: checkEnd then requires the records themselves.
+func (f *File) findCopies(v *catalog.View) error {
+	copies, err := v.Copies(0, math.MaxInt64)
+	f.copyEnds = make(map[int64]int64)
+	for _, c := range copies {
+		f.copyEnds[c.Offset] = c.Offset + int64(len(c.Record))
+	}
+	if payload.IsDamage(err) {
+		return nil
+	}
+	return err
+}
+
+// checkEnd refuses a truncated file, unless each missing record has a copy. end is the offset at which the last record ends.
+func (f *File) checkEnd(v *catalog.View, end int64) error {
+	short := f.Container.CheckEnd(end)
+	if short == nil || len(f.copyEnds) == 0 {
+		return short
+	}
+	end = 0
+	err := v.Chunks(0, func(c *catalog.Chunk) bool {
+		if c.Local() && f.copyEnds[c.Offset] == 0 {
+			end = max(end, f.Heap.End(payload.Place(c)))
+		}
+		return true
+	})
+	return errors.Join(err, f.Container.CheckEnd(end))
+}
+
+// records implements catalog.Records.
+type records struct{ heap *heap.Heap }
+
+func (r records) Read(c *catalog.Chunk) ([]byte, error) {
+	return r.heap.Record(payload.Place(c), c.Digest)
+}
+
+func (r records) Carried(c *catalog.Chunk) { r.heap.Copied(payload.Place(c)) }
+
+func (r records) Flush(copies []catalog.Copy) error {
+	byOffset := make(map[int64][]byte)
+	for _, c := range copies {
+		byOffset[c.Offset] = c.Record
+	}
+	err := r.heap.Restore(byOffset)
+	if system.IsFull(err) { // so that a write which frees space gets the reserve
+		return fmt.Errorf("%w: %w", catalog.ErrFull, err)
+	}
+	return err
+}

@@ -1,0 +1,123 @@
+package engine
+
+import (
+	"context"
+	"errors"
+
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/holder"
+	"github.com/stardustdb/stardust/internal/db/tree"
+)
+
+// Erasure is the purge of one literal path. Its fields are those of a [tree.Selection].
+type Erasure struct {
+	Path    string
+	Expired bool
+}
+
+// Erased says what the purge of one path took, or would take.
+type Erased struct {
+	// Paths, Namesakes and Policies are those of the [tree.Purge].
+	Paths, Namesakes, Policies []string
+	Remnants                   []Remnant
+	ChunkBytes                 int64
+}
+
+// Erase is [Engine.Forget] that only purges one literal path, which begins with a slash. It costs the
+// history of what it takes. The file's holder plans it.
+func (e *Engine) Erase(ctx context.Context, of Erasure, dryRun bool) (Erased, error) {
+	if e.guest != nil && !dryRun && e.Queue.RunOf(ctx) == nil { // only this process can sign for its run
+		erased, err := e.guest.erase(ctx, of)
+		if !errors.Is(err, errOldHolder) {
+			return erased, err
+		}
+	}
+	return e.erase(ctx, of, dryRun, nil)
+}
+
+// Purge is [Engine.Forget] that only purges a selection, which need not match anything.
+func (e *Engine) Purge(ctx context.Context, of *tree.Selection) error {
+	_, err := e.Forget(ctx, ForgetOptions{Purge: of})
+	if tree.ReasonOf(err) == tree.Missing {
+		return nil
+	}
+	return err
+}
+
+// erase plans in this process. If planned is not nil, it gets the plan before the commit.
+func (e *Engine) erase(ctx context.Context, of Erasure, dryRun bool, planned func(Erased)) (Erased, error) {
+	f := forgetting{engine: e, options: ForgetOptions{Purge: &tree.Selection{Path: of.Path, Expired: of.Expired, All: true}, DryRun: dryRun}}
+	f.keepsAll = dryRun || e.guest == nil // a holder of an earlier release wants a list of the revisions
+	if planned != nil {
+		f.planned = func() { planned(f.report.erased()) }
+	}
+	if err := f.run(ctx); err != nil {
+		return Erased{}, err
+	}
+	return f.report.erased(), nil
+}
+
+func (r *ForgetReport) erased() Erased {
+	return Erased{r.Purge.Paths, r.Purge.Namesakes, r.Purge.Policies, r.Remnants, r.ChunkBytes}
+}
+
+// erase is the holder's side of an opErase.
+func (v *visit) erase(ctx context.Context, call *holder.Call[message], m *message) (Erased, error) {
+	ctx, cancel := withDeadline(commit.WithAuthor(ctx, m.Author), m.Deadline)
+	defer cancel()
+	return v.engine.erase(ctx, Erasure{m.Path, m.Expired}, false, func(plan Erased) { call.Send(&message{Erased: plan}) })
+}
+
+// erase has the holder erase a path. Its error is errOldHolder if that cannot.
+func (g *guest) erase(ctx context.Context, of Erasure) (erased Erased, err error) {
+	if err := commit.CheckOwner(ctx); err != nil {
+		return erased, err
+	}
+	m := &message{Op: opErase, Path: of.Path, Expired: of.Expired, Author: commit.AuthorOf(ctx)}
+	m.Deadline, _ = ctx.Deadline()
+	g.engine.compacted.Store(false)
+	holders := 0
+	err = g.link.use(ctx, func(to *peer) error {
+		holders++
+		return askToErase(ctx, to, m, &erased)
+	})
+	refused, _ := errors.AsType[*tree.RefusedError](err)
+	if holders > 1 && erased.Paths != nil && refused != nil && refused.Reason == tree.Missing {
+		return erased, nil // a holder has ended between its commit and its answer
+	}
+	return erased, ofSentWrite(err)
+}
+
+// askToErase sets erased to the plan, and then to the result.
+func askToErase(ctx context.Context, to *peer, m *message, erased *Erased) error {
+	if !to.hello.Cuts {
+		return errOldHolder
+	}
+	call, err := to.call(ctx, m)
+	if err != nil {
+		return err
+	}
+	defer call.Close()
+	for {
+		answer, err := receive(ctx, call)
+		if err != nil {
+			return err
+		}
+		*erased = answer.Erased
+		if answer.Op == opErase {
+			return nil
+		}
+	}
+}
+
+// checkHolder refuses a forget that a holder of an earlier release would carry out wrongly.
+func checkHolder(to *peer, cuts bool) error {
+	if cuts && !to.hello.Cuts {
+		return &status.Error{
+			Status: status.Unavailable, Message: "the process that holds the database is of a release before 0.8, which cannot take only some " +
+				"versions of a moved file; nothing was changed. Stop or upgrade that process, and try again",
+		}
+	}
+	return nil
+}

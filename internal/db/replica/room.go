@@ -1,0 +1,254 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/heap"
+)
+
+// evictedTogether is how many chunks leave the file in one commit.
+const evictedTogether = 4096
+
+// confirmedTogether is how many packs are asked for at a time.
+const confirmedTogether = 16
+
+// Confirm returns nil if the bucket still has a chunk, and so the rest of its pack, where the
+// file says. It may be called concurrently.
+type Confirm func(ctx context.Context, w Whereabouts) error
+
+// ErrNotThere is wrapped by the error of a Confirm whose pack is gone.
+var ErrNotThere = errors.New("content stays in the file, since the bucket no longer has it")
+
+// room keeps a file's content within a bound. Chunks are evicted round-robin in row
+// order; those read since the last pass get a second chance.
+type room struct {
+	db      *DB
+	confirm Confirm
+
+	mu   sync.Mutex
+	used map[int64]struct{} // rows that were read lately
+
+	// fetched counts the bytes that the Keeper has recorded in the tables since the last eviction.
+	// That eviction could not see those chunks, so another is worth trying even if the file has not grown.
+	fetched atomic.Int64
+
+	turn *semaphore.Weighted // held while room is made; guards what follows
+	most int64               // bytes that the content may take
+	hand int64               // the last row that was looked at
+	left int64               // bytes that could not leave the last time
+	at   Position            // the file's then: a later commit may have put them into the bucket
+}
+
+func (r *room) touch(row int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.used[row] = struct{}{}
+}
+
+// spare clears a chunk's recently-read mark, and reports whether it had one.
+func (r *room) spare(row int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, used := r.used[row]
+	delete(r.used, row)
+	return used
+}
+
+// diskReserve is how many bytes of the disk the content leaves free. Of a small disk it takes at most half.
+const diskReserve = 256 << 20
+
+// diskBound returns how many bytes of content the disk has room for, and whether it has more than that.
+// The bound is math.MaxInt64 while the reserve is free.
+func (r *room) diskBound() (most int64, exceeded bool) {
+	free, known := system.FreeSpace(filepath.Dir(r.db.Path()))
+	if !known || free >= diskReserve {
+		return math.MaxInt64, false
+	}
+	takes, _ := r.db.parts.Heap.Used() // trim reports that error
+	total := takes + int64(free)
+	most = total - min(diskReserve, total/2)
+	return most, takes > most
+}
+
+// bound returns how many bytes the content may take, or math.MaxInt64.
+func (r *room) bound(ctx context.Context) (int64, error) {
+	keep, partial, err := r.db.Keep(ctx) // a pull may have changed it
+	if err != nil || !partial {
+		return math.MaxInt64, err
+	}
+	most, _ := r.diskBound()
+	limit, err := strconv.ParseInt(keep, 10, 64)
+	if err != nil {
+		return most, nil // the setting is no size
+	}
+	return min(most, limit), nil
+}
+
+// trim evicts until the content is within its bound, and ahead more bytes would be too.
+func (r *room) trim(ctx context.Context, ahead int64) error {
+	if err := r.turn.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer r.turn.Release(1)
+	var err error
+	r.most, err = r.bound(ctx)
+	if err != nil || r.most == math.MaxInt64 {
+		return err
+	}
+	takes, err := r.db.parts.Heap.Used()
+	if err != nil || takes+ahead <= r.most {
+		return err
+	}
+	at, _ := r.db.Position(ctx) // a file without one makes no commit that reaches a bucket
+	littleHasChanged := takes <= r.left && at == r.at && r.fetched.Load() <= r.most/8
+	if ahead == 0 && littleHasChanged {
+		return nil
+	}
+	r.left = 0
+	r.fetched.Store(0)
+	// Evict an eighth more than needed, so that the next chunk does not trigger another
+	// eviction.
+	goal := r.most - max(r.most/8, ahead)
+	var lacking error
+	exhausted := false // no more content can leave
+	for lost := make(map[int64]bool); takes > goal; {
+		victims, missing, err := r.choose(ctx, takes-goal, lost)
+		if err != nil {
+			return err
+		}
+		exhausted = missing > 0
+		victims, unconfirmed := r.confirmed(ctx, victims, lost)
+		for some := range slices.Chunk(victims, evictedTogether) {
+			if err := r.evict(ctx, some); err != nil {
+				return err
+			}
+		}
+		if takes, err = r.db.parts.Heap.Used(); err != nil {
+			return err
+		}
+		if unconfirmed == nil {
+			break
+		}
+		if lacking = unconfirmed; !errors.Is(lacking, ErrNotThere) {
+			return lacking // the next trim tries again
+		}
+	}
+	r.at = at
+	if exhausted {
+		r.left = takes + r.most/8
+	}
+	return lacking
+}
+
+// confirmed returns the victims that the bucket has, and why the others stay. It may have been
+// emptied or restored from an older copy, and then the file has the only one. Lost runs of
+// places are noted by their first chunks.
+func (r *room) confirmed(ctx context.Context, victims []Whereabouts, lost map[int64]bool) ([]Whereabouts, error) {
+	answers := make(map[*Places]*error)
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(confirmedTogether)
+	for _, w := range victims {
+		if answers[w.Places] != nil {
+			continue
+		}
+		answer := new(error)
+		answers[w.Places] = answer
+		group.Go(func() error {
+			if *answer = r.confirm(ctx, w); errors.Is(*answer, ErrNotThere) {
+				return nil // other packs may be
+			}
+			return *answer
+		})
+	}
+	err := group.Wait()
+	victims = slices.DeleteFunc(victims, func(w Whereabouts) bool {
+		err = cmp.Or(err, *answers[w.Places])
+		if *answers[w.Places] == nil {
+			return false
+		}
+		lost[w.Places.Chunks[0].Chunk] = true
+		return true
+	})
+	return victims, err
+}
+
+// choose returns evictable chunks totaling about the given number of bytes, and how many are missing.
+func (r *room) choose(ctx context.Context, bytes int64, lost map[int64]bool) (victims []Whereabouts, missing int64, err error) {
+	chosen := make(map[int64]bool)
+	err = r.db.read(ctx, func(v *catalog.View) error {
+		known := new(Places)
+		// Scan from the hand to the end, then twice from the start, since recently read
+		// chunks survive the first pass. The last spares none, however often they are read.
+		for pass, after := range []int64{r.hand, 0, 0} {
+			spared := func(row int64) bool { return r.spare(row) && pass < 2 }
+			var inner error
+			err := v.LocalChunks(after, func(c *catalog.Chunk) bool {
+				if !has(known, c.ID) {
+					if known, inner = v.PlacesOf(c.ID); inner != nil {
+						return false
+					}
+				}
+				if known == nil {
+					known = new(Places)
+					return true // only the file has it
+				}
+				if !chosen[c.ID] && !lost[known.Chunks[0].Chunk] && !spared(c.ID) {
+					chosen[c.ID] = true
+					victims = append(victims, Whereabouts{*c, known})
+					bytes -= c.Stored
+					r.hand = c.ID
+				}
+				return bytes > 0
+			})
+			if inner != nil {
+				err = inner
+			}
+			if err != nil || bytes <= 0 {
+				return err
+			}
+		}
+		return nil
+	})
+	return victims, bytes, err
+}
+
+// evict takes chunks out of the file. Their space may be used only once that is durable.
+func (r *room) evict(ctx context.Context, victims []Whereabouts) error {
+	var gone []heap.Location
+	evict := func(tx *catalog.Tx) error {
+		gone = gone[:0]
+		for i := range victims {
+			left, err := tx.Evict(victims[i].Chunk.ID, victims[i].Chunk.Offset)
+			if err != nil {
+				return err
+			}
+			if left {
+				gone = append(gone, payload.Place(&victims[i].Chunk))
+			}
+		}
+		return nil
+	}
+	err := r.db.queued(ctx, func(ctx context.Context, q *commit.Queue) error { return q.AsideFreeing(ctx, evict) })
+	if err != nil {
+		return err
+	}
+	if err := r.db.parts.Heap.Vacate(gone); err != nil {
+		return err
+	}
+	return r.db.parts.Heap.Shrink()
+}

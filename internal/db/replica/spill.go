@@ -1,0 +1,38 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+)
+
+// Bounds on the bytes that are written between two evictions. Each step costs a round trip.
+const (
+	leastStep = 1 << 20
+	mostStep  = 128 << 20
+)
+
+// BoundWrites keeps the content of a file whose commits go upstream within about limit bytes
+// also while uploads are under way; see [payload.Spill]. It does nothing if the Keeper evicts
+// nothing, and is called at most once.
+func (k *Keeper) BoundWrites(limit int64) {
+	if k == nil || k.room == nil || limit <= 0 {
+		return
+	}
+	step := min(max(limit/2, leastStep), mostStep)
+	k.db.parts.Payloads.SetSpill(payload.Spill{
+		Held: max(limit/8, leastStep), Step: step,
+		Commit: func(ctx context.Context, write func(*catalog.Tx) error) error {
+			_, err := k.db.parts.Queue.Commit(ctx, commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error { return write(p.Tx()) }})
+			return err
+		},
+		MakeRoom: func(ctx context.Context) {
+			if err := k.room.trim(ctx, step); err != nil && ctx.Err() == nil {
+				k.problem(fmt.Errorf("make room in the file: %w", err))
+			}
+		},
+	})
+}

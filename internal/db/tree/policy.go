@@ -1,0 +1,32 @@
+package tree
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/db/retain"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+)
+
+// StoredRules returns the retention rules that the database stores, which may be empty. It refuses
+// rules that this release does not know, since they might keep more.
+func StoredRules(v *catalog.View) (retain.Rules, error) {
+	note, err := v.Note(AttributePolicy)
+	if err != nil || note.Value == nil {
+		return retain.Rules{}, err
+	}
+	return parseRules(note.Value)
+}
+
+func parseRules(text []byte) (rules retain.Rules, err error) {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&rules); err != nil {
+		return retain.Rules{}, &status.Error{
+			Status: status.InvalidArgument, Code: status.CodeNewerFormat,
+			Message: "the stored retention policy is of a newer release", Err: err,
+		}
+	}
+	return rules, nil
+}

@@ -1,0 +1,107 @@
+package tree
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/stardustdb/stardust/internal/db/retain"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+)
+
+// notePurge takes purged paths out of the notes that repeat them: the marks of runs, and the
+// retention rules.
+type notePurge struct {
+	match    func(path string, directory bool) bool
+	paths    map[string]bool // of the purged nodes, and those found here
+	shared   map[string]bool // those of paths that a node which stays has had too
+	notes    map[catalog.NoteID][]byte
+	policies []string     // the paths whose present policies go
+	rules    retain.Rules // the present ones, without those
+}
+
+// takes reports whether a path, with a slash in front, is purged. A note may name one that no
+// revision has any more. A former path of a purged node stays if it is also another's.
+func (p *notePurge) takes(name string, directory bool) bool {
+	_, purged := p.paths[name]
+	if purged && !p.shared[name] {
+		return true
+	}
+	for at := name; at != "/" && at != "."; at = path.Dir(at) {
+		if p.match(strings.TrimPrefix(at, "/"), directory || at != name) {
+			p.paths[name] = true
+			return true
+		}
+	}
+	return false
+}
+
+func (p *notePurge) find(v *catalog.View, rows []RunRow) (err error) {
+	names := make(map[string]bool)
+	for purged, matches := range p.paths {
+		if matches || !p.shared[purged] {
+			names[path.Base(purged)] = true
+		}
+	}
+	for _, row := range rows {
+		if p.scrub(&row.RunMark, names) {
+			if p.notes[row.NoteID], err = json.Marshal(row.RunMark); err != nil {
+				return err
+			}
+		}
+	}
+	rules, err := StoredRules(v)
+	if err != nil {
+		return err
+	}
+	p.policies = slices.DeleteFunc(slices.Sorted(maps.Keys(rules.In)), func(name string) bool { return !p.takes(name, true) })
+	p.rules = rules
+	for _, name := range p.policies {
+		delete(p.rules.In, name)
+	}
+	var bad error
+	err = v.AttributeRows(catalog.Root, AttributePolicy, func(a *catalog.AttributeRow) bool {
+		bad = p.scrubRules(a)
+		return bad == nil
+	})
+	return cmp.Or(err, bad)
+}
+
+// scrub removes purged paths from a mark, and reports whether it had any. A source is a local
+// path, which goes with its destination, or if it ends in one of the purged names.
+func (p *notePurge) scrub(mark *RunMark, names map[string]bool) bool {
+	destinations, others := len(mark.Destinations), len(mark.Files)+len(mark.Sources)
+	mark.Destinations = slices.DeleteFunc(mark.Destinations, func(name string) bool { return p.takes(name, true) })
+	mark.Files = slices.DeleteFunc(mark.Files, func(name string) bool { return p.takes(name, false) })
+	lostDestination := len(mark.Destinations) < destinations
+	goes := func(source string) bool { return lostDestination || names[filepath.Base(source)] }
+	mark.Sources = slices.DeleteFunc(mark.Sources, goes)
+	changed := lostDestination || len(mark.Files)+len(mark.Sources) < others
+	for i, cut := range mark.Owed {
+		changed = changed || slices.ContainsFunc(cut.Sources, goes)
+		mark.Owed[i].Sources = slices.DeleteFunc(cut.Sources, goes)
+	}
+	return changed
+}
+
+// scrubRules removes the policies of purged paths from one value of the retention rules.
+func (p *notePurge) scrubRules(a *catalog.AttributeRow) error {
+	rules, err := parseRules(a.Value)
+	if err != nil {
+		return err
+	}
+	before := len(rules.In)
+	for _, name := range slices.Collect(maps.Keys(rules.In)) {
+		if p.takes(name, true) {
+			delete(rules.In, name)
+		}
+	}
+	if len(rules.In) < before {
+		p.notes[catalog.NoteID{Name: a.Name, Revision: a.Revision}], err = json.Marshal(rules)
+	}
+	return err
+}

@@ -1,0 +1,155 @@
+package tree
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+)
+
+// A purge follows what it takes through moves, since a secret is the same under any name. But an import only infers
+// moves, from equal content. The purge of one directory must not take another's backups on such a guess.
+//
+// Invariants:
+//
+//   - A directory goes with all of its versions, and no version stays that lay in it.
+//   - A file that matches by its own name goes with all of its versions.
+//   - Of any other file, no version goes that lies beyond an inferred move into or out of what is purged.
+//
+// Steps:
+//
+//  1. Take the directories that match, and those that were ever in them.
+//  2. Divide the history of each file in them at those inferred moves. Take the parts that were inside at some time.
+//  3. Take the entities that a swap of names has given the same file.
+
+// reach decides which versions a purge takes.
+type reach struct {
+	*search
+	of    *Selection
+	purge *Purge
+	stays map[int64]bool
+	// sameFile links the entities of one file.
+	sameFile map[int64][]int64
+	imports  Imports
+}
+
+// findVersions sets a purge's Entities and Cut.
+func (s *search) findVersions(of *Selection, imports Imports, p *Purge) {
+	r := &reach{search: s, of: of, purge: p, sameFile: s.swaps.sameFiles(s.remade), imports: imports}
+	r.findSpared()
+	r.takeDirectories()
+	for _, entity := range slices.Sorted(maps.Keys(s.all)) {
+		places := s.all[entity]
+		if places[0].File && slices.ContainsFunc(places, r.isInside) {
+			r.takeFile(entity, places)
+		}
+	}
+	maps.DeleteFunc(p.Cut, func(id catalog.VersionID, _ bool) bool { return p.Entities[id.Entity] })
+}
+
+// findSpared sets stays to the spared nodes, and all that were ever above them.
+func (r *reach) findSpared() {
+	r.stays = make(map[int64]bool)
+	for waiting := slices.Clone(r.of.Spared); len(waiting) > 0; waiting = waiting[1:] {
+		if r.stays[waiting[0]] {
+			continue
+		}
+		r.stays[waiting[0]] = true
+		for _, o := range r.all[waiting[0]] {
+			if !r.of.Unspared[o.id()] {
+				waiting = append(waiting, o.Parent)
+			}
+		}
+	}
+}
+
+func (r *reach) takeDirectories() {
+	children := make(map[int64][]int64)
+	waiting := slices.Clone(r.of.Directories)
+	for entity, places := range r.all {
+		for _, o := range places {
+			if o.File {
+				break
+			}
+			children[o.Parent] = append(children[o.Parent], entity)
+			if o.matches {
+				waiting = append(waiting, entity)
+			}
+		}
+	}
+	r.takeAll(waiting, children)
+}
+
+// takeAll takes some nodes whole, and all that links lead to. It removes the links that it has followed.
+func (r *reach) takeAll(waiting []int64, links map[int64][]int64) {
+	for ; len(waiting) > 0; waiting = waiting[1:] {
+		entity := waiting[0]
+		if r.stays[entity] {
+			continue
+		}
+		waiting = append(waiting, links[entity]...)
+		delete(links, entity)
+		if r.all[entity] != nil { // a file's first entity may be forgotten
+			r.purge.Entities[entity] = true
+		}
+	}
+}
+
+func (r *reach) isInside(o occupant) bool { return o.matches || r.purge.Entities[o.Parent] }
+
+// takeFile takes steps 2 and 3 for a file that was inside at some time.
+func (r *reach) takeFile(entity int64, places []occupant) {
+	cut := r.purge.Cut
+	slices.SortFunc(places, func(a, b occupant) int { return cmp.Compare(a.Since, b.Since) })
+	if r.stays[entity] {
+		for _, o := range places {
+			if r.of.Unspared[o.id()] && r.isInside(o) {
+				cut[o.id()] = true
+			}
+		}
+		return
+	}
+	going := r.partsInside(places)
+	if len(going) == len(places) || slices.ContainsFunc(places, func(o occupant) bool { return o.byName }) {
+		r.takeAll([]int64{entity}, r.sameFile)
+		return
+	}
+	for _, o := range going {
+		cut[o.id()] = true
+	}
+	r.stays[entity] = true // no link leads back to the rest of it
+	for _, other := range r.sameFile[entity] {
+		next := places[0] // to the other entity
+		if other > entity {
+			next = places[len(places)-1]
+		}
+		if cut[next.id()] {
+			r.takeAll([]int64{other}, r.sameFile)
+		}
+	}
+}
+
+// partsInside takes step 2 for the places of a file, which are in order.
+func (r *reach) partsInside(places []occupant) (going []occupant) {
+	first := 0
+	for next := 1; next <= len(places); next++ {
+		if next < len(places) && !r.isInferredCrossing(places[next-1], places[next]) {
+			continue
+		}
+		if slices.ContainsFunc(places[first:next], r.isInside) {
+			going = append(going, places[first:next]...)
+		}
+		first = next
+	}
+	return going
+}
+
+// isInferredCrossing reports whether an import may have moved a file across the border.
+func (r *reach) isInferredCrossing(from, to occupant) bool {
+	if from.Parent == to.Parent || r.isInside(from) == r.isInside(to) {
+		return false
+	}
+	destinations := r.imports[r.gaps.KeptFrom(to.Since)]
+	return destinations.Covers("/"+from.path) || destinations.Covers("/"+to.path)
+}

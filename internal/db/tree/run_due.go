@@ -1,0 +1,120 @@
+package tree
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/stardustdb/stardust/internal/db/retain"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+)
+
+// IsDue reports whether a run that has changed nothing must be recorded all the same, for one of its
+// Destinations or Files. It must if another job has stored its files first, so that its series would
+// lack that state. brings reports whether a node is one of the run's own.
+//
+// Other changes do not count, since each recorded run pushes an older one out of its series. Nor does
+// another host's job count for a run without a name: that host's copy would diverge from its bucket.
+func (m *RunMark) IsDue(v *catalog.View, path string, brings func(entity int64) bool) (bool, error) {
+	now, err := nodeAt(v, path)
+	if now == nil {
+		return false, err
+	}
+	name := runPrefix
+	i := slices.Index(m.Destinations, path)
+	if i >= 0 {
+		name = m.Attributes()[i]
+	} else {
+		brings = func(entity int64) bool { return entity == now.Entity }
+	}
+	if m.Series == "" {
+		shares, err := m.sharesWithOwnHost(v, path)
+		if err != nil || !shares {
+			return false, err
+		}
+	}
+	last, err := m.lastOfSeries(v, name, path)
+	if err != nil || last == 0 {
+		return err == nil, err
+	}
+	return differs(v, last, path, now, brings)
+}
+
+// sharesWithOwnHost reports whether another job of the mark's host imports to a path, above it or beneath it.
+func (m *RunMark) sharesWithOwnHost(v *catalog.View, path string) (shares bool, _ error) {
+	var bad error
+	err := v.Notes(runPrefix, func(a *catalog.AttributeRow) bool {
+		var other RunMark
+		other, bad = ParseRunMark(a.Value)
+		shares = other.Host == m.Host && other.job().Overlaps(path) && !m.job().Follows(other.job(), path)
+		return bad == nil && !shares
+	})
+	return shares, cmp.Or(err, bad)
+}
+
+// lastOfSeries returns the last readable revision that ends a run of the mark's series at a path, or zero.
+func (m *RunMark) lastOfSeries(v *catalog.View, name, path string) (last int64, _ error) {
+	gaps, err := v.Gaps()
+	if err != nil {
+		return 0, err
+	}
+	var bad error
+	err = v.NoteValues(name, func(a *catalog.AttributeRow) bool {
+		var other RunMark
+		other, bad = ParseRunMark(a.Value)
+		if other.Finished && !gaps.Has(a.Revision) && m.job().Follows(other.job(), path) {
+			last = a.Revision
+		}
+		return bad == nil && last == 0
+	})
+	return last, cmp.Or(err, bad)
+}
+
+func (m *RunMark) job() *retain.Run {
+	return &retain.Run{Series: m.Series, Ended: m.Ended, Host: m.Host, Destinations: m.Destinations, Files: m.Files}
+}
+
+// nodeAt returns the node at a path, or nil.
+func nodeAt(v *catalog.View, path string) (*catalog.Node, error) {
+	names, err := SplitPath(path)
+	var at Place
+	if err == nil {
+		at, err = Find(v, path, names)
+	}
+	if Refused(err) || err == nil && at.Depth < len(names) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &at.Node, nil
+}
+
+// differs reports whether a node at or beneath a path, of those that a run brings, had other content or
+// file metadata at a revision. now is the node at the path.
+func differs(v *catalog.View, revision int64, path string, now *catalog.Node, brings func(int64) bool) (changed bool, _ error) {
+	latest, errLatest := v.LastRevision()
+	then, errThen := nodeAt(v.At(revision), path)
+	err := cmp.Or(errLatest, errThen)
+	if err != nil || then == nil {
+		return err == nil, err
+	}
+	side := func(at int64, top *catalog.Node) Side {
+		return Side{Read: func(fn func(*catalog.View) error) error { return fn(v.At(at)) }, At: at, Top: top}
+	}
+	var errWas, errIs error
+	err = Compare(side(revision, then), side(latest, now), true, func(p Pair) bool {
+		if p.After == nil || !brings(p.After.Entity) {
+			return true
+		}
+		changed = p.Before == nil || p.Before.Digest != p.After.Digest
+		if !changed {
+			var was, is []byte
+			was, errWas = FileAttribute(v.At(revision), p.Before.Entity)
+			is, errIs = FileAttribute(v, p.After.Entity)
+			changed = !bytes.Equal(was, is)
+		}
+		return !changed && errWas == nil && errIs == nil
+	})
+	return changed, cmp.Or(err, errWas, errIs)
+}

@@ -1,5 +1,0 @@
-package newfile
-
-import "github.com/stardustdb/stardust/internal/system"
-
-func name(from, to string) error { return system.RenameNew(from, to) }

@@ -1,0 +1,240 @@
+package catalog
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/storage/digest"
+)
+
+// older turns new tables into version 2 tables, as earlier software creates them.
+func older(t *Tx) error {
+	t.tables = 0
+	return t.conn.sq.Exec(`DROP INDEX chunk_digest; DROP INDEX payload_digest;
+		CREATE UNIQUE INDEX chunk_digest ON chunk(digest); CREATE UNIQUE INDEX payload_digest ON payload(digest);` + setRemovedVersion)
+}
+
+// The bytes on the right are stored in files and must never change.
+func TestValuesOfThisFormAreStoredShort(t *testing.T) {
+	for value, want := range map[string]string{
+		`{"mode":"0644","mtime":"2026-12-02T10:15:30.123456789Z"}`: "01a40115e13e8b5268ed18",
+		`{"mode":"7777","mtime":"1969-12-31T23:59:59Z"}`:           "01ff0f003665c4ffffffff",
+	} {
+		short := shortValue([]byte(value))
+		if got := fmt.Sprintf("%x", short); got != want {
+			t.Errorf("%s is stored as %s, want %s", value, got, want)
+		}
+		if got := appendLong(nil, short); string(got) != value {
+			t.Errorf("%x is read as %s, want %s", short, got, value)
+		}
+	}
+	for _, value := range []string{
+		``, `{}`, `"x"`, `{"mode":"0644"}`, `{"mode":"0644","mtime":""}`, `{"mode":"0844","mtime":"2026-12-02T10:15:30Z"}`,
+		`{"mode":"0644","mtime":"2026-12-02T10:15:30.10Z"}`, `{"mode":"0644","mtime":"2026-12-02T10:15:30+01:00"}`,
+		`{"mode":"0644","mtime":"9999-12-02T10:15:30Z"}`, `{"mode":"0644","mtime":"2026-12-02T10:15:30Z","sparse":true}`,
+	} {
+		if got := shortValue([]byte(value)); string(got) != value {
+			t.Errorf("%s is stored as %x", value, got)
+		}
+	}
+}
+
+// The bytes on the right are stored in files and must never change.
+func TestOwnersAreStoredShort(t *testing.T) {
+	const basic, shortBasic = `{"mode":"0644","mtime":"2026-12-02T10:15:30.123456789Z","owner":`, "a40115e13e8b5268ed18"
+	for owner, want := range map[string]string{
+		`{"uid":0,"gid":0,"user":"root","group":"root"}`:     "03" + shortBasic + "00726f6f74",
+		`{"uid":1000,"gid":1000}`:                            "03" + shortBasic + "e807",
+		`{"uid":501,"gid":20,"user":"al","group":"staff"}`:   "02" + shortBasic + "f5031402616c7374616666",
+		`{"uid":4294967295,"gid":7,"group":"lp"}`:            "02" + shortBasic + "ffffffff0f07006c70",
+		`{"uid":1,"gid":1,"user":"A\\b"}`:                    "02" + shortBasic + "010104415c5c62",
+		`{"uid":1,"gid":1,"user":"a\"b"}`:                    "",
+		`{"uid":1,"gid":1,"user":""}`:                        "",
+		`{"uid":01,"gid":1}`:                                 "",
+		`{"uid":4294967296,"gid":1}`:                         "",
+		`{"uid":1,"gid":1,"group":"g","user":"u"}`:           "",
+		`{"uid":1,"gid":1,"user":"u","group":"g"},"link":""`: "",
+	} {
+		value := []byte(basic + owner + "}")
+		short := shortOwned(value)
+		if want == "" {
+			want = fmt.Sprintf("%x", value)
+		}
+		if got := fmt.Sprintf("%x", short); got != want {
+			t.Errorf("%s is stored as %s, want %s", owner, got, want)
+		}
+		if got := appendLong(nil, short); !bytes.Equal(got, value) {
+			t.Errorf("%x is read as %s, want %s", short, got, value)
+		}
+	}
+}
+
+func TestOwnersStayLongInTablesOfVersion6UntilShorten(t *testing.T) {
+	c := openTest(t)
+	write(t, c, func(tx *Tx) error { return tx.conn.execAll(setDenseVersion) })
+	file := attributes.File{HasMode: true, MTime: time.Unix(1, 0), Owner: &attributes.Owner{User: "root", Group: "root"}}
+	value, err := file.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	apply(t, c, 2, append(node(1, 0, "f"), Raw(1, commonName, value))...)
+	if err := c.Shorten(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	apply(t, c, 4, append(node(3, 0, "g"), Raw(3, commonName, value))...)
+	read(t, c, Live, func(v *View) error {
+		for entity, want := range map[int64]int{1: len(value), 3: 16} {
+			size, sizeErr := v.conn.number(fmt.Sprint(`SELECT length(value) FROM attribute WHERE entity = `, entity))
+			got, err := v.Attribute(entity, commonName)
+			if !bytes.Equal(got, value) || size != int64(want) || err != nil || sizeErr != nil {
+				t.Errorf("entity %d has %s in %d bytes, want %d: %v, %v", entity, got, size, want, err, sizeErr)
+			}
+		}
+		return nil
+	})
+}
+
+// FuzzValuesAreReadAsTheyWere checks that every value round-trips through its short form.
+func FuzzValuesAreReadAsTheyWere(f *testing.F) {
+	f.Add([]byte(`{"mode":"0644","mtime":"2026-12-02T10:15:30.123456789Z"}`))
+	f.Add([]byte(`{"mode":"0644","mtime":"0000-12-02T10:15:30.1Z"}`))
+	f.Add([]byte(`{"mode":"0644","mtime":"2026-12-02T10:15:30Z","owner":{"uid":501,"gid":20,"user":"al","group":"staff"}}`))
+	f.Add([]byte("\x020123456789\x01\x02\x7fa"))
+	f.Fuzz(func(t *testing.T, value []byte) {
+		if len(value) > 0 && value[0] >= modeAndTime && value[0] <= withOwnGroup {
+			appendLong(nil, value) // not JSON, but a damaged row may hold it
+			return
+		}
+		if got := appendLong(nil, shortValue(shortOwned(value))); !bytes.Equal(got, value) {
+			t.Errorf("%q became %q", value, got)
+		}
+	})
+}
+
+// TestTablesOfEarlierSoftwareStayAsItReadsThem checks that old tables get no short
+// forms until Shorten, which does not change what reads return.
+func TestTablesOfEarlierSoftwareStayAsItReadsThem(t *testing.T) {
+	c := openTest(t)
+	write(t, c, older)
+	const value = `{"mode":"0600","mtime":"2026-12-02T10:15:30Z"}`
+	attribute := func(id int64) {
+		apply(t, c, id, Int64(1, AttributeParent, 0), String(1, AttributeName, "f"), Raw(1, "stardust/file", []byte(value)))
+	}
+	kept := func() (text string) {
+		read(t, c, Live, func(v *View) error {
+			return v.conn.query(`SELECT revision, until, value FROM attribute ORDER BY revision`, func(s *sqlite3.Stmt) (bool, error) {
+				text += fmt.Sprintf("%d-%d %d bytes;", s.ColumnInt64(0), s.ColumnInt64(1), len(s.ColumnRawBlob(2)))
+				return true, nil
+			})
+		})
+		return text
+	}
+	found := func(d digest.Digest, want bool) {
+		t.Helper()
+		read(t, c, Live, func(v *View) error {
+			_, chunk, err := v.ChunkByDigest(d)
+			if err != nil {
+				return err
+			}
+			if _, payload, err := v.Payload(d); chunk != want || payload != want || err != nil {
+				t.Errorf("%v: chunk %v, payload %v, %v; want %v", d, chunk, payload, err, want)
+			}
+			return nil
+		})
+	}
+	first := publish(t, c, 1)
+	found(first, true)
+	attribute(2)
+	attribute(3)
+	if got, want := kept(), fmt.Sprintf("2-3 %d bytes;3-%d %[1]d bytes;", len(value), forever); got != want {
+		t.Errorf("the rows are %s, want %s", got, want)
+	}
+	if err := c.Shorten(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	second := publish(t, c, 2)
+	attribute(4)
+	if got, want := kept(), fmt.Sprintf("2-3 %d bytes;3-4 %[1]d bytes;4-0 11 bytes;", len(value)); got != want {
+		t.Errorf("the rows are %s, want %s", got, want)
+	}
+	for _, at := range []int64{2, 3, 4, Live} {
+		read(t, c, at, func(v *View) error {
+			got, err := v.Attribute(1, "stardust/file")
+			if string(got) != value {
+				t.Errorf("at %d: %s", at, got)
+			}
+			return err
+		})
+	}
+	for _, d := range []digest.Digest{first, second} {
+		found(d, true)
+	}
+	found(digest.Digest{7}, false)
+}
+
+func TestAttributesComeInTheOrderOfTheirLongNames(t *testing.T) {
+	c := openTest(t)
+	for i, names := range [][]string{{commonName}, {"a", commonName}, {commonName, "z"}, {"a", "b", commonName, "y", "z"}} {
+		entity := int64(2*i + 1)
+		facts := node(entity, 0, fmt.Sprint(i))
+		for _, name := range names {
+			facts = append(facts, Raw(entity, name, []byte("1")))
+		}
+		apply(t, c, entity+1, facts...)
+		for last := range names {
+			var got []string
+			read(t, c, Live, func(v *View) error {
+				return v.Attributes(entity, func(name string, _ []byte) bool { got = append(got, name); return len(got) <= last })
+			})
+			if !slices.Equal(got, names[:last+1]) {
+				t.Errorf("got %q, want %q", got, names[:last+1])
+			}
+		}
+	}
+}
+
+func TestAnAttributeFromAnOlderImageCanBeReplaced(t *testing.T) {
+	to := openTest(t)
+	write(t, to, older)
+	apply(t, to, 2, append(node(1, 0, "f"), Raw(1, commonName, []byte("1")))...)
+	// A clone from an image snapshot shortened the names, and left the rest in the long form.
+	write(t, to, func(tx *Tx) error { return tx.conn.execAll(shortenNames, setDenseVersion) })
+	apply(t, to, 3, Raw(1, commonName, []byte("2")))
+	read(t, to, Live, func(v *View) error {
+		got, err := v.Attribute(1, commonName)
+		if string(got) != "2" {
+			t.Errorf("it is %s", got)
+		}
+		return err
+	})
+}
+
+func TestALargeAttributeIsNotReadForEachOfItsNeighbors(t *testing.T) {
+	pagesRead := func(size int) (pages int64) {
+		c := openTest(t)
+		apply(t, c, 2, append(node(1, 0, "d"), Raw(1, "a", fmt.Appendf(nil, "%q", strings.Repeat("x", size))))...)
+		var facts []Fact
+		for i := range 5000 {
+			facts = append(facts, Raw(1, fmt.Sprintf("%04d", i), []byte("1")))
+		}
+		write(t, c, func(tx *Tx) error {
+			before, _, errBefore := tx.conn.sq.Status(sqlite3.DBSTATUS_CACHE_HIT, false)
+			err := tx.Apply(&Transaction{ID: 3, Time: time.Unix(3, 0), Facts: facts})
+			after, _, errAfter := tx.conn.sq.Status(sqlite3.DBSTATUS_CACHE_HIT, false)
+			pages = after - before
+			return errors.Join(errBefore, err, errAfter)
+		})
+		return pages
+	}
+	if small, large := pagesRead(1), pagesRead(1<<20); large > 2*small {
+		t.Errorf("%d pages were read beside a large attribute, and %d beside a small one", large, small)
+	}
+}

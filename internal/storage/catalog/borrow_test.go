@@ -1,0 +1,85 @@
+package catalog
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/storage/digest"
+)
+
+func TestAChunkOutlivesThePayloadWhoseDigestItBorrows(t *testing.T) {
+	c := openTest(t)
+	chunks := []Chunk{{5, digest.Digest{1}, 100, 10, 10}, {6, digest.Digest{2}, 200, 10, 10}, {0, digest.Digest{3}, 300, 10, 10}}
+	write(t, c, func(tx *Tx) error {
+		return errors.Join(
+			tx.Replay(chunks[:2], []Manifest{{2, chunks[0].Digest, 10, []ChunkRef{{5, 10}}}, {9, digest.Digest{9}, 20, []ChunkRef{{5, 10}, {6, 10}}}}),
+			tx.PutSingle(&chunks[2]))
+	})
+	for i, payload := range []int64{2, 10, 9} {
+		read(t, c, Live, func(v *View) error {
+			for _, want := range chunks {
+				if got, _, err := v.ChunkByDigest(want.Digest); got != want || err != nil {
+					t.Errorf("got %v, %v; want %v", got, err, want)
+				}
+			}
+			borrowers, err := v.conn.number(`SELECT count(*) FROM chunk WHERE NOT ` + ownDigest)
+			if borrowers != int64(2-i) {
+				t.Errorf("%d chunks borrow after %d payloads were removed", borrowers, i)
+			}
+			return err
+		})
+		write(t, c, func(tx *Tx) error { return tx.DropPayload(payload) })
+	}
+}
+
+func TestABorrowedDigestIsVerified(t *testing.T) {
+	for _, harm := range []string{`DELETE FROM payload`, `UPDATE payload SET digest = zeroblob(32)`, `UPDATE chunk SET digest = x'31'`} {
+		c := openTest(t)
+		write(t, c, func(tx *Tx) error {
+			return errors.Join(tx.PutSingle(&Chunk{0, digest.Digest{1}, 100, 10, 10}), tx.PutSingle(&Chunk{0, digest.Digest{2}, 200, 10, 10}), tx.conn.exec(harm))
+		})
+		if err := c.Read(t.Context(), Live, func(v *View) error { _, err := v.Chunk(1); return err }); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("%s: %v", harm, err)
+		}
+	}
+}
+
+func TestFindingAChunkScansNoTableInAnyVersion(t *testing.T) {
+	c := openTest(t)
+	for _, change := range []func(*Tx) error{func(*Tx) error { return nil }, older, (*Tx).shorten} {
+		write(t, c, func(tx *Tx) error {
+			return errors.Join(change(tx), tx.conn.query(`EXPLAIN QUERY PLAN `+chunkByDigest, func(s *sqlite3.Stmt) (bool, error) {
+				if step := s.ColumnText(3); strings.HasPrefix(step, "SCAN") {
+					t.Error(step)
+				}
+				return true, nil
+			}, []byte{1}))
+		})
+	}
+}
+
+func TestAnOlderPageOfChunksIsNoticedInAnyVersion(t *testing.T) {
+	for _, prepare := range []func(*Tx) error{func(*Tx) error { return nil }, older, func(tx *Tx) error { return errors.Join(older(tx), tx.shorten()) }} {
+		c := openTest(t)
+		write(t, c, prepare)
+		publish(t, c, 1)
+		write(t, c, func(tx *Tx) error {
+			return errors.Join(tx.conn.exec(`CREATE TABLE earlier AS SELECT * FROM chunk`), tx.PutSingle(&Chunk{0, digest.Digest{2}, 200, 10, 10}))
+		})
+		read(t, c, Live, (*View).CheckNoChunkIsMissing)
+		err := c.Write(t.Context(), func(tx *Tx) error {
+			if err := tx.conn.execAll(`PRAGMA writable_schema = ON`,
+				`UPDATE sqlite_schema SET rootpage = (SELECT rootpage FROM sqlite_schema WHERE name = 'earlier') WHERE name = 'chunk'`,
+				`DELETE FROM sqlite_schema WHERE name = 'earlier'`, `PRAGMA writable_schema = RESET`); err != nil {
+				t.Error(err)
+			}
+			return tx.CheckNoChunkIsMissing()
+		})
+		if err == nil || !strings.Contains(err.Error(), "are missing") {
+			t.Error(err)
+		}
+	}
+}

@@ -1,0 +1,320 @@
+package catalog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/storage/digest"
+	"github.com/stardustdb/stardust/internal/testing/need"
+)
+
+// past writes random histories: nodes are created, changed, moved and removed, as are
+// their attributes and the database's.
+type past struct {
+	random *rand.Rand
+	next   int64
+	nodes  map[int64]map[string]bool // live, with their attributes
+	notes  map[string]bool
+	ids    []int64 // of transactions
+}
+
+func (p *past) step(t *testing.T, c *Catalog, digests []digest.Digest) {
+	t.Helper()
+	var facts []Fact
+	any := func() (entity int64) {
+		all := slices.Sorted(maps.Keys(p.nodes))
+		return all[p.random.IntN(len(all))]
+	}
+	switch n := p.random.IntN(10); {
+	case n < 3 || len(p.nodes) == 0:
+		facts = append(node(p.next, 0, fmt.Sprint("n", p.next)), Digest(p.next, AttributeDigest, digests[p.random.IntN(len(digests))]))
+		p.nodes[p.next] = map[string]bool{}
+		p.next++
+	case n < 5:
+		facts = []Fact{Digest(any(), AttributeDigest, digests[p.random.IntN(len(digests))])}
+	case n < 6:
+		e := any()
+		facts = []Fact{String(e, AttributeName, fmt.Sprint("m", e, p.random.IntN(2)))}
+	case n < 7:
+		e := any()
+		facts = []Fact{Retract(e, AttributeParent), Retract(e, AttributeName), Retract(e, AttributeDigest)}
+		for _, name := range slices.Sorted(maps.Keys(p.nodes[e])) {
+			facts = append(facts, Retract(e, name))
+		}
+		delete(p.nodes, e)
+	case n < 9:
+		e := any()
+		name := []string{"color", "size"}[p.random.IntN(2)]
+		if p.nodes[e][name] && p.random.IntN(2) == 0 {
+			facts = []Fact{Retract(e, name)}
+			delete(p.nodes[e], name)
+		} else {
+			facts = []Fact{Raw(e, name, fmt.Append(nil, p.random.IntN(9)))}
+			p.nodes[e][name] = true
+		}
+	default:
+		name := []string{"stardust/message", "stardust/tag/a"}[p.random.IntN(2)]
+		if p.notes[name] && p.random.IntN(2) == 0 {
+			facts = []Fact{Retract(Root, name)}
+			delete(p.notes, name)
+		} else {
+			facts = []Fact{Raw(Root, name, fmt.Append(nil, p.random.IntN(9)))}
+			p.notes[name] = true
+		}
+	}
+	apply(t, c, p.next, facts...)
+	p.ids = append(p.ids, p.next)
+	p.next++
+}
+
+// stateAt describes all that a view of a revision shows.
+func stateAt(t *testing.T, c *Catalog, at int64) string {
+	t.Helper()
+	var b strings.Builder
+	read(t, c, at, func(v *View) error {
+		checkAgainstScan(t, v, Root, "")
+		var nodes []Node
+		if err := v.Children(Root, "", func(n *Node) bool { nodes = append(nodes, *n); return true }); err != nil {
+			return err
+		}
+		slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(a.Entity, b.Entity) })
+		nodes = append(nodes, Node{}) // the root's attributes
+		for i := range nodes {
+			fmt.Fprintf(&b, "%d %s %v r%d", nodes[i].Entity, nodes[i].Name, nodes[i].Digest[0], nodes[i].Revision)
+			if err := v.Attributes(nodes[i].Entity, func(name string, value []byte) bool {
+				fmt.Fprintf(&b, " %s=%s", name, value)
+				return true
+			}); err != nil {
+				return err
+			}
+			b.WriteByte('\n')
+		}
+		return nil
+	})
+	return b.String()
+}
+
+// tables describes the rows of nodes, versions and attributes.
+func tables(t *testing.T, c *Catalog) string {
+	t.Helper()
+	var b strings.Builder
+	read(t, c, Live, func(v *View) error {
+		for _, q := range []string{
+			`SELECT entity, revision, until, removed, hex(name), payload FROM version ORDER BY entity, revision`,
+			`SELECT entity, revision, parent, hex(name), payload, 0 FROM node ORDER BY entity`,
+			`SELECT entity, hex(name), revision, until, hex(value), 0 FROM attribute ORDER BY entity, name, revision`,
+		} {
+			if err := v.conn.query(q, func(s *sqlite3.Stmt) (bool, error) {
+				for i := range 6 {
+					fmt.Fprint(&b, s.ColumnText(i), " ")
+				}
+				b.WriteByte('\n')
+				return true, nil
+			}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return b.String()
+}
+
+// TestWhatIsKeptStaysAsItWas repeatedly forgets random revisions of random histories:
+// kept revisions are unchanged, all others are reported as forgotten, the rows are
+// clean, and replaying the remaining log produces the same rows.
+func TestWhatIsKeptStaysAsItWas(t *testing.T) {
+	need.SlowUnderWine(t)
+	for seed := range uint64(15) {
+		c := openTest(t)
+		made, forgets := int64(ownerVersion), int64(ownerVersion)
+		if seed%2 == 1 {
+			write(t, c, older)
+			made, forgets = removedVersion, compressedVersion
+		}
+		p := &past{rand.New(rand.NewPCG(seed, 7)), 1, map[int64]map[string]bool{}, map[string]bool{}, nil}
+		var digests []digest.Digest
+		for i := range byte(20) {
+			digests = append(digests, publish(t, c, i+1))
+		}
+		unnamed := publish(t, c, 99)
+		version := func() (n int64) {
+			read(t, c, Live, func(v *View) (err error) { n, _, err = schemaOf(v.conn); return err })
+			return n
+		}
+		if got := version(); got != made {
+			t.Fatalf("new tables have version %d", got)
+		}
+		want := map[int64]string{}
+		for round := range 3 {
+			for range 15 {
+				p.step(t, c, digests)
+				want[p.next-1] = stateAt(t, c, p.next-1)
+			}
+			var keep []int64
+			for _, id := range slices.Sorted(maps.Keys(want)) {
+				if id == p.next-1 || p.random.IntN(4) == 0 {
+					keep = append(keep, id)
+				} else {
+					delete(want, id)
+				}
+			}
+			var f *Forgetting
+			write(t, c, func(tx *Tx) (err error) {
+				if f, err = tx.Forgetting(keep, Exceptions{}, Also{}); err == nil {
+					err = tx.Forget(f)
+				}
+				return err
+			})
+			// Republish removed payloads for later rounds.
+			for i := range f.Payloads {
+				publish(t, c, f.Payloads[i].Digest[0])
+			}
+			if got := version(); got != forgets {
+				t.Fatalf("tables that forgot have version %d", got)
+			}
+			checkPast(t, c, p, want, fmt.Sprintf("seed %d, round %d", seed, round))
+			read(t, c, Live, func(v *View) error { checkNotes(t, v, fmt.Sprint("seed ", seed)); return nil })
+		}
+		read(t, c, Live, func(v *View) error {
+			if _, found, err := v.Payload(unnamed); !found {
+				t.Errorf("a payload that was never named is gone: %v", err)
+			}
+			return nil
+		})
+		replayed(t, c, fmt.Sprintf("seed %d", seed))
+	}
+}
+
+// checkNotes reads all notes: each must be in a kept revision, and reach the next unless one lies between them.
+func checkNotes(t *testing.T, v *View, where string) {
+	t.Helper()
+	gaps, err := v.Gaps()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var last AttributeRow
+	err = v.AttributeRows(Root, "", func(a *AttributeRow) bool {
+		if gaps.KeptFrom(a.Revision) >= a.Until || last.Name == a.Name && last.Until != a.Revision && gaps.KeptFrom(last.Until) >= a.Revision {
+			t.Errorf("%s: the note %+v is left after %+v", where, a, last)
+		}
+		last = *a
+		return true
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func checkPast(t *testing.T, c *Catalog, p *past, want map[int64]string, where string) {
+	t.Helper()
+	kept := slices.Sorted(maps.Keys(want))
+	for id := int64(1); id < p.next; id++ {
+		i, exact := slices.BinarySearch(kept, id)
+		var forgotten *ForgottenError
+		err := c.Read(t.Context(), id, func(*View) error { return nil })
+		switch {
+		case exact:
+			if got := stateAt(t, c, id); got != want[id] {
+				t.Fatalf("%s: revision %d shows\n%s, and showed\n%s", where, id, got, want[id])
+			}
+		case errors.As(err, &forgotten):
+			before := int64(0)
+			if i > 0 {
+				before = kept[i-1]
+			}
+			if forgotten.Before != before || forgotten.After != kept[i] {
+				t.Errorf("%s: of %d it says: %v", where, id, forgotten)
+			}
+		case err != nil:
+			t.Fatal(err)
+		case slices.Contains(p.ids, id):
+			t.Fatalf("%s: revision %d was forgotten, and can be read", where, id)
+		}
+	}
+	read(t, c, Live, func(v *View) error {
+		if _, err := v.Check(t.Context(), func(err error) { t.Errorf("%s: %v", where, err) }); err != nil {
+			return err
+		}
+		for _, id := range p.ids {
+			got, found, err := v.RevisionAt(time.Unix(id, 0))
+			_, kept := want[id]
+			if forgotten := (*ForgottenError)(nil); errors.As(err, &forgotten) == kept || kept && (got != id || !found) {
+				t.Errorf("%s: at the time of %d was %d, %v, %v", where, id, got, found, err)
+			}
+		}
+		return nil
+	})
+}
+
+// replayed applies the log to tables that have the payloads only.
+func replayed(t *testing.T, c *Catalog, where string) {
+	t.Helper()
+	to := openTest(t)
+	var version int64
+	read(t, c, Live, func(v *View) (err error) { version, err = v.conn.version(); return err })
+	if version < shortVersion {
+		write(t, to, older)
+	}
+	var log []*Transaction
+	read(t, c, Live, func(v *View) error {
+		var payloads []Payload
+		if err := v.Payloads(0, func(p *Payload) bool { payloads = append(payloads, *p); return true }); err != nil {
+			return err
+		}
+		write(t, to, func(tx *Tx) error {
+			for i := range payloads {
+				if err := tx.Replay(nil, []Manifest{{payloads[i].ID, payloads[i].Digest, 10, []ChunkRef{{1, 10}}}}); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		return v.Transactions(1, func(tr *Transaction) bool { log = append(log, tr); return true })
+	})
+	for _, tr := range log {
+		write(t, to, func(tx *Tx) error { return tx.Apply(tr) })
+	}
+	if got, want := tables(t, to), tables(t, c); got != want {
+		t.Errorf("%s: the log makes\n%s, the rows are\n%s", where, got, want)
+	}
+}
+
+func TestAForgetFindsEveryNoteThatGoes(t *testing.T) {
+	for seed := range uint64(10) {
+		c, random := openTest(t), rand.New(rand.NewPCG(seed, 9))
+		var ids []int64
+		set := map[string]bool{}
+		for round := range int64(6) {
+			write(t, c, func(tx *Tx) (err error) {
+				for id := 20*round + 1; id <= 20*round+20 && err == nil; id++ {
+					name := []string{"a", "b", commonName}[random.IntN(3)]
+					fact := Raw(Root, name, fmt.Append(nil, id))
+					set[name] = !set[name] || random.IntN(2) == 0
+					if !set[name] {
+						fact = Retract(Root, name)
+					}
+					ids, err = append(ids, id), tx.Apply(&Transaction{ID: id, Facts: []Fact{fact}})
+				}
+				return err
+			})
+			ids = slices.DeleteFunc(ids, func(id int64) bool { return id != 20*round+20 && random.IntN(2) == 0 })
+			write(t, c, func(tx *Tx) error {
+				f, err := tx.Forgetting(ids, Exceptions{}, Also{})
+				if err == nil {
+					err = tx.Forget(f)
+				}
+				checkNotes(t, &tx.View, fmt.Sprint("seed ", seed))
+				return err
+			})
+		}
+	}
+}

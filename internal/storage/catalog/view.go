@@ -1,0 +1,196 @@
+package catalog
+
+import (
+	"math"
+
+	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/storage/digest"
+)
+
+// Live is the revision of a View that shows the latest state.
+const Live int64 = math.MaxInt64
+
+// View reads the tables, as of a revision or [Live]. It belongs to one
+// goroutine and is valid only within the call that received it.
+type View struct {
+	conn *conn
+	at   int64
+}
+
+// At returns a view of a revision that is readable, on the same snapshot of the tables.
+func (v *View) At(revision int64) *View { return &View{v.conn, revision} }
+
+// Reread has later queries read their pages from the file again.
+func (v *View) Reread() error { return v.conn.execAll(`PRAGMA shrink_memory`) }
+
+// Node returns the node of an entity, and whether there is one.
+func (v *View) Node(entity int64) (n Node, found bool, err error) {
+	scan := func(s *sqlite3.Stmt) (bool, error) {
+		found = true
+		return false, scanNode(s, &n)
+	}
+	err = v.conn.query(selectNode, scan, entity)
+	if err != nil || v.at == Live || found && n.Revision <= v.at {
+		return n, found, err
+	}
+	return v.endedNode(entity)
+}
+
+// endedNode returns an entity's node as the view shows it, if that version has ended since.
+func (v *View) endedNode(entity int64) (n Node, found bool, err error) {
+	var old Version
+	err = v.conn.query(`SELECT `+versionColumns+versionJoin+
+		`WHERE n.entity = ?1 AND n.revision <= ?2 ORDER BY n.revision DESC LIMIT 1`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			err := scanVersion(s, &old)
+			found = old.Until > v.at
+			return false, err
+		}, entity, v.at)
+	return old.Node, found, err
+}
+
+// Child returns a directory's child by name, and whether there is one.
+func (v *View) Child(parent int64, name string) (n Node, found bool, err error) {
+	err = v.conn.query(selectChild,
+		func(s *sqlite3.Stmt) (bool, error) {
+			found = true
+			return false, scanNode(s, &n)
+		}, parent, []byte(name))
+	if err != nil || v.at == Live || found && n.Revision <= v.at {
+		return n, found, err
+	}
+	found = false
+	var old Version
+	err = v.conn.query(`SELECT `+versionColumns+versionJoin+
+		`WHERE n.parent = ?1 AND n.name = ?2 AND n.revision <= ?3 AND n.until > ?3
+		ORDER BY n.revision DESC LIMIT 1`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			found = true
+			return false, scanVersion(s, &old)
+		}, parent, []byte(name), v.at)
+	return old.Node, found, err
+}
+
+// Files calls fn with the entities of the files that hold a payload, ascending
+// and greater than after, until fn returns false.
+func (v *View) Files(payload, after int64, fn func(entity int64) bool) error {
+	row := func(s *sqlite3.Stmt) (bool, error) { return fn(s.ColumnInt64(0)), nil }
+	if v.at == Live {
+		return v.conn.query(`SELECT entity FROM node WHERE payload = ? AND entity > ? ORDER BY entity`,
+			row, payload, after)
+	}
+	return v.conn.query(`SELECT entity FROM node
+			WHERE payload = ?1 AND entity > ?2 AND revision <= ?3
+		UNION ALL SELECT entity FROM version
+			WHERE payload = ?1 AND entity > ?2 AND revision <= ?3 AND until > ?3
+		ORDER BY entity`, row, payload, after, v.at)
+}
+
+// Payload returns a published payload by digest, and whether there is one.
+// Payloads have no versions: a view of the past finds later ones too.
+func (v *View) Payload(digest digest.Digest) (p Payload, found bool, err error) {
+	err = v.conn.query(`SELECT `+payloadColumns+` FROM payload `+byDigest,
+		func(s *sqlite3.Stmt) (bool, error) {
+			found = true
+			p.ID = s.ColumnInt64(5)
+			return false, scanPayload(s, &p, 0)
+		}, digest[:])
+	if found && err == nil && p.Digest != digest {
+		err = corrupt("payload row %d: the index names another digest", p.ID)
+	}
+	return p, found, err
+}
+
+// Payloads calls fn with every payload of a row id greater than after,
+// ascending, until fn returns false.
+func (v *View) Payloads(after int64, fn func(*Payload) bool) error {
+	return v.conn.query(`SELECT `+payloadColumns+` FROM payload WHERE id > ? ORDER BY id`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			p := Payload{ID: s.ColumnInt64(5)}
+			if err := scanPayload(s, &p, 0); err != nil {
+				return false, err
+			}
+			return fn(&p), nil
+		}, after)
+}
+
+// Segment returns the run of a payload's manifest that holds the byte at
+// offset, or an error that wraps ErrCorrupt.
+func (v *View) Segment(p *Payload, offset int64) (*Segment, error) {
+	if p.Chunks == 1 && p.Chunk != 0 {
+		return &Segment{Entries: []ChunkRef{{p.Chunk, p.Size}}}, nil
+	}
+	var segment *Segment
+	err := v.conn.query(`SELECT start, entries, crc FROM manifest
+		WHERE payload = ? AND start <= ? ORDER BY start DESC LIMIT 1`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			start, entries := s.ColumnInt64(0), s.ColumnRawBlob(1)
+			if segmentSum(p.ID, start, entries).sum() != s.ColumnInt64(2) {
+				return false, corrupt("manifest of payload row %d: row checksum differs", p.ID)
+			}
+			decoded, err := decodeEntries(entries, start)
+			segment = &Segment{start, decoded}
+			return false, err
+		}, p.ID, offset)
+	if err != nil {
+		return nil, err
+	}
+	if segment == nil || segment.End() <= offset || segment.End() > p.Size {
+		return nil, corrupt("manifest of payload row %d: no chunk holds byte %d of %d", p.ID, offset, p.Size)
+	}
+	return segment, nil
+}
+
+// Chunk returns a chunk by row id. A missing one is corruption.
+func (v *View) Chunk(id int64) (Chunk, error) {
+	var c Chunk
+	found := false
+	err := v.conn.query(selectChunks+`WHERE id = ?`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			found = true
+			return false, scanChunk(s, &c)
+		}, id)
+	if err == nil && !found {
+		err = corrupt("chunk row %d is missing", id)
+	}
+	return c, err
+}
+
+// ChunkByDigest returns a chunk by digest, and whether it is stored.
+func (v *View) ChunkByDigest(digest digest.Digest) (c Chunk, found bool, err error) {
+	err = v.conn.query(chunkByDigest,
+		func(s *sqlite3.Stmt) (bool, error) {
+			found = true
+			return false, scanChunk(s, &c)
+		}, digest[:])
+	if found && err == nil && c.Digest != digest {
+		err = corrupt("chunk row %d: the index names another digest", c.ID)
+	}
+	return c, found, err
+}
+
+// Chunks calls fn with every stored chunk of a row id greater than after,
+// ascending, until fn returns false.
+func (v *View) Chunks(after int64, fn func(*Chunk) bool) error {
+	return v.someChunks(selectChunks+`WHERE id > ? ORDER BY id`, after, fn)
+}
+
+// NewestChunks calls fn with the stored chunks, the last one first, until fn
+// returns false.
+func (v *View) NewestChunks(fn func(*Chunk) bool) error {
+	var c Chunk
+	return v.conn.query(selectChunks+`ORDER BY id DESC`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			if err := scanChunk(s, &c); err != nil {
+				return false, err
+			}
+			return fn(&c), nil
+		})
+}
+
+// CopyTo copies all tables, as the view sees them, over those of another
+// database.
+func (v *View) CopyTo(dsn string) error {
+	return translate(v.conn.sq.Backup("main", dsn))
+}

@@ -1,0 +1,269 @@
+package heap
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"sync"
+	"sync/atomic"
+
+	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/storage/digest"
+	"github.com/stardustdb/stardust/internal/storage/seal"
+)
+
+// File is what the heap needs of its file. *container.Container is one.
+type File interface {
+	// Dense reports whether records begin at any offset, and those of small chunks are short.
+	// Otherwise they begin at multiples of container.RecordUnit.
+	Dense() bool
+	// Take takes n bytes from the end of what is in use, where a record may begin.
+	Take(n int64) (int64, error)
+	// Tail returns the end of what is in use.
+	Tail() int64
+	// SetTail says that nothing follows end, and cuts the file there.
+	SetTail(end int64) error
+	// GiveBack truncates the file to from, after which nothing is in use, unless space
+	// was taken since the file ended at end; it returns the new end. The size promised
+	// to other processes is kept unless all is set.
+	GiveBack(from, end int64, all bool) (int64, error)
+	// CheckEnd fails when the file is shorter than end.
+	CheckEnd(end int64) error
+	// Punch gives the whole pages of a range back to the file system, and reports
+	// whether that can be done.
+	Punch(off, n int64) (bool, error)
+	// Erase is Punch, and writes zeros over what is left of the range.
+	Erase(off, n int64) (bool, error)
+	// Reserved returns the ranges in use by others.
+	Reserved() []container.Extent
+	// WriteAt writes the pieces one after the other.
+	WriteAt(off int64, pieces ...[]byte) error
+	// Rewrite writes a record again at the place that it has.
+	Rewrite(off int64, record []byte) error
+	// ReadAt reads len(p) bytes or returns an error.
+	ReadAt(p []byte, off int64) (int, error)
+	// ReadPieces fills the pieces from consecutive bytes.
+	ReadPieces(off int64, pieces ...[]byte) error
+	// Sync makes what was written before durable.
+	Sync() error
+	// Keys returns what the file's records are encrypted with, nil for a plain file.
+	Keys() *seal.Keys
+}
+
+// ErrLost is wrapped by the error of a Sync that found records, written before a
+// failed one, no longer readable, so that it could not write them again.
+var ErrLost = errors.New("chunks were lost by a failed sync")
+
+// syncAhead is how many bytes are appended before they are synced in the
+// background, so that the Sync at the end has little left to do. Of 32 to 256
+// MiB this was the fastest: 1.5 times the rate of one sync at the end.
+const syncAhead = 64 << 20
+
+// Heap appends and reads records. All methods but Close may be called
+// concurrently. The file is the caller's, who closes it after the Heap.
+type Heap struct {
+	file     File
+	dense    bool
+	packers  chan *packer // idle packers; nil when nothing is compressed
+	unpacker *unpacker
+	sealer   *sealer // nil in a plain file
+
+	mu   sync.Mutex
+	free *free
+	// Records that are no longer referenced, and not free yet.
+	retired  []Location
+	leaving  map[int64]span // by offset; see Leave
+	withheld []Location     // by offset, until the free space is known; see Withhold
+	// What was written since the last good sync, by offset. A failed sync moves
+	// it to suspect: the kernel may have dropped it.
+	fresh   map[int64]record
+	syncing map[int64]record // what the sync under way covers
+	suspect map[int64]record
+	failed  uint64 // number of failed syncs
+	bytes   int64  // appended since the last sync began
+	ahead   bool   // a sync ahead is under way
+
+	work sync.WaitGroup // the sync ahead, and Learn in the background
+
+	syncs syncGroup
+
+	// See SetLiveLater.
+	live       iter.Seq2[Location, error]
+	learning   sync.Mutex   // held while live is listed
+	background sync.Once    // starts to list it
+	ignorant   atomic.Bool  // live was not listed yet
+	unknown    int64        // while ignorant, nothing before this offset counts as free
+	patience   atomic.Int64 // how many more bytes may be appended before live is listed
+	overtake   atomic.Bool  // small chunks need not wait for live
+}
+
+// record holds the information needed to rewrite a record.
+type record struct {
+	location Location
+	digest   digest.Digest
+}
+
+// New returns the heap in a file. Until SetLive or SetLiveLater only the file's
+// end is used for new records.
+func New(file File) *Heap {
+	return &Heap{
+		file: file, dense: file.Dense(), unpacker: newUnpacker(), sealer: newSealer(file.Keys()), free: newFree(),
+		fresh: make(map[int64]record), suspect: make(map[int64]record), leaving: make(map[int64]span),
+	}
+}
+
+// Append writes a chunk to the file, compressed if Compress was called and that makes
+// it smaller. It is durable, and may be referenced by a catalog, after a Sync that
+// begins later and succeeds. Many Appends write at the same time; data is not copied
+// and not kept. After an error the space is free again.
+func (h *Heap) Append(digest digest.Digest, data []byte) (Location, error) {
+	if len(data) > MaxSize {
+		return Location{}, fmt.Errorf("append a chunk of %d bytes: the maximum is %d", len(data), MaxSize)
+	}
+	err := h.admit(int64(len(data))) // before it takes a packer, which small chunks need too
+	if err != nil {
+		return Location{}, err
+	}
+	if h.packers != nil && len(data) >= leastPacked {
+		if loc, packed, err := h.appendPacked(digest, data); packed {
+			return loc, err
+		}
+	}
+	return h.write(newHeader(digest, data), data)
+}
+
+// appendPacked appends a chunk if compression makes it smaller, and reports
+// whether it does.
+func (h *Heap) appendPacked(digest digest.Digest, data []byte) (loc Location, packed bool, err error) {
+	p := <-h.packers
+	defer func() { h.packers <- p }()
+	head, body := p.pack(digest, data)
+	if head == nil || h.span(Location{Size: head.size, Stored: head.stored()}) >= h.span(Location{Size: head.size, Stored: head.size}) {
+		return Location{}, false, nil
+	}
+	loc, err = h.write(head, body)
+	return loc, true, err
+}
+
+// write writes a record that was admitted. If that fails at the file's end, it looks for free space.
+func (h *Heap) write(head *header, body []byte) (Location, error) {
+	if !h.ignorant.Load() {
+		return h.place(head, body)
+	}
+	h.patience.Add(-head.stored())
+	loc, err := h.place(head, body)
+	if err == nil {
+		return loc, nil
+	}
+	// The disk may be full while the file has room. The failed range would be taken again first.
+	_ = h.Shrink()
+	err = h.learnFor(head.size)
+	if err != nil {
+		return Location{}, err
+	}
+	return h.place(head, body)
+}
+
+// place writes a record into known free space, or at the file's end.
+func (h *Heap) place(head *header, body []byte) (loc Location, err error) {
+	loc = Location{Size: head.size, Stored: head.stored()}
+	var failed uint64
+	if loc.Offset, failed, err = h.reserve(h.span(loc)); err != nil {
+		return Location{}, err
+	}
+	if err := h.writeRecord(loc.Offset, head, body); err != nil {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.release(loc)
+		return Location{}, fmt.Errorf("append a chunk of %d bytes: %w", head.size, err)
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if failed == h.failed {
+		h.fresh[loc.Offset] = record{loc, head.digest}
+	} else { // a sync failed meanwhile, and may have dropped our bytes
+		h.suspect[loc.Offset] = record{loc, head.digest}
+	}
+	if h.bytes += loc.Stored; h.bytes >= syncAhead && !h.ahead {
+		h.ahead = true
+		h.work.Go(h.runAhead)
+	}
+	return loc, nil
+}
+
+// writeRecord writes a record at an offset: header, then body.
+func (h *Heap) writeRecord(off int64, head *header, body []byte) error {
+	switch {
+	case h.sealer != nil && h.isShort(head.size):
+		return h.file.WriteAt(off, h.sealer.sealShort(off, head, body))
+	case h.sealer != nil:
+		return h.sealer.write(h.file, off, head, body)
+	case h.isShort(head.size):
+		return h.file.WriteAt(off, head.encodeShort(body), body)
+	}
+	return h.file.WriteAt(off, head.encode(), body)
+}
+
+// runAhead syncs ahead. An error is not lost: the records are suspect then, and the
+// next Sync writes them again.
+func (h *Heap) runAhead() {
+	_ = h.Sync()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.ahead = false
+}
+
+// Close waits for what the heap does in the background. It makes nothing
+// durable. Nothing may be appended afterwards.
+func (h *Heap) Close() { h.work.Wait() }
+
+// reserve finds a range, and returns how many syncs have failed until now.
+func (h *Heap) reserve(n int64) (off int64, failed uint64, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	off, ok := h.free.take(n)
+	if !ok {
+		off, err = h.file.Take(n)
+	}
+	return off, h.failed, err
+}
+
+// untrack removes a record from those that a sync must make durable. h.mu is held.
+func (h *Heap) untrack(loc Location) {
+	delete(h.fresh, loc.Offset)
+	delete(h.syncing, loc.Offset)
+	delete(h.suspect, loc.Offset)
+}
+
+// release makes a record's range free. h.mu is held.
+func (h *Heap) release(loc Location) {
+	h.untrack(loc)
+	if h.ignorant.Load() && loc.Offset < h.unknown {
+		return // Learn will find it
+	}
+	h.free.add(loc.Offset, h.span(loc))
+}
+
+// Free gives back the space of a record referenced neither by a catalog nor by a commit
+// that may yet succeed. Its bytes may be overwritten at once.
+func (h *Heap) Free(loc Location) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.release(loc)
+}
+
+// Erase is Free, and leaves no byte of the record. The space is free even after an error.
+func (h *Heap) Erase(loc Location) error {
+	_, err := h.file.Erase(loc.Offset, h.span(loc))
+	h.Free(loc)
+	return err
+}
+
+// FreeBytes returns how many bytes of the file are free for new records, as far as
+// that can be known.
+func (h *Heap) FreeBytes() int64 {
+	_ = h.Learn() // on failure, less free space is known
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.free.total
+}
