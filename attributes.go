@@ -325,27 +325,8 @@ func (v Tree) fileAttributes(entity int64) (f attributes.File, err error) {
 		return f, nil
 	}
 	err = v.readOne(func(view *catalog.View) (err error) {
-		f, err = keptFile(view, entity)
+		f, err = tree.StoredFile(view, entity)
 		return err
 	})
 	return f, err
-}
-
-// keptFile returns an entity's stored file metadata, or the zero value if the attribute
-// has an unexpected form.
-func keptFile(view *catalog.View, entity int64) (f attributes.File, err error) {
-	value, err := tree.FileAttribute(view, entity)
-	return decodeKept(value), err
-}
-
-// decodeKept returns the zero value for an attribute that is nil, or has an unexpected form.
-func decodeKept(value []byte) attributes.File {
-	if value == nil {
-		return attributes.File{}
-	}
-	kept, bad := attributes.Decode(value)
-	if bad != nil {
-		return attributes.File{}
-	}
-	return kept
 }

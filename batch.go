@@ -63,9 +63,9 @@ type Batch struct {
 	turn      *heldTurn // or nil; set before the caller gets the batch
 
 	mu          sync.Mutex
-	try         *try  // nil outside a Retry
-	began       int64 // the latest revision at its beginning
-	staleBefore bool  // see wasStale
+	try         *commit.Try // nil outside a Retry
+	began       int64       // the latest revision at its beginning
+	staleBefore bool        // see wasStale
 	// These three have an element for each edit, and for each read that the commit checks.
 	edits  []commit.Edit
 	labels []editLabel
@@ -247,7 +247,7 @@ func (b *Batch) Commit() (BatchResult, error) {
 		return BatchResult{}, b.err
 	}
 	defer b.abandon(errBatchEnded())
-	if err := b.try.check(b.edits); err != nil {
+	if err := b.try.Check(b.edits); err != nil {
 		return BatchResult{}, withOp(opBatch, err)
 	}
 	if b.view != nil && b.added == 0 {
@@ -298,9 +298,13 @@ func (b *Batch) abandon(err error) {
 			d.Abandon()
 		}
 	}
-	if b.try != nil && b.content != nil {
-		b.try.end(b.edits, b.view)
-	} else if b.view != nil {
+	endsTry := b.try != nil && b.content != nil
+	switch {
+	case endsTry && b.view != nil:
+		b.try.End(b.edits, b.view.snapshot.at, b.view.unpin)
+	case endsTry:
+		b.try.End(b.edits, 0, nil)
+	case b.view != nil:
 		b.view.unpin()
 	}
 	b.edits, b.labels, b.drafts, b.content, b.view = nil, nil, nil, nil, nil

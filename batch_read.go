@@ -137,12 +137,12 @@ func (b *Batch) beginReading() error {
 
 // pinSnapshot pins the latest revision, or for a rehearsal that of its model.
 func (b *Batch) pinSnapshot() (_ Tree, unpin func(), _ error) {
-	t := b.try
-	if t == nil || !t.rehearsal || t.model.unpin == nil {
+	revision, pinned := b.try.PinnedRevision()
+	if !pinned {
 		return b.pinLatest()
 	}
 	past := b.tree
-	past.at = t.model.revision
+	past.at = revision
 	return past, func() {}, nil
 }
 
@@ -197,7 +197,7 @@ func (v *batchView) describe(view *catalog.View, n *catalog.Node) (FileInfo, err
 	if err != nil {
 		return info, err
 	}
-	kept := decodeKept(value)
+	kept := tree.DecodeFile(value)
 	if v.staging.IsEdited(n.Entity) {
 		kept.MTime = cmp.Or(kept.MTime, v.snapshot.db.options.Now().UTC())
 	}

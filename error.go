@@ -106,7 +106,7 @@ const (
 	CodeTooLarge = "too_large"
 	// CodeUsedUp: [Tree.Atomically] has called a function again whose stream was used up. Not every such
 	// function is noticed, so use [Tree.Exclusively] for uploads.
-	CodeUsedUp = "used_up"
+	CodeUsedUp = status.CodeUsedUp
 	// CodeUnknownOutcome: the write was made once or not at all, and only a read can tell which.
 	CodeUnknownOutcome = status.CodeUnknownOutcome
 )

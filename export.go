@@ -4,7 +4,12 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"iter"
 	"slices"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/db/tree"
 
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/transfer"
@@ -106,7 +111,7 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 // export is Export from a pinned tree.
 func (v Tree) export(entity int64, to string, o ExportOptions) (*TransferReport, error) {
 	var warnings []error
-	ownDirs := v.ownDirs(o.Guards.OwnDirs)
+	ownDirs := v.db.engine().OwnDirectories(v.context(), o.Guards.OwnDirs)
 	rules, errRules := transfer.NewRules(o.Exclude, to, ownDirs)
 	guard, errGuard := v.exportGuard(entity, &o, ownDirs, &warnings)
 	if err := cmp.Or(errRules, errGuard); err != nil {
@@ -114,12 +119,12 @@ func (v Tree) export(entity int64, to string, o ExportOptions) (*TransferReport,
 	}
 	common := transferOptions(v.db.engine().Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
 	common.DryRun, common.Change = o.DryRun, callback(o.Change, newTransferChange)
-	source := newExportSource(v)
-	defer source.plan.Close()
+	source := v.newExportSource()
+	defer source.Close()
 	report, err := exporter.Export(v.context(), source, entity, to, exporter.Options{
 		Options: common, Replace: o.Replace, ReplaceMetadata: o.ReplaceMetadata, Delete: o.Delete, Sparse: o.Sparse,
 		Exclude: rules, DeleteExcluded: o.DeleteExcluded, Spare: slices.Concat(o.KeyFiles, ownDirs), Guard: guard,
-		Preserve: transfer.Preserve(o.Preserve), NumericOwners: o.NumericOwners, Expect: source.expect(),
+		Preserve: transfer.Preserve(o.Preserve), NumericOwners: o.NumericOwners, Expect: source.Expect(),
 	})
 	report.Revision = v.at
 	return newTransferReport(report, warnings), err
@@ -144,9 +149,87 @@ func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserv
 	pinned, unpin, err := v.WithContext(inner).Pin()
 	defer unpin()
 	if err == nil {
-		source := newExportSource(pinned)
-		err = exporter.WriteTar(inner, source, entity, to, preserved(preserve), source.expect())
-		source.plan.Close()
+		source := pinned.newExportSource()
+		err = exporter.WriteTar(inner, source, entity, to, preserved(preserve), source.Expect())
+		source.Close()
 	}
 	return withOp(opExport, end(err))
+}
+
+// Prefetch reads payloads that only the file's bucket has into memory, with few requests. It stops at an
+// eighth of the memory budget, and returns how many to read before calling it for the rest. Unknown digests
+// are skipped, and errors are left to the reads. It is safe for concurrent use.
+func (v Tree) Prefetch(digests []Digest) int {
+	ctx, end, err := v.db.task(v.context())
+	if err != nil {
+		return len(digests)
+	}
+	defer func() { _ = end(nil) }()
+	return v.db.engine().Payloads.Prefetch(ctx, digests)
+}
+
+// WriteReusing writes a payload, and returns how many bytes that was. A file that leaves its content to a
+// bucket fetches only the chunks that old lacks, which is a similar local file or nil. Each chunk is verified.
+// It returns the errors of [Tree.Open] and [Reader.WriteTo], and is safe for concurrent use.
+func (v Tree) WriteReusing(to io.Writer, digest Digest, old io.ReaderAt) (done int64, err error) {
+	if err := v.enabled(); err != nil {
+		return 0, withOp(opExport, err)
+	}
+	done, err = v.db.engine().WriteReusing(v.context(), to, digest, old)
+	if err != nil {
+		return done, withOp(opExport, err)
+	}
+	rest, err := v.writeFrom(to, digest, done)
+	return done + rest, err
+}
+
+// writeFrom writes a payload from an offset on.
+func (v Tree) writeFrom(to io.Writer, digest Digest, offset int64) (int64, error) {
+	stream, err := v.Open(digest)
+	if err != nil {
+		return 0, err
+	}
+	defer stream.Close()
+	if _, err := stream.Seek(offset, io.SeekStart); err != nil {
+		return 0, err
+	}
+	return stream.WriteTo(to)
+}
+
+// newExportSource returns the source of one export from a pinned tree. The caller closes the source.
+func (v Tree) newExportSource() *engine.ExportSource {
+	return v.db.engine().NewExportSource(v.context(), exportedTree{v})
+}
+
+// exportedTree implements [engine.ExportedTree].
+type exportedTree struct{ pinned Tree }
+
+func (t exportedTree) Read(fn func(*catalog.View) error) error { return t.pinned.read(fn) }
+
+func (t exportedTree) Walk(entity int64) iter.Seq2[tree.Step, error] {
+	return func(yield func(tree.Step, error) bool) {
+		for step, err := range t.pinned.walk(entity) {
+			if !yield(step, withOp(opWalk, err)) {
+				return
+			}
+		}
+	}
+}
+
+func (t exportedTree) Names(ctx context.Context, directory int64) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		for r, err := range t.pinned.WithContext(ctx).Children(directory) {
+			if !yield(r.Name, err) {
+				return
+			}
+		}
+	}
+}
+
+func (t exportedTree) RevisionTime(revision int64) (time.Time, error) {
+	return t.pinned.db.RevisionTime(revision)
+}
+
+func (t exportedTree) WriteFrom(to io.Writer, digest Digest, offset int64) (int64, error) {
+	return t.pinned.writeFrom(to, digest, offset)
 }

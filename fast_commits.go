@@ -1,6 +1,10 @@
 package stardust
 
-import "context"
+import (
+	"context"
+
+	"github.com/stardustdb/stardust/internal/db/engine"
+)
 
 // SetFastCommits turns a stored option of the file on or off, for all processes. With it, a commit of less than
 // 16 KiB of new content flushes the disk once instead of twice, and is as durable. Release 0.7 refuses the file
@@ -22,7 +26,7 @@ func (db *DB) applyFastCommits() {
 	if !o.FastCommits && !o.endsFastCommits {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), takeoverTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), engine.TakeoverTimeout)
 	defer cancel()
 	if err := db.SetFastCommits(ctx, o.FastCommits); err != nil {
 		o.Logger.Warn("the option fast_commits was not applied", "path", db.opened.Container.Path(), "error", err)

@@ -60,26 +60,22 @@ func (db *DB) listen(admits container.Rank) (stop func(context.Context), err err
 	return end, nil
 }
 
-// openAsGuest returns nil, and no error, if the file has no writer that accepts this guest. It begins
-// only before ctx ends. The holder then has some patience to answer, however long the key has taken. If it
-// does not, the error wraps holder.ErrNoHolder.
-func openAsGuest(ctx context.Context, patience time.Duration, path string, o Options) (*DB, error) {
-	if !o.joins() || ctx.Err() != nil || !container.AcceptsGuests(path, o.rank()) {
-		return nil, nil
-	}
+// openAsGuest opens a file for reading, and joins its holder. If the holder does not answer within
+// patience, the error wraps holder.ErrNoHolder.
+func openAsGuest(path string, o Options, patience time.Duration) (*DB, error) {
 	o.ReadOnly = true
 	db, err := openDatabase(path, o)
 	if err != nil {
 		return nil, err
 	}
-	return db.join(ctx, patience)
+	return db.join(patience)
 }
 
 // join makes a database that is open for reading a guest. It closes it after an error.
-func (db *DB) join(ctx context.Context, patience time.Duration) (*DB, error) {
+func (db *DB) join(patience time.Duration) (*DB, error) {
 	db.options.ReadOnly = false
 	o, path := &db.options, db.opened.Container.Path()
-	answer, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	answer, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	if err := db.opened.Join(answer, o.rank(), db.findHolder); err != nil {
 		return nil, cmp.Or(db.Close(), err)

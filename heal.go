@@ -2,17 +2,13 @@ package stardust
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
-	"sync"
 
-	"github.com/stardustdb/stardust/internal/base/system"
-	"github.com/stardustdb/stardust/internal/db/salvage"
+	"github.com/stardustdb/stardust/internal/db/engine"
 )
 
 // HealOptions say where [DB.Heal] looks for intact content: in a database, a directory or both.
@@ -65,15 +61,16 @@ func (db *DB) Heal(ctx context.Context, options *HealOptions) (*HealReport, erro
 	if report.Damaged == 0 {
 		return report, nil
 	}
-	h := healer{tree: db.Tree().WithContext(ctx), wanted: make(map[Digest]int64)}
+	target := db.Tree().WithContext(ctx)
+	h := engine.Healer{Open: target.openContent, Store: target.storeAgain, Wanted: make(map[Digest]int64)}
 	for _, p := range before.DamagedPayloads {
-		h.wanted[p.Digest] = p.Size
+		h.Wanted[p.Digest] = p.Size
 	}
 	if o.Database != nil {
-		err = h.fromDatabase(o.Database.Tree().WithContext(ctx))
+		err = h.FromDatabase(o.Database.Tree().WithContext(ctx).openContent)
 	}
 	if err == nil && o.Directory != "" {
-		err = h.fromDirectory(ctx, o.Directory, o.Skipped)
+		err = h.FromDirectory(ctx, o.Directory, o.Skipped)
 	}
 	if err == nil {
 		report.After, err = db.Check(ctx, check)
@@ -83,142 +80,30 @@ func (db *DB) Heal(ctx context.Context, options *HealOptions) (*HealReport, erro
 	}
 	// Payloads share chunks, so one that was not found may have been healed with another.
 	report.NotFound = slices.DeleteFunc(slices.Clone(report.After.DamagedPayloads), func(p DamagedPayload) bool {
-		_, wanted := h.wanted[p.Digest]
+		_, wanted := h.Wanted[p.Digest]
 		return !wanted
 	})
 	return report, nil
 }
 
-// healer is a heal under way.
-type healer struct {
-	tree   Tree
-	wanted map[Digest]int64 // the sizes of the payloads that were not found yet
-}
-
-func (h *healer) fromDatabase(other Tree) error {
-	for digest := range h.wanted {
-		in, err := other.Open(digest)
-		if err == nil {
-			err = errors.Join(h.storeCopy(digest, in), in.Close())
-		}
-		switch {
-		case err == nil:
-			delete(h.wanted, digest)
-		case !errors.Is(err, StatusNotFound) && !errors.Is(err, StatusEvaluationFailed):
-			return err
-		}
+// openContent is [Tree.Open] as an [engine.OpenPayload].
+func (v Tree) openContent(digest Digest) (engine.PayloadReader, error) {
+	reader, err := v.Open(digest)
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	return reader, nil
 }
 
-func (h *healer) storeCopy(digest Digest, other *Reader) error {
-	own, err := h.tree.Open(digest)
-	if err != nil { // its manifest may be damaged
-		return h.store(other)
-	}
-	defer own.Close()
-	return h.store(&eitherReader{first: other, second: own})
-}
-
-// eitherReader reads a payload from its first copy, and from the second where that is damaged.
-type eitherReader struct {
-	first, second *Reader
-	offset        int64
-}
-
-func (r *eitherReader) Read(p []byte) (int, error) {
-	n, err := r.first.ReadAt(p, r.offset)
-	if errors.Is(err, StatusEvaluationFailed) {
-		more, _ := r.second.ReadAt(p[n:], r.offset+int64(n)) // if it fails, the first error stands
-		if n += more; more > 0 {
-			err = nil
-		}
-	}
-	r.offset += int64(n)
-	return n, err
-}
-
-// store uploads a payload once more, which replaces its damaged chunks.
-func (h *healer) store(from io.Reader) error {
-	upload, err := h.tree.Upload()
+// storeAgain uploads a payload that is published already, which replaces its damaged chunks.
+func (v Tree) storeAgain(from io.Reader) error {
+	upload, err := v.Upload()
 	if err != nil {
 		return err
 	}
-	if _, err = upload.ReadFrom(from); err == nil {
+	_, err = upload.ReadFrom(from)
+	if err == nil {
 		_, err = upload.Finish()
 	}
 	return errors.Join(err, upload.Close())
-}
-
-func (h *healer) fromDirectory(ctx context.Context, dir string, skipped func(error)) error {
-	sizes := make(map[int64]bool)
-	for _, size := range h.wanted {
-		sizes[size] = true
-	}
-	return eachFile(ctx, dir, sizes, skipped, func(digest Digest, f *os.File, size int64) error {
-		if _, wanted := h.wanted[digest]; !wanted {
-			return nil
-		}
-		delete(h.wanted, digest)
-		return h.store(io.NewSectionReader(f, 0, size))
-	})
-}
-
-// eachFile calls fn with each file below a directory that has one of some sizes, or any if that is nil. It passes
-// over what cannot be read, since the copies may be elsewhere, and tells skipped unless that is nil.
-func eachFile(ctx context.Context, dir string, sizes map[int64]bool, skipped func(error), fn func(Digest, *os.File, int64) error) error {
-	skip := func(err error) error {
-		if err != nil && skipped != nil {
-			skipped(err)
-		}
-		return nil
-	}
-	dir += string(filepath.Separator) // which follows a link to it
-	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if ctx.Err() != nil || path == dir {
-			return errors.Join(err, ctx.Err())
-		}
-		if err != nil || !system.IsRegularEntry(entry) {
-			return skip(err)
-		}
-		info, err := entry.Info()
-		if err != nil || sizes != nil && !sizes[info.Size()] {
-			return skip(err)
-		}
-		f, err := os.Open(path)
-		if err != nil {
-			return skip(err)
-		}
-		defer f.Close()
-		sum := sha256.New()
-		if _, err := io.Copy(sum, f); err != nil {
-			return skip(err)
-		}
-		return fn(Digest(sum.Sum(nil)), f, info.Size())
-	})
-}
-
-// copies returns the function with which a repair opens the copy of a payload.
-func (o *RepairOptions) copies(ctx context.Context) salvage.OpenFunc {
-	// The size of a payload may be lost too, so no file can be passed over.
-	files := sync.OnceValue(func() map[Digest]string {
-		paths := make(map[Digest]string)
-		_ = eachFile(ctx, o.Directory, nil, nil, func(digest Digest, f *os.File, _ int64) error { // what is not found is reported as lost
-			paths[digest] = f.Name()
-			return nil
-		})
-		return paths
-	})
-	return func(digest Digest) (io.ReadSeekCloser, error) {
-		if o.Database != nil {
-			reader, err := o.Database.Tree().WithContext(ctx).Open(digest)
-			if err == nil {
-				return reader, nil
-			}
-		}
-		if o.Directory == "" {
-			return nil, fs.ErrNotExist
-		}
-		return os.Open(files()[digest])
-	}
 }

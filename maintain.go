@@ -6,25 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/base/clock"
-	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/engine"
-	"github.com/stardustdb/stardust/internal/db/retain"
-	"github.com/stardustdb/stardust/internal/storage/container"
-)
-
-// The pace of [DB.Maintain].
-const (
-	maintainPoll = 250 * time.Millisecond // between looks for new commits
-	// After a pass it rests so many times as long as the pass took.
-	maintainRest        = 400
-	maintainLongestRest = 10 * time.Minute // or the shortest window
-	// If the file has grown by this part since the last pass, it takes only the short rest.
-	maintainGrowth    = 8
-	maintainShortRest = 4
-	maintainShortCap  = time.Minute      // bounds that short rest
-	maintainRetry     = time.Minute      // at most, while something is in use or fails
-	maintainWarning   = 10 * time.Minute // between warnings
 )
 
 // MaintainOptions are the options of [DB.Maintain] and [DB.Expire]. A nil pointer means the
@@ -44,8 +26,7 @@ type MaintainOptions struct {
 // With an upstream it ignores Unnamed, since other writers' uploads may be waiting for their
 // names. It returns the errors of Forget and [DB.Compact].
 func (db *DB) Expire(ctx context.Context, options *MaintainOptions) error {
-	_, err := db.newMaintenance(options).expire(ctx, engine.ForgetOptions{})
-	return err
+	return db.newMaintenance(options).Expire(ctx)
 }
 
 // Maintain calls [DB.Expire] whenever something may have expired, until ctx ends or the database is
@@ -73,171 +54,22 @@ func (db *DB) Maintain(ctx context.Context, options *MaintainOptions) error {
 	if db.engine().Queue == nil {
 		return withOp(op, end(db.writable()))
 	}
-	defer db.engine().Serve()()
-	m := db.newMaintenance(options)
-	m.announces = true
-	for rest := time.Duration(0); clock.Sleep(ctx, rest) == nil; {
-		rest = maintainPoll
-		if db.engine().Orphaned() { // it must leave the job to the next holder
-			continue
-		}
-		resign, elected := db.opened.Container.TakeJob(container.JobMaintain)
-		if elected {
-			m.run(commit.Unattended(ctx))
-			resign()
-		}
-	}
+	db.newMaintenance(options).Run(ctx, db.opened.Container)
 	return end(nil)
 }
 
-// maintenance is one Maintain or Expire under way.
-type maintenance struct {
-	db        *DB
-	zone      *time.Location
-	log       *slog.Logger
-	announces bool   // it logs each new policy
-	announced string // the last one
-
-	// Of the last pass:
-	seen   *engine.Activity // before it
-	ended  time.Time
-	stored int64         // the file's use of the disk after it, in bytes
-	rest   time.Duration // until the next may begin
-	retry  time.Duration // until it is repeated for what was in use, or failed; zero means never
-	lasts  time.Duration // until more is due without a commit; zero means never
-
-	repeats int // counts the passes in a row that are to be repeated
-	blocked int // counts the passes in a row that a reader kept from reusing space
-	warned  time.Time
-
-	wipe   wiping
-	series seriesWarning
-}
-
-func (db *DB) newMaintenance(options *MaintainOptions) *maintenance {
+func (db *DB) newMaintenance(options *MaintainOptions) *engine.Maintenance {
 	o := orZero(options)
-	return &maintenance{db: db, zone: o.Zone, log: cmp.Or(o.Logger, db.options.Logger).With("path", db.engine().Container.Path())}
+	return engine.NewMaintenance(maintainedDB{db}, o.Zone, cmp.Or(o.Logger, db.options.Logger))
 }
 
-// run makes passes until ctx ends, or this process can write no more.
-func (m *maintenance) run(ctx context.Context) {
-	defer func() { m.db.engine().Container.DropReserve() }()
-	for rest := time.Duration(0); clock.Sleep(ctx, rest) == nil && !m.db.engine().Orphaned(); {
-		m.db.engine().KeepReserve()
-		m.finishWipe(ctx)
-		took := m.step(ctx) // which includes its waits for pushes
-		rest = max(maintainPoll, min(maintainShortRest*took, maintainShortCap))
-	}
-}
+// maintainedDB implements [engine.Handle].
+type maintainedDB struct{ db *DB }
 
-// step makes a pass if one is due, and returns how long that took.
-func (m *maintenance) step(ctx context.Context) time.Duration {
-	now := m.db.options.Now
-	began := now()
-	activity, err := m.db.engine().Activity(ctx)
-	if !m.isDue(activity, began) {
-		return 0
-	}
-	var x engine.Expiry
-	if err == nil {
-		x, err = m.expire(ctx, engine.ForgetOptions{Grace: engine.Grace, Patient: true})
-	}
-	m.seen, m.ended, m.stored = &activity, now(), m.diskUse()
-	took := min(m.ended.Sub(began), time.Hour) // the clock may have jumped
-	m.plan(&x, took, err != nil)
-	switch {
-	case err != nil && ctx.Err() == nil:
-		m.warn("cannot apply the retention policy", "error", err)
-	case m.blocked > 1:
-		m.warn("forgotten content keeps its space until another process ends a read; it may be stopped")
-	}
-	return took
-}
+func (m maintainedDB) Engine() *engine.Engine { return m.db.engine() }
 
-// isDue reports whether a pass may find something to do, and the rest after the last one is over.
-func (m *maintenance) isDue(activity engine.Activity, now time.Time) bool {
-	if m.seen == nil {
-		return true
-	}
-	waited := now.Sub(m.ended).Abs()
-	passed := func(d time.Duration) bool { return d > 0 && waited >= d }
-	if *m.seen == activity && !passed(m.retry) && !passed(m.lasts) {
-		return false
-	}
-	return waited >= m.rest || m.diskUse()-m.stored > m.stored/maintainGrowth
-}
+func (m maintainedDB) CheckWritable() error { return m.db.writable() }
 
-// plan sets when the next pass is due.
-func (m *maintenance) plan(x *engine.Expiry, took time.Duration, failed bool) {
-	m.rest, m.lasts = 0, 0
-	if x.Choice != nil {
-		m.rest = min(maintainRest*took, maintainLongestRest, x.Rules.ShortestWindow())
-		m.lasts = x.Lasts
-	}
-	if x.InUse || failed {
-		m.retry = clock.Backoff{Init: engine.Grace, Max: maintainRetry}.Wait(m.repeats)
-		m.repeats++
-	} else {
-		m.retry, m.repeats = 0, 0
-	}
-	if x.Blocked {
-		m.blocked++
-	} else {
-		m.blocked = 0
-	}
-}
-
-func (m *maintenance) diskUse() int64 {
-	_, stored, _ := m.db.engine().Container.Sizes() // without it, only time makes a pass due
-	return stored
-}
-
-// expire makes one pass.
-func (m *maintenance) expire(ctx context.Context, o engine.ForgetOptions) (x engine.Expiry, err error) {
-	err = m.db.run(ctx, "expire", func(ctx context.Context) error {
-		rules, err := m.db.storedRules()
-		if err = cmp.Or(err, m.db.writable()); err != nil || rules.Empty() {
-			return err
-		}
-		m.announce(rules)
-		o.Zone, o.Unnamed = m.zone, rules.Unnamed
-		x, err = m.db.engine().Expire(ctx, o)
-		if err == nil {
-			m.warnOfSeries(ctx, x.Choice)
-		}
-		return err
-	})
-	m.report(&x)
-	m.warnOfLostPuts(x.LostPuts)
-	return x, err
-}
-
-func (m *maintenance) announce(rules retain.Rules) {
-	text := rules.Unattended().String()
-	if m.announces && text != m.announced {
-		m.log.Info("applying the retention policy", "policy", text)
-		m.announced = text
-	}
-}
-
-// report logs what a pass forgot, if anything.
-func (m *maintenance) report(x *engine.Expiry) {
-	gone := x.Forgotten
-	if len(gone) == 0 && x.Freed.Payloads+x.Freed.Chunks == 0 {
-		return
-	}
-	log := m.log.With("policy", x.Rules.Unattended().String(), "revisions", len(gone))
-	if len(gone) > 0 {
-		first, last := gone[0], gone[len(gone)-1]
-		log = log.With("first", first.ID, "firstTime", first.Time, "last", last.ID, "lastTime", last.Time)
-	}
-	log.Info("forgot what the retention policy does not keep", "versions", x.Freed.Versions, "payloads", x.Freed.Payloads, "bytes", x.Freed.ChunkBytes)
-}
-
-func (m *maintenance) warn(message string, args ...any) {
-	now := m.db.options.Now()
-	if m.warned.IsZero() || now.Sub(m.warned).Abs() >= maintainWarning {
-		m.log.Warn(message, args...)
-		m.warned = now
-	}
+func (m maintainedDB) Call(ctx context.Context, op string, fn func(context.Context) error) error {
+	return m.db.run(ctx, op, fn)
 }

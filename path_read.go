@@ -55,7 +55,7 @@ func describe(l *catalog.Lookup, r Record) (FileInfo, error) {
 		return info, nil
 	}
 	summary, err := l.Summary(r.Entity, r.Revision, func(view *catalog.View) (catalog.Summary, error) {
-		kept, err := keptFile(view, r.Entity)
+		kept, err := tree.StoredFile(view, r.Entity)
 		if err != nil {
 			return catalog.Summary{}, err
 		}

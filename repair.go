@@ -230,9 +230,13 @@ func Repair(ctx context.Context, path string, options *RepairOptions) (*RepairRe
 	if err != nil {
 		return nil, withOp(op, err)
 	}
+	var otherDatabase engine.OpenPayload
+	if o.Database != nil {
+		otherDatabase = o.Database.Tree().WithContext(ctx).openContent
+	}
 	done, err := engine.Repair(ctx, path, engine.RepairOptions{
 		Credentials: credentials, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), Hook: o.hook,
-		Copies:   o.copies(ctx),
+		Copies:   engine.FindCopies(ctx, otherDatabase, o.Directory),
 		Progress: callback(o.Progress, func(p engine.SalvageProgress) SalvageProgress { return SalvageProgress(p) }),
 	})
 	if err != nil {

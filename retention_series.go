@@ -70,13 +70,9 @@ func (db *DB) EndSeries(ctx context.Context, ids []string, options *ForgetOption
 
 func newSeries(all []retain.Series) (list []Series) {
 	for _, s := range all {
-		destination := "/"
-		if len(s.Paths) > 0 {
-			destination = s.Paths[0]
-		}
 		list = append(list, Series{
 			ID: s.ID, Name: s.Name, Idle: s.Idle,
-			Host: s.Host, Destination: destination, File: s.Put, Rule: s.Policy.String(),
+			Host: s.Host, Destination: s.Destination(), File: s.Put, Rule: s.Policy.String(),
 			Runs: s.Runs, Kept: len(s.Kept), Newest: s.Newest, NewestTime: s.NewestTime,
 		})
 	}

@@ -28,7 +28,7 @@ type Retry struct {
 	last      *Batch
 	conflict  error // the last that another writer has caused
 	conflicts int
-	model     *outline // see retry_streams.go; nil before the first conflict
+	streams   commit.StreamGuard
 }
 
 // NewRetry begins the tries of one transaction. The caller closes it.
@@ -51,7 +51,7 @@ func (r *Retry) Next(failure error) (*Batch, error) {
 		}
 	}
 	b := r.tree.NewBatch(nil)
-	b.try = new(try)
+	b.try = new(commit.Try)
 	if r.last != nil && b.Err() == nil {
 		if err := r.prepare(b); err != nil {
 			_ = b.Close() // always nil
@@ -73,7 +73,7 @@ func (r *Retry) endTry(failure error) error {
 	if !known || e.Code != CodeStaleRevision || !last.Retryable() {
 		return r.outcome(cmp.Or(failure, errBatchEnded()))
 	}
-	if !last.try.repeat {
+	if !last.try.AsksForRepeat() {
 		r.conflict = failure
 		r.conflicts++
 	}
@@ -82,8 +82,8 @@ func (r *Retry) endTry(failure error) error {
 
 // prepare makes a batch the next try, or returns the transaction's error.
 func (r *Retry) prepare(b *Batch) error {
-	*b.try = r.follow(r.last.try)
-	if b.try.rehearsal {
+	*b.try = r.streams.Next(r.last.try)
+	if b.try.IsRehearsal() {
 		return nil
 	}
 	if err := r.awaitTurn(b); err != nil {
@@ -120,9 +120,8 @@ func (r *Retry) Close() {
 	r.cancel()
 	if r.last != nil {
 		_ = r.last.Close() // always nil
-		r.last.try.stored.release()
+		r.streams.Close(r.last.try)
 	}
-	r.model.release()
 }
 
 // Retryable reports whether another try can get past the conflict that has ended the batch. It cannot if
@@ -130,7 +129,7 @@ func (r *Retry) Close() {
 func (b *Batch) Retryable() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.try != nil && b.try.repeat {
+	if b.try.AsksForRepeat() {
 		return true
 	}
 	now, _ := b.tree.local().pin() // the next batch meets the same error

@@ -4,26 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/db/engine"
+
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/db/commit"
-	"github.com/stardustdb/stardust/internal/db/holder"
 	"github.com/stardustdb/stardust/internal/storage/container"
-)
-
-const (
-	// holderPoll is the pause between two looks for a file's holder.
-	holderPoll = 5 * time.Millisecond
-	// sharedLockTimeout stands for a LockTimeout of zero. Processes that start together need a moment
-	// to agree on their holder.
-	sharedLockTimeout = 5 * time.Second
-	// takeoverTimeout is how long a write waits at least for the next holder, which may have to
-	// recover a large file first.
-	takeoverTimeout = 30 * time.Second
 )
 
 // joins reports whether a database may be opened as a guest.
@@ -53,7 +41,7 @@ func (o *Options) admits() container.Rank {
 
 // openShared is openOrJoin with Shared. It opens a live file as a guest, even if no holder admits it yet.
 func openShared(path string, o Options) (*DB, error) {
-	o.LockTimeout = cmp.Or(o.LockTimeout, sharedLockTimeout)
+	o.LockTimeout = cmp.Or(o.LockTimeout, engine.SharedLockTimeout)
 	db, refusal := openOrJoin(path, o)
 	if !errors.Is(refusal, container.ErrLocked) && !status.HasCause(refusal, CodeNoHolder) {
 		return db, refusal
@@ -66,64 +54,29 @@ func openShared(path string, o Options) (*DB, error) {
 	if !db.opened.Catalog.IsLive() {
 		return nil, cmp.Or(db.Close(), refusal)
 	}
-	return db.join(context.Background(), time.Second)
+	return db.join(time.Second)
 }
 
-// openOrJoin opens a file as a guest if its writer admits it, and else as that writer.
-func openOrJoin(path string, o Options) (db *DB, err error) {
-	timeout := o.LockTimeout
-	// The wait begins after the first try. That may derive a key for seconds, and lose the file to another process.
-	if timeout > 0 {
-		db, err = hold(path, o, false)
-		if !errors.Is(err, container.ErrLocked) || container.RefusedAtOnce(err) {
-			return db, err
-		}
-	}
-	// A holder that is stopped takes the connection, and never answers.
-	patience := max(cmp.Or(timeout, sharedLockTimeout), time.Second)
-	answer, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	var unjoined error // why a holder that admits this process has not taken it
-	err = whileLocked(context.Background(), timeout, func(last bool) error {
-		db, err = openAsGuest(answer, patience, path, o)
-		if errors.Is(err, holder.ErrNoHolder) {
-			unjoined, err = err, nil
-		}
-		if db == nil && err == nil {
-			db, err = hold(path, o, last)
-		}
+// openOrJoin opens a file as a guest if its holder admits this process, and else as the holder.
+func openOrJoin(path string, o Options) (db *DB, _ error) {
+	election := engine.Election{Path: path, Rank: o.rank(), LockTimeout: o.LockTimeout}
+	election.Hold = func(lockTimeout time.Duration) (err error) {
+		db, err = openAsHolder(path, o, lockTimeout)
 		return err
-	})
-	locked, known := errors.AsType[*container.LockedError](err)
-	if known && unjoined != nil && container.AcceptsGuests(path, o.rank()) {
-		message := "its holder admits other processes, but has not answered this one; it may be stopped or overloaded"
-		return nil, &Error{Status: StatusConflict, Code: CodeInUse, Op: "open", Message: message, Err: fmt.Errorf("%w (%s)", locked, unjoined.Error())}
 	}
-	return db, err
-}
-
-// whileLocked repeats a try for as long as it finds the file in use, and a last time after the timeout.
-func whileLocked(ctx context.Context, timeout time.Duration, try func(last bool) error) error {
-	patience, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	for ctx.Err() == nil {
-		last := patience.Err() != nil
-		err := try(last)
-		if last || !errors.Is(err, container.ErrLocked) || container.RefusedAtOnce(err) {
+	if o.joins() {
+		election.Join = func(patience time.Duration) (err error) {
+			db, err = openAsGuest(path, o, patience)
 			return err
 		}
-		_ = clock.Sleep(patience, holderPoll) // the next round looks at both contexts
 	}
-	return context.Cause(ctx)
+	err := election.Run()
+	return db, withOp("open", err)
 }
 
-// hold opens a file as its writer, and waits for one poll at most. Only the last try says who else has the file, since
-// that takes its key, which is slow to derive.
-func hold(path string, o Options, last bool) (*DB, error) {
-	if !last && container.HasWriter(path) {
-		return nil, container.ErrLocked
-	}
-	o.LockTimeout = min(o.LockTimeout, holderPoll)
+// openAsHolder opens a file for writing, and accepts the guests that the options admit.
+func openAsHolder(path string, o Options, lockTimeout time.Duration) (*DB, error) {
+	o.LockTimeout = lockTimeout
 	db, err := openDatabase(path, o)
 	if err != nil || !o.Shared && (!o.SharedOnly || system.Windows) {
 		return db, err
@@ -147,13 +100,6 @@ func hold(path string, o Options, last bool) (*DB, error) {
 
 // findHolder implements engine.FindHolder for a guest.
 func (db *DB) findHolder(admitted container.Rank, dial func(context.Context) error) error {
-	if db.opened.Catalog.IsLive() { // no guest takes over
-		if dial(db.ctx) != nil {
-			return commit.NoHolder()
-		}
-		return nil
-	}
-	file := db.opened.Container
 	o := db.options
 	o.Shared, o.MustExist, o.Compression = true, true, ""
 	o.SharedOnly = o.SharedOnly && admitted != container.RankAny
@@ -162,20 +108,16 @@ func (db *DB) findHolder(admitted container.Rank, dial func(context.Context) err
 	if db.Encrypted() {
 		o.Encryption = &Encryption{Like: db}
 	}
-	return whileLocked(db.ctx, max(o.LockTimeout, takeoverTimeout), func(last bool) error {
-		if err := dial(db.ctx); err == nil || db.held != nil {
-			return err
-		}
-		if err := file.Placed(); err != nil { // another file may have its path
-			return err
-		}
-		held, err := hold(file.Path(), o, last)
+	election := engine.Election{Path: db.opened.Container.Path(), LockTimeout: o.LockTimeout, Holds: db.held != nil}
+	election.Hold = func(lockTimeout time.Duration) error {
+		held, err := openAsHolder(election.Path, o, lockTimeout)
 		if err != nil {
 			return err
 		}
-		o.Logger.Debug("took over as the holder", "path", file.Path())
+		o.Logger.Debug("took over as the holder", "path", election.Path)
 		db.held = held
 		db.latest.Store(held.opened)
-		return dial(db.ctx)
-	})
+		return nil
+	}
+	return election.ReplaceHolder(db.ctx, db.opened, dial)
 }

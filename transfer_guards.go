@@ -3,19 +3,14 @@ package stardust
 import (
 	"cmp"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/base/status"
-	"github.com/stardustdb/stardust/internal/db/tree"
-	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/exporter"
 	"github.com/stardustdb/stardust/internal/transfer/importer"
-	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
 // An import or export that deletes has guards, which look for signs of a mistake. These are the
@@ -83,68 +78,18 @@ func (v Tree) importGuard(o *ImportOptions, inner *importer.Options, warnings *[
 	if err != nil || !o.Delete && !o.DeleteExcluded || o.Only != nil && !slices.Contains(o.Only, ".") {
 		return nil, err
 	}
-	host, name := v.jobOf(o)
+	e, ctx := v.db.engine(), v.context()
+	host, series := e.ImportIdentity(ctx, o.Host, o.Series)
 	g := &importer.Guard{
 		Guards: guards, Options: inner, SpareOthers: o.Guards.SpareOtherHosts,
-		Host: host, Stored: v.directoryFS, Written: v.written, Owns: v.db.Owns,
+		Host: host, Stored: v.directoryFS, Owns: v.db.Owns,
+		Written: func(path string, after, upTo int64) bool { return e.HasFileWritten(ctx, path, after, upTo) },
 	}
-	g.Jobs, err = v.importJobs(host, name)
+	g.Jobs, err = e.ImportJobs(ctx, host, series)
 	if err != nil && (guards.Refuses(CodeOtherHost) || guards.Refuses(CodeSharedDirectory)) {
 		return nil, err // a mere warning is no reason to miss a backup
 	}
 	return g, nil
-}
-
-// importJobs returns a guard's Jobs. The series with the given name is this host's, on whatever machine it ran.
-func (v Tree) importJobs(host, name string) (jobs []importer.Job, _ error) {
-	add := func(job importer.Job, series, path string) {
-		if name != "" && series == name {
-			job.Host = host
-		}
-		job.Place = transfer.LocalForm(path)
-		jobs = append(jobs, job)
-	}
-	all, err := v.db.Series(v.context(), nil)
-	if err != nil {
-		return nil, err
-	}
-	for _, s := range all {
-		if !s.File {
-			add(importer.Job{Host: s.Host, Newest: s.Newest, Series: true}, s.Name, s.Destination)
-		}
-	}
-	err = v.db.view(v.context(), catalog.Live, true, func(view *catalog.View) error {
-		imports, err := tree.LastImports(view)
-		for _, one := range imports {
-			add(importer.Job{Host: one.Host, Newest: one.Revision, Deletes: !one.Adds}, one.Series, one.Path)
-		}
-		return err
-	})
-	return jobs, err
-}
-
-// written is a guard's Written. Damage is the import's to find.
-func (v Tree) written(place string, after, upTo int64) bool {
-	top, err := v.Resolve(transfer.StoredForm(place))
-	if err != nil {
-		return false
-	}
-	for entry, err := range v.Walk(top.Entity) {
-		if err == nil && entry.Record.Kind == KindFile && after < entry.Record.Revision && entry.Record.Revision <= upTo {
-			return true
-		}
-	}
-	return false
-}
-
-// jobOf returns the host and the series that an import records.
-func (v Tree) jobOf(o *ImportOptions) (host, series string) {
-	run := v.db.engine().Queue.RunOf(v.context())
-	if run != nil {
-		return run.Job()
-	}
-	own, _ := os.Hostname() // a run then records none
-	return cmp.Or(o.Host, own), o.Series
 }
 
 // exportGuard returns the guard of an export from a pinned tree, or nil if it needs none.
@@ -160,43 +105,13 @@ func (v Tree) exportGuard(entity int64, o *ExportOptions, ownDirs []string, warn
 	}
 	g := &exporter.Guard{
 		Guards: guards, Database: cmp.Or(o.Source, v.db.engine().Container.Path()), Place: place,
-		Stored: stored, OwnDirs: ownDirs, Owns: v.db.Owns, Imported: v.importTimes(),
+		Stored: stored, OwnDirs: ownDirs, Owns: v.db.Owns, Imported: v.db.engine().ImportTimes(v.context()),
 	}
 	runs, _ := v.db.UnfinishedRuns(v.at) // damage is the export's to find
 	for _, run := range runs {
 		g.Unfinished = append(g.Unfinished, transfer.LocalForm(run.Destination))
 	}
 	return g, nil
-}
-
-// importTimes returns a guard's Imported, as far as it can be read: damage is the export's to find.
-func (v Tree) importTimes() map[string]time.Time {
-	times := make(map[string]time.Time)
-	_ = v.db.view(v.context(), catalog.Live, true, func(view *catalog.View) error {
-		imports, err := tree.LastImports(view)
-		for _, one := range imports {
-			place := transfer.LocalForm(one.Path)
-			at, _, _ := view.Time(one.Revision)
-			if at.After(times[place]) {
-				times[place] = at
-			}
-		}
-		return err
-	})
-	return times
-}
-
-// ownDirs returns the given directories and the file's local buckets, as far as they exist.
-func (v Tree) ownDirs(given []string) (dirs []string) {
-	origin, _, _ := v.db.Replica().Origin(v.context()) // damage is the export's to find
-	pushed, _ := v.db.engine().Container.Pushes()
-	for _, place := range slices.Concat(given, pushed, []string{origin.URL}) {
-		dir := localfs.DirOf(place)
-		if dir != "" {
-			dirs = append(dirs, dir)
-		}
-	}
-	return dirs
 }
 
 // placeOf returns a node's path as transfers write it.

@@ -108,7 +108,7 @@ func (v Tree) DescribedChildren(parent int64) iter.Seq2[Described, error] {
 		describe := func(view *catalog.View, page []catalog.Node) error {
 			files = files[:0]
 			for i := range page {
-				kept, err := keptFile(view, page[i].Entity)
+				kept, err := tree.StoredFile(view, page[i].Entity)
 				if err != nil {
 					return err
 				}

@@ -177,3 +177,11 @@ func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys
 
 // IdlePile is how many revisions the idle series must keep before their owner is told.
 const IdlePile = 5
+
+// Destination returns the first of the series' paths, or "/" if the series has no path.
+func (s *Series) Destination() string {
+	if len(s.Paths) == 0 {
+		return "/"
+	}
+	return s.Paths[0]
+}

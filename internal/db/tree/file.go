@@ -13,3 +13,23 @@ func FileAttribute(v *catalog.View, entity int64) ([]byte, error) {
 	note, err := v.Note(attributes.NameRoot)
 	return note.Value, err
 }
+
+// StoredFile returns an entity's stored file metadata, or the zero value if the attribute
+// has an unexpected form.
+func StoredFile(view *catalog.View, entity int64) (f attributes.File, err error) {
+	value, err := FileAttribute(view, entity)
+	return DecodeFile(value), err
+}
+
+// DecodeFile decodes the attribute with the file metadata. It returns the zero value if the
+// attribute is nil, or has an unexpected form.
+func DecodeFile(value []byte) attributes.File {
+	if value == nil {
+		return attributes.File{}
+	}
+	kept, bad := attributes.Decode(value)
+	if bad != nil {
+		return attributes.File{}
+	}
+	return kept
+}

@@ -1,15 +1,15 @@
-package stardust
+package commit
 
 import (
 	"fmt"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// This guard notices a second try that stores a used-up stream as an empty file. It cannot notice one that
+// A StreamGuard notices a second try that stores a used-up stream as an empty file. It cannot notice one that
 // stores anything else for it, such as an empty archive. Only an exclusive batch is safe for uploads.
 //
 // The problem: the function of a transaction may read a stream that the library never sees. Its next call
@@ -29,8 +29,14 @@ import (
 //     gone. Paths and bytes are not compared, since they may have the time in them.
 //  4. Otherwise the model is trusted, and the tries go on.
 
-// try is what a batch of a [Retry] knows of the others. The batch's lock guards it.
-type try struct {
+// StreamGuard compares the tries of one transaction. Its zero value is ready for use, by one goroutine at a time.
+type StreamGuard struct {
+	model *outline // nil before the first conflict
+}
+
+// Try is one try of a transaction, as the [StreamGuard] sees it. The zero value is the first try. A nil
+// pointer stands for a batch that is never repeated. The lock of the try's batch guards a Try.
+type Try struct {
 	model     *outline // nil if there is none to compare with
 	rehearsal bool
 	repeat    bool     // its commit has asked for another try, without a conflict
@@ -47,12 +53,12 @@ type outline struct {
 	unpin    func() // may be called again
 }
 
-func outlineOf(edits []commit.Edit) *outline {
+func outlineOf(edits []Edit) *outline {
 	o := &outline{empty: make(map[string]int)}
 	nothing := digest.Of(nil)
 	for i := range edits {
 		switch e := &edits[i]; {
-		case e.Verb != commit.Put:
+		case e.Verb != Put:
 		case e.Digest == nothing:
 			o.empty["/"+strings.Join(e.At.Names, "/")]++
 			o.empties++
@@ -79,15 +85,15 @@ func (o *outline) emptiedSince(model *outline) (first string) {
 	return first
 }
 
-// check returns nil if a try with some edits may be committed.
-func (t *try) check(edits []commit.Edit) error {
+// Check returns nil if a try with some edits may be committed.
+func (t *Try) Check(edits []Edit) error {
 	if t == nil || t.model == nil {
 		return nil
 	}
 	now := outlineOf(edits)
 	path := now.emptiedSince(t.model)
 	if t.rehearsal && now.empties > t.model.empties {
-		return &Error{Status: StatusInvalidArgument, Code: CodeUsedUp, Message: fmt.Sprintf(
+		return &status.Error{Status: status.InvalidArgument, Code: status.CodeUsedUp, Message: fmt.Sprintf(
 			"%s would be empty, since an earlier try has read its stream; read that before the transaction, "+
 				"or use an exclusive transaction, which runs once", tree.Quote(path))}
 	}
@@ -95,27 +101,46 @@ func (t *try) check(edits []commit.Edit) error {
 		return nil
 	}
 	t.repeat = true
-	return conflict(CodeStaleRevision, "a file has become empty since an earlier try; run the transaction again")
+	return tree.Refuse(tree.Stale, "a file has become empty since an earlier try; run the transaction again")
 }
 
-// end notes what a try has stored, and takes over the pin of its view, which may be nil.
-func (t *try) end(edits []commit.Edit, view *batchView) {
+// End records what the try has stored. It takes over the pin of the revision that the try has read.
+// unpin is nil if the try has read nothing.
+func (t *Try) End(edits []Edit, revision int64, unpin func()) {
 	t.stored = outlineOf(edits)
-	if view != nil {
-		t.stored.revision, t.stored.unpin = view.snapshot.at, view.unpin
-	}
+	t.stored.revision, t.stored.unpin = revision, unpin
 }
 
-// follow returns the try that comes after one which has ended.
-func (r *Retry) follow(last *try) try {
-	if r.model == nil || !last.repeat && last.stored.filled > r.model.filled {
-		r.model.release()
-		r.model, last.stored = last.stored, nil
+// AsksForRepeat reports whether [Try.Check] has asked for another try, although there was no conflict.
+func (t *Try) AsksForRepeat() bool { return t != nil && t.repeat }
+
+// IsRehearsal reports whether the try is a rehearsal, which is never committed.
+func (t *Try) IsRehearsal() bool { return t != nil && t.rehearsal }
+
+// PinnedRevision returns the past revision that a rehearsal must read. It reports false for a try that reads the latest.
+func (t *Try) PinnedRevision() (revision int64, pinned bool) {
+	if !t.IsRehearsal() || t.model.unpin == nil {
+		return 0, false
+	}
+	return t.model.revision, true
+}
+
+// Next returns the try that follows one which has ended.
+func (g *StreamGuard) Next(last *Try) Try {
+	if g.model == nil || !last.repeat && last.stored.filled > g.model.filled {
+		g.model.release()
+		g.model, last.stored = last.stored, nil
 	}
 	last.stored.release()
-	r.model.trusted = r.model.trusted || last.rehearsal && last.repeat
-	if r.model.trusted {
-		return try{}
+	g.model.trusted = g.model.trusted || last.rehearsal && last.repeat
+	if g.model.trusted {
+		return Try{}
 	}
-	return try{model: r.model, rehearsal: last.repeat}
+	return Try{model: g.model, rehearsal: last.repeat}
+}
+
+// Close unpins the revisions of the model and of the last try. It may be called again.
+func (g *StreamGuard) Close(last *Try) {
+	last.stored.release()
+	g.model.release()
 }

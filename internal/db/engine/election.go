@@ -1,0 +1,134 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/holder"
+	"github.com/stardustdb/stardust/internal/storage/container"
+)
+
+const (
+	// holderPoll is the pause between two looks for a file's holder.
+	holderPoll = 5 * time.Millisecond
+	// SharedLockTimeout replaces a lock timeout of zero when a file is shared. Processes that start
+	// together need a moment to agree on their holder.
+	SharedLockTimeout = 5 * time.Second
+	// TakeoverTimeout is how long a write waits at least for the next holder, which may have to
+	// recover a large file first.
+	TakeoverTimeout = 30 * time.Second
+)
+
+// Election decides whether a process becomes the holder of a file or a guest. The file's write lock is the
+// only arbiter: the process that takes the lock is the holder, and the others join that process.
+// One goroutine uses an Election at a time.
+type Election struct {
+	Path string
+	// Rank is the rank that the process has as a guest.
+	Rank container.Rank
+	// LockTimeout is how long to wait for a holder that does not admit the process.
+	LockTimeout time.Duration
+	// Hold opens the file for writing. Its error wraps container.ErrLocked if another process
+	// keeps the lock for longer than lockTimeout.
+	Hold func(lockTimeout time.Duration) error
+	// Join opens the file as a guest. Its error wraps holder.ErrNoHolder if the holder does not answer
+	// within patience. Join is nil if the process must not be a guest.
+	Join func(patience time.Duration) error
+	// Holds says that a call of Hold has succeeded.
+	Holds bool
+}
+
+// Run returns nil once Hold or Join has succeeded, and otherwise the error of the last try.
+func (el *Election) Run() error {
+	// The wait begins after the first try, which may derive a key for seconds and lose the file to another process.
+	if el.LockTimeout > 0 {
+		err := el.tryToHold(false)
+		if !isWorthWaiting(err) {
+			return err
+		}
+	}
+	// A holder that is stopped takes the connection and never answers, so joining has a time limit.
+	patience := max(cmp.Or(el.LockTimeout, SharedLockTimeout), time.Second)
+	joinable, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	var unanswered error // why a holder that admits this process has not taken it
+	err := whileLocked(context.Background(), el.LockTimeout, func(last bool) error {
+		if el.Join != nil && joinable.Err() == nil && container.AcceptsGuests(el.Path, el.Rank) {
+			err := el.Join(patience)
+			if !errors.Is(err, holder.ErrNoHolder) {
+				return err
+			}
+			unanswered = err
+		}
+		return el.tryToHold(last)
+	})
+	locked, isLocked := errors.AsType[*container.LockedError](err)
+	if isLocked && unanswered != nil && container.AcceptsGuests(el.Path, el.Rank) {
+		return &status.Error{
+			Status: status.Conflict, Code: status.CodeInUse, Err: fmt.Errorf("%w (%s)", locked, unanswered.Error()),
+			Message: "its holder admits other processes, but has not answered this one; it may be stopped or overloaded",
+		}
+	}
+	return err
+}
+
+// ReplaceHolder is the election for a guest whose holder has ended. It returns nil once dial has reached
+// the next holder, which may be this process. No guest takes over a live file.
+func (el *Election) ReplaceHolder(ctx context.Context, guest *Engine, dial func(context.Context) error) error {
+	if guest.Catalog.IsLive() {
+		if dial(ctx) != nil {
+			return commit.NoHolder()
+		}
+		return nil
+	}
+	return whileLocked(ctx, max(el.LockTimeout, TakeoverTimeout), func(last bool) error {
+		err := dial(ctx)
+		if err == nil || el.Holds {
+			return err
+		}
+		if err := guest.Container.Placed(); err != nil { // another file may have the path by now
+			return err
+		}
+		if err := el.tryToHold(last); err != nil {
+			return err
+		}
+		return dial(ctx)
+	})
+}
+
+// tryToHold calls Hold, which waits for one poll at most. Only the last try finds out who else has
+// the file, since that takes the file's key, which is slow to derive.
+func (el *Election) tryToHold(last bool) error {
+	if !last && container.HasWriter(el.Path) {
+		return container.ErrLocked
+	}
+	err := el.Hold(min(el.LockTimeout, holderPoll))
+	el.Holds = err == nil
+	return err
+}
+
+// isWorthWaiting reports whether an error says that the file is in use, and may be free later.
+func isWorthWaiting(err error) bool {
+	return errors.Is(err, container.ErrLocked) && !container.RefusedAtOnce(err)
+}
+
+// whileLocked repeats try for as long as try finds the file in use, and a last time after the timeout.
+func whileLocked(ctx context.Context, timeout time.Duration, try func(last bool) error) error {
+	patience, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for ctx.Err() == nil {
+		last := patience.Err() != nil
+		err := try(last)
+		if last || !isWorthWaiting(err) {
+			return err
+		}
+		_ = clock.Sleep(patience, holderPoll) // the next round looks at both contexts
+	}
+	return context.Cause(ctx)
+}

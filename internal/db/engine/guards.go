@@ -1,0 +1,116 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/importer"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
+)
+
+// The guards of an import or export look for signs that it would delete by mistake. The methods in this
+// file tell them what the database knows. Most ignore damage, which the transfer itself will report.
+
+// ImportIdentity returns the host and the series name that an import records: those of the run that
+// ctx carries, or else the given ones. An empty host means this machine.
+func (e *Engine) ImportIdentity(ctx context.Context, host, series string) (string, string) {
+	run := e.Queue.RunOf(ctx)
+	if run != nil {
+		return run.Job()
+	}
+	own, _ := os.Hostname() // without a host name, the run records none
+	return cmp.Or(host, own), series
+}
+
+// ImportJobs returns the imports of all machines, for [importer.Guard.Jobs]. The series with the
+// given name counts as the given host's, on whatever machine it ran.
+func (e *Engine) ImportJobs(ctx context.Context, host, name string) (jobs []importer.Job, _ error) {
+	add := func(job importer.Job, series, path string) {
+		if name != "" && series == name {
+			job.Host = host
+		}
+		job.Place = transfer.LocalForm(path)
+		jobs = append(jobs, job)
+	}
+	choice, err := e.Choose(ctx, ForgetOptions{Stored: true})
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range choice.Series {
+		if !s.Put {
+			add(importer.Job{Host: s.Host, Newest: s.Newest, Series: true}, s.Name, s.Destination())
+		}
+	}
+	err = e.Catalog.Read(ctx, catalog.Live, func(view *catalog.View) error {
+		imports, err := tree.LastImports(view)
+		for _, one := range imports {
+			add(importer.Job{Host: one.Host, Newest: one.Revision, Deletes: !one.Adds}, one.Series, one.Path)
+		}
+		return err
+	})
+	return jobs, err
+}
+
+// HasFileWritten reports whether a file at or beneath a path has a revision above after, and
+// not above upTo. The path is in its local form, as [transfer.LocalForm] returns it.
+func (e *Engine) HasFileWritten(ctx context.Context, path string, after, upTo int64) bool {
+	inRange := func(n *catalog.Node) bool { return n.File && after < n.Revision && n.Revision <= upTo }
+	read := tree.Reader(func(fn func(*catalog.View) error) error { return e.Catalog.Read(ctx, catalog.Live, fn) })
+	var top catalog.Node
+	err := read(func(view *catalog.View) error {
+		names, err := tree.SplitPath(transfer.StoredForm(path))
+		if err == nil {
+			top, err = tree.At(view, path, names)
+		}
+		return err
+	})
+	if err != nil || top.File {
+		return err == nil && inRange(&top)
+	}
+	for step, err := range read.Walk(top.Entity) {
+		if err == nil && inRange(step.Node) {
+			return true
+		}
+	}
+	return false
+}
+
+// ImportTimes returns when each directory was last imported into, by the local form of its path.
+func (e *Engine) ImportTimes(ctx context.Context) map[string]time.Time {
+	times := make(map[string]time.Time)
+	_ = e.Catalog.Read(ctx, catalog.Live, func(view *catalog.View) error {
+		imports, err := tree.LastImports(view)
+		for _, one := range imports {
+			path := transfer.LocalForm(one.Path)
+			at, _, _ := view.Time(one.Revision)
+			if at.After(times[path]) {
+				times[path] = at
+			}
+		}
+		return err
+	})
+	return times
+}
+
+// OwnDirectories returns the given directories and those of the file's local buckets, as far as they exist.
+func (e *Engine) OwnDirectories(ctx context.Context, given []string) (dirs []string) {
+	var origin catalog.Origin
+	_ = e.Catalog.Read(ctx, catalog.Live, func(view *catalog.View) (err error) {
+		origin, _, err = view.Origin()
+		return err
+	})
+	pushed, _ := e.Container.Pushes()
+	for _, location := range slices.Concat(given, pushed, []string{origin.URL}) {
+		dir := localfs.DirOf(location)
+		if dir != "" {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}

@@ -1,0 +1,158 @@
+package engine
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/db/salvage"
+	"github.com/stardustdb/stardust/internal/storage/digest"
+)
+
+// PayloadReader reads a payload. It returns status.EvaluationFailed for a damaged range.
+type PayloadReader interface {
+	io.ReadSeekCloser
+	io.ReaderAt
+}
+
+// OpenPayload opens a payload of one database. It returns status.NotFound if the database lacks the payload.
+type OpenPayload func(digest.Digest) (PayloadReader, error)
+
+// Healer looks for intact copies of a database's damaged payloads, and stores them again.
+// One goroutine uses it at a time.
+type Healer struct {
+	// Open reads the damaged database.
+	Open OpenPayload
+	// Store uploads a payload to the damaged database, which replaces the payload's damaged chunks.
+	Store func(io.Reader) error
+	// Wanted has the sizes in bytes of the payloads that were not found yet.
+	Wanted map[digest.Digest]int64
+}
+
+// FromDatabase heals the wanted payloads that another database has. It passes over those that
+// are missing there, or damaged in the same range.
+func (h *Healer) FromDatabase(open OpenPayload) error {
+	for id := range h.Wanted {
+		in, err := open(id)
+		if err == nil {
+			err = errors.Join(h.storeCopy(id, in), in.Close())
+		}
+		switch {
+		case err == nil:
+			delete(h.Wanted, id)
+		case !errors.Is(err, status.NotFound) && !errors.Is(err, status.EvaluationFailed):
+			return err
+		}
+	}
+	return nil
+}
+
+func (h *Healer) storeCopy(id digest.Digest, other PayloadReader) error {
+	own, err := h.Open(id)
+	if err != nil { // its manifest may be damaged
+		return h.Store(other)
+	}
+	defer own.Close()
+	return h.Store(&eitherReader{first: other, second: own})
+}
+
+// eitherReader reads a payload from its first copy, and from the second where that is damaged.
+type eitherReader struct {
+	first, second PayloadReader
+	offset        int64
+}
+
+func (r *eitherReader) Read(p []byte) (int, error) {
+	n, err := r.first.ReadAt(p, r.offset)
+	if errors.Is(err, status.EvaluationFailed) {
+		more, _ := r.second.ReadAt(p[n:], r.offset+int64(n)) // if it fails, the first error stands
+		if n += more; more > 0 {
+			err = nil
+		}
+	}
+	r.offset += int64(n)
+	return n, err
+}
+
+// FromDirectory heals the wanted payloads that are files below a local directory. skipped, if not
+// nil, is told of each file or directory that cannot be read.
+func (h *Healer) FromDirectory(ctx context.Context, dir string, skipped func(error)) error {
+	sizes := make(map[int64]bool)
+	for _, size := range h.Wanted {
+		sizes[size] = true
+	}
+	return eachFile(ctx, dir, sizes, skipped, func(id digest.Digest, f *os.File, size int64) error {
+		if _, wanted := h.Wanted[id]; !wanted {
+			return nil
+		}
+		delete(h.Wanted, id)
+		return h.Store(io.NewSectionReader(f, 0, size))
+	})
+}
+
+// eachFile calls fn with each file below a directory that has one of some sizes, or any if that is nil. It passes
+// over what cannot be read, since the copies may be elsewhere, and tells skipped unless that is nil.
+func eachFile(ctx context.Context, dir string, sizes map[int64]bool, skipped func(error), fn func(digest.Digest, *os.File, int64) error) error {
+	skip := func(err error) error {
+		if err != nil && skipped != nil {
+			skipped(err)
+		}
+		return nil
+	}
+	dir += string(filepath.Separator) // which follows a link to it
+	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if ctx.Err() != nil || path == dir {
+			return errors.Join(err, ctx.Err())
+		}
+		if err != nil || !system.IsRegularEntry(entry) {
+			return skip(err)
+		}
+		info, err := entry.Info()
+		if err != nil || sizes != nil && !sizes[info.Size()] {
+			return skip(err)
+		}
+		f, err := os.Open(path)
+		if err != nil {
+			return skip(err)
+		}
+		defer f.Close()
+		sum := sha256.New()
+		if _, err := io.Copy(sum, f); err != nil {
+			return skip(err)
+		}
+		return fn(digest.Digest(sum.Sum(nil)), f, info.Size())
+	})
+}
+
+// FindCopies returns the function with which a repair opens the copy of a payload. That function looks
+// in another database, unless open is nil, and then below a local directory, unless dir is empty.
+func FindCopies(ctx context.Context, open OpenPayload, dir string) salvage.OpenFunc {
+	// The size of a payload may be lost too, so no file can be passed over.
+	files := sync.OnceValue(func() map[digest.Digest]string {
+		paths := make(map[digest.Digest]string)
+		_ = eachFile(ctx, dir, nil, nil, func(id digest.Digest, f *os.File, _ int64) error { // what is not found is reported as lost
+			paths[id] = f.Name()
+			return nil
+		})
+		return paths
+	})
+	return func(id digest.Digest) (io.ReadSeekCloser, error) {
+		if open != nil {
+			reader, err := open(id)
+			if err == nil {
+				return reader, nil
+			}
+		}
+		if dir == "" {
+			return nil, fs.ErrNotExist
+		}
+		return os.Open(files()[id])
+	}
+}
