@@ -309,57 +309,6 @@ func (db *DB) changeKeys(op string, change func(seal.Key, []seal.Slot) ([]seal.S
 	})
 }
 
-// Slots unlock an encryption key; there is one slot for each user key (see [DB.Keys]).
-// They are for use within this module.
-type Slots []seal.Slot
-
-// Keys describes the slots, given the key that they unlock.
-func (s Slots) Keys(key seal.Key) []Key {
-	keys := make([]Key, len(s))
-	for i := range s {
-		keys[i] = describeKey(&s[i], key)
-	}
-	return keys
-}
-
 func describeKey(s *seal.Slot, key seal.Key) Key {
 	return Key{Number: int(s.Number), Kind: s.Kind.String(), Label: s.Label(key)}
-}
-
-// Add returns the slots with a new one appended, which gets the first free number. It
-// returns StatusConflict if there are already ten.
-func (s Slots) Add(newSlot func() (seal.Slot, error)) (Slots, error) {
-	if len(s) >= seal.MaxSlots {
-		return nil, withOp(opAddKey, conflict("", "there are already %d keys, the maximum; remove one first", len(s)))
-	}
-	slot, err := newSlot()
-	if err != nil {
-		return nil, err
-	}
-	taken := make(map[byte]bool)
-	for i := range s {
-		taken[s[i].Number] = true
-	}
-	for slot.Number = 1; taken[slot.Number]; slot.Number++ {
-	}
-	return append(slices.Clip(s), slot), nil
-}
-
-// Remove returns the slots without the one that has the given number. It returns
-// StatusNotFound if there is no such slot, and StatusConflict if it is the only one
-// left.
-func (s Slots) Remove(number int) (Slots, error) {
-	var left Slots
-	for _, slot := range s {
-		if int(slot.Number) != number {
-			left = append(left, slot)
-		}
-	}
-	switch len(left) {
-	case len(s):
-		return nil, withOp(opRemoveKey, notFound("there is no key %d", number))
-	case 0:
-		return nil, withOp(opRemoveKey, conflict("", "key %d is the last one; without it nobody could open the database", number))
-	}
-	return left, nil
 }

@@ -88,3 +88,6 @@ func (db *DB) join(patience time.Duration) (*DB, error) {
 	}
 	return db, nil
 }
+
+// IsGuest reports whether the database writes through another process at present. See [Options.Shared].
+func (db *DB) IsGuest() bool { return db != nil && db.engine().IsGuest() }

@@ -1,0 +1,123 @@
+package stardust
+
+import (
+	"context"
+	"slices"
+
+	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/storage/seal"
+)
+
+// The names in this file are exported only because other packages of this module need them: bucketdb, the
+// commands and the C library. Programs have no use for them.
+
+// Leaving begins what Close does about a holder that is stopped, for a caller that waits for its own
+// calls first. Until stop is called, it hangs up on a holder that does not answer. It is for use within
+// this module.
+func (db *DB) Leaving() (stop func()) { return db.newest().opened.Leaving() }
+
+// Outlast returns the context for a write that is made even if ctx ends. It ends only when ctx has, and
+// a guest's holder does not answer. The caller calls stop after the write. It is for use within this module.
+func (db *DB) Outlast(ctx context.Context) (_ context.Context, stop func()) {
+	return db.engine().Outlast(ctx)
+}
+
+// Hurry says that a waiting write is about to be canceled, at a deadline that its context does not have. The turn
+// of a retry then yields, and so does an abandoned one. It is for use within this module.
+func (db *DB) Hurry() { db.engine().Hurry() }
+
+// Replica returns row-level access to the database, for the packages of this module
+// that replicate databases, such as bucketdb.
+func (db *DB) Replica() *replica.DB {
+	const op = "replica"
+	e := db.engine()
+	return replica.New(replica.Parts{
+		Catalog: e.Catalog, Heap: e.Heap, Payloads: e.Payloads, Queue: e.Queue,
+		Depart: e.DepartForOthers, Purge: e.Purge, PinAll: e.PinAll, Path: e.Container.Path(),
+		Placed: e.Container.Placed, Pushes: e.Container, Consistent: &e.Consistent, BeforeUpdate: e.BeforeUpdate,
+		BeforeDecision: db.beforeDecision, Reopen: db.reopen, Fence: e.Fence, WarnStale: &e.WarnStale,
+		Listen: func() (func(context.Context), error) { return db.listen(container.RankAny) },
+		Begin: func(ctx context.Context) (context.Context, func(error) error, error) {
+			inner, end, err := db.task(ctx)
+			if err != nil {
+				return nil, nil, withOp(op, err)
+			}
+			return inner, func(err error) error { return withOp(op, end(err)) }, nil
+		},
+		ReadOnly: &Error{Status: StatusUnavailable, Code: CodeReadOnly, Op: op, Message: "the database is open read-only"},
+	})
+}
+
+// Sealing returns the database's key and key slots, for copies that should share them,
+// or nil if it is not encrypted. It is for use within this module.
+func (db *DB) Sealing() *container.Sealing { return db.engine().Container.Sealing() }
+
+// NewSealing returns the keys for a new database encrypted according to e, or nil for
+// an unencrypted one. It is for use within this module.
+func (e *Encryption) NewSealing() (*container.Sealing, error) { return e.sealing(seal.DefaultCost()) }
+
+// Unseal unlocks the key of the named encrypted database, as Open does for a file. It
+// is for use within this module.
+func (e *Encryption) Unseal(name string, slots []seal.Slot) (seal.Key, error) {
+	c, err := e.credentials()
+	if err != nil {
+		return seal.Key{}, err
+	}
+	key, err := c.Open(slots)
+	if coded := keyError(name, err); coded != nil {
+		err = coded
+	}
+	return key, err
+}
+
+// Slots unlock an encryption key; there is one slot for each user key (see [DB.Keys]).
+// They are for use within this module.
+type Slots []seal.Slot
+
+// Keys describes the slots, given the key that they unlock.
+func (s Slots) Keys(key seal.Key) []Key {
+	keys := make([]Key, len(s))
+	for i := range s {
+		keys[i] = describeKey(&s[i], key)
+	}
+	return keys
+}
+
+// Add returns the slots with a new one appended, which gets the first free number. It
+// returns StatusConflict if there are already ten.
+func (s Slots) Add(newSlot func() (seal.Slot, error)) (Slots, error) {
+	if len(s) >= seal.MaxSlots {
+		return nil, withOp(opAddKey, conflict("", "there are already %d keys, the maximum; remove one first", len(s)))
+	}
+	slot, err := newSlot()
+	if err != nil {
+		return nil, err
+	}
+	taken := make(map[byte]bool)
+	for i := range s {
+		taken[s[i].Number] = true
+	}
+	for slot.Number = 1; taken[slot.Number]; slot.Number++ {
+	}
+	return append(slices.Clip(s), slot), nil
+}
+
+// Remove returns the slots without the one that has the given number. It returns
+// StatusNotFound if there is no such slot, and StatusConflict if it is the only one
+// left.
+func (s Slots) Remove(number int) (Slots, error) {
+	var left Slots
+	for _, slot := range s {
+		if int(slot.Number) != number {
+			left = append(left, slot)
+		}
+	}
+	switch len(left) {
+	case len(s):
+		return nil, withOp(opRemoveKey, notFound("there is no key %d", number))
+	case 0:
+		return nil, withOp(opRemoveKey, conflict("", "key %d is the last one; without it nobody could open the database", number))
+	}
+	return left, nil
+}
