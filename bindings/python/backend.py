@@ -94,7 +94,7 @@ def _metadata() -> tuple[str, bytes]:
 
 
 def _version() -> str:
-    source = (ROOT / "internal" / "release" / "version.go").read_text(encoding="utf-8")
+    source = (ROOT / "internal" / "base" / "release" / "version.go").read_text(encoding="utf-8")
     return source.split('const Version = "')[1].split('"')[0]
 
 
