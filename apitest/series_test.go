@@ -47,11 +47,11 @@ func TestTheSeriesCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
 	for name, bug := range map[string]plant.Bug{
 		"a series of puts lasts while its path exists": { // the rule of release a38e37b7
-			File: "../internal/db/engine/runs.go", Right: "Files: row.Files,",
+			File: "../internal/db/engine/retention.go", Right: "Files: row.Files,",
 			Wrong: "Files: slices.DeleteFunc(row.Files, func(p string) bool { _, there, _ := tree.FileAt(v, p); return !there }),",
 		},
 		"a series ends at one run": {
-			File: "../internal/db/engine/runs.go", Right: "mark.PutBefore = putBefore", Wrong: "",
+			File: "../internal/db/engine/retention.go", Right: "mark.PutBefore = putBefore", Wrong: "",
 		},
 		"puts of different hosts make no series": {
 			File: "../internal/db/retain/series.go", Right: "			if j.puts() {", Wrong: "			if false {",

@@ -287,7 +287,7 @@ func TestAnEraseLeavesNoCarriedCopy(t *testing.T) {
 
 func TestTheTestsOfFastCommitsCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
-	const carried = "../../internal/storage/catalog/carried.go"
+	const carried = "../../internal/storage/catalog/fast_commits.go"
 	for test, bug := range map[string]plant.Bug{
 		"TestSmallCommitsSurviveEveryPowerCut": {File: carried, Right: "copies != nil || t.unflushed", Wrong: "t.unflushed"},
 		"TestAFailedFlushLosesNoFastCommit":    {File: carried, Right: "Flush(copies)", Wrong: "Flush(nil)"},

@@ -52,10 +52,10 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "internal/db/tree/attributes.go", Right: "return attributes.IsBucketSetting(m.Name)", Wrong: "return false",
 		},
 		"hosts share a series": {
-			File: root + "internal/db/engine/runs.go", Right: "Host: row.Host, ", Wrong: "",
+			File: root + "internal/db/engine/retention.go", Right: "Host: row.Host, ", Wrong: "",
 		},
 		"puts are no series": {
-			File: root + "internal/db/engine/runs.go", Right: ", Files: row.Files", Wrong: "",
+			File: root + "internal/db/engine/retention.go", Right: ", Files: row.Files", Wrong: "",
 		},
 		"each commit of a command is a run": {
 			File: root + "internal/db/retain/decide.go", Right: "ended[run.ID] = true", Wrong: "",

@@ -65,7 +65,7 @@ type Catalog struct {
 	oldest  bool        // the tables were of version 1 when they were opened
 
 	warmLeft atomic.Int64 // see warm.go
-	fast     atomic.Bool  // see carried.go
+	fast     atomic.Bool  // see fast_commits.go
 	carried  int64        // the bytes of the copies; only the writer uses it
 }
 

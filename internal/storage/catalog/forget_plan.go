@@ -21,7 +21,7 @@ import (
 //     transaction between a revision that goes and the next kept one, so only those are read.
 //  3. Find their payloads and chunks that nothing else uses (forget_content.go).
 //  4. Find the notes that go or get a new end (forget_notes.go).
-//  5. Remove the rows (forget_rows.go), and rewrite the transactions that wrote them (forget_log.go).
+//  5. Remove the rows (forget_apply.go), and rewrite the transactions that wrote them (forget_log.go).
 //
 // The first four only read. So a forget can be planned on a snapshot, and made in short commits
 // (forget_steps.go). No step reads more than the rows around those that go, except to find unnamed content.
