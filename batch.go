@@ -1,9 +1,12 @@
 package stardust
 
 import (
+	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"time"
 
@@ -12,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/payload"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
@@ -314,4 +318,290 @@ func (b *Batch) abandon(err error) {
 
 func errBatchEnded() error {
 	return &Error{Status: StatusClosed, Op: opBatch, Message: "the batch has ended; begin another"}
+}
+
+// The words for edits in messages.
+const (
+	verbPut     = "put"
+	verbMkdir   = "mkdir"
+	verbRename  = "rename"
+	verbDelete  = "delete"
+	verbPatch   = "patch"
+	verbRequire = "require"
+)
+
+// Put adds a [Tree.Put]. It reads and stores the content now. An error of the reader is the cause of
+// the one that it returns.
+func (b *Batch) Put(path string, from io.Reader, options *PutOptions) error {
+	return b.addFile(path, options, func() (*payload.Draft, error) {
+		stream, err := b.tree.Waiting().upload()
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = stream.Close() }() // always nil
+		stream.activity = b.turn.activity()
+		if _, err := stream.ReadFrom(from); err != nil {
+			return nil, err
+		}
+		return stream.detach()
+	})
+}
+
+// WriteFile is [Batch.Put] of bytes in memory. It does not keep them.
+func (b *Batch) WriteFile(path string, data []byte, options *PutOptions) error {
+	if b.tree.writable() == nil && b.tree.db.engine().SendsContent() {
+		held, err := b.HoldFile(path, data, options)
+		if held {
+			return err
+		}
+	}
+	if len(data) > chunk.Max { // worth several processors
+		return b.Put(path, bytes.NewReader(data), options)
+	}
+	return b.addFile(path, options, func() (*payload.Draft, error) {
+		db := b.tree.db
+		if err := db.enter(); err != nil {
+			return nil, err
+		}
+		defer db.calls.Done()
+		return db.engine().Payloads.DraftOf(b.tree.context(), data)
+	})
+}
+
+// HoldFile is [Batch.WriteFile] that waits for neither the disk nor another process: it keeps a copy of the bytes
+// until the commit. It does nothing, and reports false, for more than 64 KiB or if the memory budget has no room.
+func (b *Batch) HoldFile(path string, data []byte, options *PutOptions) (held bool, _ error) {
+	if b.Err() != nil {
+		return true, b.Err()
+	}
+	d := b.tree.db.engine().Payloads.Hold(data)
+	if d == nil {
+		return false, nil
+	}
+	err := b.addFile(path, options, func() (*payload.Draft, error) { return d, nil })
+	if err != nil {
+		d.Abandon()
+	}
+	return true, err
+}
+
+// PutUpload adds a [Tree.PutUpload]. The upload can only be closed afterwards.
+func (b *Batch) PutUpload(path string, upload *Upload, options *PutOptions) error {
+	return b.addFile(path, options, func() (*payload.Draft, error) {
+		stream := upload.plugin()
+		if stream == nil || stream.db != b.tree.db {
+			return nil, invalid("upload: does not belong to this database")
+		}
+		return stream.detach()
+	})
+}
+
+// detach ends an upload, and returns its content for the caller to publish or abandon.
+func (s *PluginStream) detach() (d *payload.Draft, err error) {
+	err = s.write(opBatch, func(u *payload.Upload) (err error) {
+		d, err = s.draftOf(u)
+		return err
+	})
+	return d, err
+}
+
+// draftOf is detach within a call of the stream.
+func (s *PluginStream) draftOf(u *payload.Upload) (*payload.Draft, error) {
+	if s.db.engine().SendsContent() && !payload.IsAppend(s.ctx) { // a holder would cut it as an upload
+		held := u.Hold()
+		if held != nil {
+			return held, nil
+		}
+	}
+	return u.Detach(s.ctx)
+}
+
+// addFile adds a put of the content that store returns.
+func (b *Batch) addFile(path string, options *PutOptions, store func() (*payload.Draft, error)) error {
+	return b.add(verbPut, path, func() (commit.Edit, *payload.Draft, error) {
+		file, err := b.tree.newFile(path, options)
+		if err != nil {
+			return file, nil, err
+		}
+		d, err := store()
+		if err != nil {
+			return file, nil, err
+		}
+		if payload.IsRewrite(b.tree.context()) {
+			d.OfferRecords(b.tree.context())
+		}
+		engine.Bring(&file, d)
+		return file, d, nil
+	})
+}
+
+// addEdit adds an edit that brings no content.
+func (b *Batch) addEdit(verb, path string, prepare func() (commit.Edit, error)) error {
+	return b.add(verb, path, func() (commit.Edit, *payload.Draft, error) {
+		edit, err := prepare()
+		return edit, nil, err
+	})
+}
+
+// PutPublished adds a [Tree.PutPublished], which copies a file without reading it. The content of
+// this batch's earlier edits counts as published.
+func (b *Batch) PutPublished(path string, digest Digest, options *PutOptions) error {
+	return b.addEdit(verbPut, path, func() (commit.Edit, error) {
+		file, err := b.tree.newFile(path, options)
+		file.Digest, file.Copied = digest, true
+		return file, err
+	})
+}
+
+// Mkdir adds a [Tree.Mkdir].
+func (b *Batch) Mkdir(path string, options *MkdirOptions) error {
+	return b.addEdit(verbMkdir, path, func() (commit.Edit, error) { return b.tree.db.mkdirEdit(path, orZero(options)) })
+}
+
+// Rename adds a [Tree.Rename].
+func (b *Batch) Rename(from, to string, options *RenameOptions) error {
+	return b.addEdit(verbRename, from, func() (commit.Edit, error) { return renameEdit(from, to, orZero(options)) })
+}
+
+// Delete adds a [Tree.Delete].
+func (b *Batch) Delete(path string, options *DeleteOptions) error {
+	return b.addEdit(verbDelete, path, func() (commit.Edit, error) { return deleteEdit(path, orZero(options)) })
+}
+
+// Patch adds a [DB.Patch] of the attributes of the node at a path.
+func (b *Batch) Patch(path string, patch *Document, expectedRevision int64) error {
+	return b.addEdit(verbPatch, path, func() (commit.Edit, error) {
+		at, badPath := splitTarget(path, expectedRevision, "patched")
+		changes, err := b.tree.db.patchChanges(patch)
+		return commit.Edit{Verb: commit.Patch, At: at, Expected: expectedRevision, Changes: changes}, cmp.Or(badPath, err)
+	})
+}
+
+// Require adds an edit that changes nothing, but refuses the batch with CodeStaleRevision unless the
+// node at a path has a revision. Use it for a file that was read outside the batch. Zero only requires that the
+// node exists.
+func (b *Batch) Require(path string, revision int64) error {
+	return b.addEdit(verbRequire, path, func() (commit.Edit, error) {
+		at, err := splitTarget(path, revision, "required")
+		return commit.Edit{Verb: commit.Require, At: at, Expected: revision}, err
+	})
+}
+
+// RequireFree is [Batch.Require] for a path that must not exist. It refuses with CodeNameTaken.
+func (b *Batch) RequireFree(path string) error {
+	return b.addEdit(verbRequire, path, func() (commit.Edit, error) {
+		at, err := splitPath(path)
+		return commit.Edit{Verb: commit.RequireFree, At: at}, err
+	})
+}
+
+// heldTurn is the turn of a batch.
+type heldTurn struct {
+	*engine.Turn
+	unwatch [2]func() bool
+}
+
+// takeExclusiveTurn waits for a turn that lasts as long as the batch.
+func (b *Batch) takeExclusiveTurn(timeout time.Duration) error {
+	wait := b.tree.context()
+	if timeout != 0 {
+		var cancel context.CancelFunc
+		wait, cancel = context.WithTimeout(wait, timeout)
+		defer cancel()
+	}
+	return b.takeTurn(wait, 0)
+}
+
+// takeTurn waits for the batch's turn, until wait ends. The batch begins anew then.
+func (b *Batch) takeTurn(wait context.Context, patience time.Duration) error {
+	db := b.tree.db
+	return db.run(wait, opBatch, func(ctx context.Context) error {
+		turn, err := db.engine().TakeTurn(ctx, patience)
+		if err != nil {
+			return err
+		}
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		if turn != nil { // nobody waits for a batch that can commit no more
+			b.turn = &heldTurn{turn, [2]func() bool{context.AfterFunc(b.tree.context(), turn.End), context.AfterFunc(db.ctx, turn.End)}}
+		}
+		return b.begin()
+	})
+}
+
+// activity returns where the batch records that it is in use. t may be nil.
+func (t *heldTurn) activity() *commit.Activity {
+	if t == nil {
+		return nil
+	}
+	return t.Activity
+}
+
+// within returns the context for the batch's commit. t may be nil.
+func (t *heldTurn) within(ctx context.Context) context.Context {
+	if t == nil {
+		return ctx
+	}
+	return commit.WithTurn(ctx, t.ID)
+}
+
+// end lets other writers go on. t may be nil.
+func (t *heldTurn) end() {
+	if t == nil {
+		return
+	}
+	for _, stop := range t.unwatch {
+		stop()
+	}
+	t.End()
+}
+
+// Transact calls fn with a new batch, and commits that if fn returns nil. It returns fn's error, or
+// what [Batch.Commit] returns. That may be a conflict: see [Tree.Exclusively] and [Tree.Atomically].
+func (v Tree) Transact(fn func(*Batch) error) (BatchResult, error) { return v.NewBatch(nil).run(fn) }
+
+// Exclusively is [Tree.Transact] with a batch that has [BatchOptions.Exclusive]. It calls fn once, while all
+// other writers of this machine wait. If the batch does not get its turn, it does not call fn.
+func (v Tree) Exclusively(fn func(*Batch) error) (BatchResult, error) {
+	b := v.NewBatch(&BatchOptions{Exclusive: true})
+	if err := b.Err(); err != nil {
+		return BatchResult{}, err
+	}
+	return b.run(fn)
+}
+
+// Atomically is [Tree.Transact] that calls fn again, with a new batch, when another writer has changed what
+// the batch depends on. So fn must have no other effects than its edits. The call that is committed is always the last.
+//
+// The first try locks nothing. A later one waits for its turn, and other writers then wait for it for at most two seconds.
+// It yields sooner to a write whose deadline is near.
+//
+// A reader that one call of fn has read is used up in the next. For an upload, use [Tree.Exclusively], which runs once.
+//
+// It returns the last conflict, of CodeStaleRevision, once the deadline of the tree's context has come. It
+// returns one at once that is not [Batch.Retryable].
+func (v Tree) Atomically(fn func(*Batch) error) (BatchResult, error) {
+	retry := v.NewRetry()
+	defer retry.Close()
+	var failure error
+	for {
+		b, err := retry.Next(failure)
+		if err != nil {
+			return BatchResult{}, err
+		}
+		result, err := b.run(fn)
+		if err == nil {
+			return result, nil
+		}
+		failure = err
+	}
+}
+
+// run calls fn, commits the batch if that returns nil, and closes it.
+func (b *Batch) run(fn func(*Batch) error) (BatchResult, error) {
+	defer func() { _ = b.Close() }() // always nil
+	if err := fn(b); err != nil {
+		return BatchResult{}, err
+	}
+	return b.Commit()
 }

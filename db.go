@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/engine"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
 // DB is an open database file. All methods may be called concurrently. Close it
@@ -272,3 +273,199 @@ func (db *DB) Info() (Info, error) {
 	})
 	return info, withOp("info", err)
 }
+
+// A live database may have to catch up with its bucket before a read; internal/db/engine/live.go has the rules.
+
+// beforeRead precedes a read at a revision, or of the latest state.
+func (db *DB) beforeRead(ctx context.Context, at int64) error {
+	if at != catalog.Live || !db.mayHaveBucket() {
+		return nil
+	}
+	return db.catchUp(ctx, (*engine.Engine).BeforeRead)
+}
+
+// beforeDecision precedes reads that lead to a write, or to its refusal.
+func (db *DB) beforeDecision(ctx context.Context) error {
+	if !db.mayHaveBucket() {
+		return nil
+	}
+	return db.catchUp(ctx, (*engine.Engine).BeforeDecision)
+}
+
+// mayHaveBucket is also true of a blank file, in whose place the next call may find a live one.
+func (db *DB) mayHaveBucket() bool {
+	return db != nil && (db.reopening.blank.Load() || db.engine().HasBucket())
+}
+
+func (db *DB) catchUp(ctx context.Context, rule func(*engine.Engine, context.Context) error) error {
+	inner, end, err := db.task(ctx)
+	if err != nil {
+		return err
+	}
+	return end(rule(db.engine(), inner))
+}
+
+// viewLatest is view for a read whose answer the next commit may change.
+func (db *DB) viewLatest(ctx context.Context, several bool, fn func(*catalog.View) error) error {
+	if err := db.beforeRead(ctx, catalog.Live); err != nil {
+		return err
+	}
+	return db.view(ctx, catalog.Live, several, fn)
+}
+
+// viewReaching is view for a read about one revision, which another machine may have committed.
+func (db *DB) viewReaching(revision int64, fn func(*catalog.View) error) error {
+	ctx := context.Background()
+	last, err := db.lastRevision(ctx)
+	if err == nil && last < revision {
+		err = db.beforeDecision(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return db.view(ctx, catalog.Live, true, fn)
+}
+
+// local returns the tree as this file has it, for a caller that has caught up or does not need to.
+func (v Tree) local() Tree {
+	v.isLocal = true
+	return v
+}
+
+// readable returns nil once the tree may be read.
+func (v Tree) readable() error {
+	if err := v.enabled(); err != nil || v.isLocal {
+		return err
+	}
+	return v.db.beforeRead(v.context(), v.at)
+}
+
+// checkEarly refuses a write before its content is read. A refusal counts only on the latest state.
+func (v Tree) checkEarly(check func(*catalog.Lookup) error) error {
+	err := v.local().look(check)
+	if err == nil || !v.db.engine().HasBucket() {
+		return err
+	}
+	if err := v.db.beforeDecision(v.context()); err != nil {
+		return err
+	}
+	return v.local().look(check)
+}
+
+// A handle normally stays with the file that it has opened. It moves on to the one now at its path in two cases,
+// in which that has all that the old one had:
+//
+//   - A worker has made a blank file on a new disk, and a restore from a bucket has replaced it.
+//   - A reader's replica in the cache was deleted, and cloned again.
+//
+// New calls then use the successor. The old file stays open for what is under way.
+
+// blankCheckEvery is after how many calls a handle looks whether its file is still blank.
+const blankCheckEvery = 16
+
+type reopening struct {
+	successor atomic.Pointer[DB]
+	blank     atomic.Bool // the file was blank when that was last checked
+
+	mu    sync.Mutex // held while a blank file is looked at
+	calls int
+}
+
+// newest returns the last successor, or the database itself.
+func (db *DB) newest() *DB {
+	for {
+		successor := db.reopening.successor.Load()
+		if successor == nil {
+			return db
+		}
+		db = successor
+	}
+}
+
+// reopen makes the file that is now at the path the successor. A call must be under way.
+func (db *DB) reopen() error {
+	o := db.options
+	o.MustExist, o.Maintain = true, false // this handle's maintenance goes on
+	successor, err := Open(db.opened.Container.Path(), &o)
+	if err == nil {
+		db.newest().reopening.successor.Store(successor)
+	}
+	return err
+}
+
+// noticeRestore reopens a blank file that has been replaced. A call must be under way.
+func (db *DB) noticeRestore() {
+	r := &db.reopening
+	if !r.blank.Load() {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.calls++
+	file := db.engine().Container
+	replaced := file.IsReplaced()
+	if replaced || r.calls%blankCheckEvery == 0 {
+		r.blank.Store(r.blank.Load() && db.isBlank())
+	}
+	if !replaced || !r.blank.Load() {
+		return
+	}
+	err := db.reopen()
+	if err != nil {
+		db.options.Logger.Warn("the empty database was replaced by a file that cannot be opened", "path", file.Path(), "error", err)
+	}
+	r.blank.Store(errors.Is(err, container.ErrLocked)) // which may pass
+}
+
+// isBlank reports whether a restore may replace the file.
+func (db *DB) isBlank() (blank bool) {
+	tables := db.engine().Catalog
+	err := tables.Read(context.Background(), catalog.Live, func(v *catalog.View) (err error) {
+		blank, err = v.IsBlank()
+		return err
+	})
+	return err == nil && blank && !tables.IsLive()
+}
+
+// SetFastCommits turns a stored option of the file on or off, for all processes. With it, a commit of less than
+// 16 KiB of new content flushes the disk once instead of twice, and is as durable. Release 0.7 refuses the file
+// until it is turned off again. Backups keep it; buckets and their clones do not.
+//
+// It returns StatusConflict with CodeInUse while a process of release 0.7 or earlier has the file open, or on
+// Windows any other process. It also returns the errors of any write.
+func (db *DB) SetFastCommits(ctx context.Context, on bool) error {
+	const op = "fast_commits"
+	if err := db.writable(); err != nil {
+		return withOp(op, err)
+	}
+	return db.run(ctx, op, func(ctx context.Context) error { return db.engine().SetFastCommits(ctx, on) })
+}
+
+// applyFastCommits does what the options of an Open say.
+func (db *DB) applyFastCommits() {
+	o := &db.options
+	if !o.FastCommits && !o.endsFastCommits {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), engine.TakeoverTimeout)
+	defer cancel()
+	if err := db.SetFastCommits(ctx, o.FastCommits); err != nil {
+		o.Logger.Warn("the option fast_commits was not applied", "path", db.opened.Container.Path(), "error", err)
+	}
+}
+
+// Scratch holds payloads that are uploaded only to become part of another, such as the parts of
+// a multipart upload. No forget frees them while it holds them. After Release, or once the
+// database was closed, the next forget frees those that no file names and nobody else uploaded.
+// Its methods may be called concurrently.
+type Scratch struct{ held *engine.Scratch }
+
+// NewScratch returns a scratch that holds nothing yet.
+func (db *DB) NewScratch() Scratch { return Scratch{db.engine().NewScratch()} }
+
+// Context returns a context for [Tree.WithContext]: the scratch holds the uploads that
+// finish with it.
+func (s Scratch) Context(ctx context.Context) context.Context { return s.held.Context(ctx) }
+
+// Release ends the scratch. It may be called again.
+func (s Scratch) Release() { s.held.Release() }

@@ -158,3 +158,149 @@ func ExampleDB_Call() {
 	fmt.Println(found.Decode(&record), record.Name, record.Size)
 	// Output: <nil> note 5
 }
+
+func ExampleParse() {
+	nodes, err := stardust.Parse([]byte(`[{name notes} {name drafts under 1}]`), stardust.DUST)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer nodes.Close()
+	text, err := nodes.Indent()
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(string(text))
+	// Output:
+	// [
+	//   {
+	//     "name": "notes"
+	//   },
+	//   {
+	//     "name": "drafts",
+	//     "under": 1
+	//   }
+	// ]
+}
+
+func ExampleParse_error() {
+	_, err := stardust.Parse([]byte("plugins {\n  objects\n}"), stardust.DUST)
+	fmt.Println(err)
+	// Output: parse: invalid_argument: DUST text: line 3, column 1: expected a value for the key "objects", found }
+}
+
+func ExampleDocument_Root() {
+	record, err := stardust.Parse([]byte(`{entity 1 name hello.txt size 14}`), stardust.DUST)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer record.Close()
+	root, err := record.Root()
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	for name, value := range root.Members() {
+		fmt.Println(name, "is", value.Kind(), value)
+	}
+	// Output:
+	// entity is an integer 1
+	// name is a string hello.txt
+	// size is an integer 14
+}
+
+func ExampleDocument_Decode() {
+	record, err := stardust.Parse([]byte(`{entity 1 name hello.txt size 14}`), stardust.DUST)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer record.Close()
+	var node struct {
+		Entity int64  `json:"entity"`
+		Name   string `json:"name"`
+	}
+	if err := record.Decode(&node); err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Printf("%+v\n", node)
+	// Output: {Entity:1 Name:hello.txt}
+}
+
+// notes returns a new database with one file, and the function that removes it.
+func notes() (*stardust.DB, stardust.Tree, func()) {
+	path, remove := temporary()
+	db, tree, err := stardust.OpenTree(path, nil)
+	if err == nil {
+		_, err = tree.WriteFile("/todo.txt", []byte("Buy milk"), nil)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	return db, tree, func() {
+		db.Close()
+		remove()
+	}
+}
+
+func ExampleTree_Put() {
+	_, tree, remove := notes()
+	defer remove()
+
+	file, err := tree.Put("/trips/plan.txt", strings.NewReader("Go north"), &stardust.PutOptions{Parents: true})
+	fmt.Println(file.Name, file.Size, err)
+	// Output: plan.txt 8 <nil>
+}
+
+func ExampleTree_Transact() {
+	_, tree, remove := notes()
+	defer remove()
+
+	result, err := tree.Transact(func(b *stardust.Batch) error {
+		if err := b.Rename("/todo.txt", "/done.txt", nil); err != nil {
+			return err
+		}
+		return b.WriteFile("/todo.txt", []byte("Buy tea"), nil)
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	for file, err := range tree.List("/") {
+		fmt.Println(file.Name, file.Revision == result.Revision, err)
+	}
+	// Output:
+	// done.txt true <nil>
+	// todo.txt true <nil>
+}
+
+func ExampleTree_Export() {
+	_, tree, remove := notes()
+	defer remove()
+	directory, removeDirectory := temporary()
+	defer removeDirectory()
+
+	if _, err := tree.Export(context.Background(), 0, directory, nil); err != nil {
+		log.Fatal(err)
+	}
+	text, err := os.ReadFile(filepath.Join(directory, "todo.txt"))
+	fmt.Println(string(text), err)
+	// Output: Buy milk <nil>
+}
+
+func ExampleDB_Forget() {
+	db, tree, remove := notes()
+	defer remove()
+
+	if _, err := tree.WriteFile("/todo.txt", []byte("Buy tea"), nil); err != nil {
+		log.Fatal(err)
+	}
+	if _, err := db.Forget(context.Background(), &stardust.ForgetOptions{KeepLast: 1}); err != nil {
+		log.Fatal(err)
+	}
+	info, err := db.Info()
+	fmt.Println(info.Payloads, err)
+	// Output: 1 <nil>
+}

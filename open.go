@@ -1,16 +1,21 @@
 package stardust
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync"
 	"syscall"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/engine"
 	"github.com/stardustdb/stardust/internal/db/payload"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
@@ -209,4 +214,243 @@ func openError(path string, err error) error {
 func missing(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
+}
+
+// A temporary database is an ordinary file in a directory of its own.
+const (
+	temporaryPrefix = "stardust-temporary-"
+	temporaryName   = "db"
+	// temporaryGrace is the age below which a directory without a writer may be about to get one.
+	temporaryGrace = time.Minute
+)
+
+// openTemporary is Open with [Options.Temporary].
+func openTemporary(path string, o Options) (*DB, error) {
+	const op = "open"
+	if path != "" || o.ReadOnly || o.MustExist {
+		return nil, withOp(op, invalid("a temporary database is new, so its path must be empty, and it can be neither read-only nor required to exist"))
+	}
+	dir, err := os.MkdirTemp("", temporaryPrefix)
+	if err != nil {
+		return nil, withOp(op, &Error{Status: StatusIO, Message: "cannot make the directory of a temporary database", Err: err})
+	}
+	removeAbandoned(dir)
+	o.Temporary = false
+	dir, _ = filepath.Abs(dir) // the working directory was just used
+	db, err := Open(filepath.Join(dir, temporaryName), &o)
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	db.temporary = dir
+	return db, nil
+}
+
+// removeAbandoned removes the temporary databases of programs that ended without closing them. They lie
+// beside a directory that was just made, whose time stands for the file system's clock.
+func removeAbandoned(fresh string) {
+	now, err := os.Stat(fresh)
+	if err != nil {
+		return
+	}
+	entries, _ := os.ReadDir(os.TempDir()) // what cannot be listed or removed stays
+	for _, entry := range entries {
+		if !entry.IsDir() || !strings.HasPrefix(entry.Name(), temporaryPrefix) {
+			continue
+		}
+		dir := filepath.Join(os.TempDir(), entry.Name())
+		info, err := entry.Info()
+		if err == nil && now.ModTime().Sub(info.ModTime()) > temporaryGrace && container.LacksWriter(filepath.Join(dir, temporaryName)) {
+			_ = os.RemoveAll(dir)
+		}
+	}
+}
+
+// AcceptGuests lets other processes write the file through this one, if they open it with
+// [Options.Guest], may write it, and have its key. Their commits take turns with this
+// process's. The function that it returns stops that: it waits until no guest is left, or
+// disconnects them when its context ends. Close does not wait for them to leave. Both first let
+// a guest's exclusive batch finish if it has its turn, for at most 30 seconds.
+//
+// It does not wait for guests with [Options.Shared], which take over.
+//
+// With Shared and in a guest, the holder accepts guests already. A database with an upstream accepts none, and
+// logs that: they would write to the bucket with this process's credentials. It returns StatusUnavailable on a read-only
+// database and on Windows, StatusIO when it cannot listen, and StatusClosed.
+func (db *DB) AcceptGuests() (stop func(context.Context), err error) {
+	const op = "accept_guests"
+	if err := db.writable(); err != nil {
+		return nil, withOp(op, err)
+	}
+	if db.engine().IsGuest() || db.options.Shared {
+		return func(context.Context) {}, nil
+	}
+	if db.engine().Queue.HasUpstream() || db.engine().Catalog.IsLive() {
+		db.options.Logger.Info("a database with an upstream accepts no guests", "path", db.engine().Container.Path())
+		return func(context.Context) {}, nil
+	}
+	stop, err = db.listen(container.RankAny)
+	return stop, withOp(op, err)
+}
+
+// listen accepts guests until stop is called or the database is closed.
+func (db *DB) listen(admits container.Rank) (stop func(context.Context), err error) {
+	if system.Windows {
+		return nil, &Error{Status: StatusUnavailable, Err: container.ErrNoGuests}
+	}
+	if err := db.enter(); err != nil {
+		return nil, err
+	}
+	server, err := db.engine().AcceptGuests(admits, asError)
+	if err != nil {
+		db.calls.Done()
+		return nil, err
+	}
+	served := func() {}
+	if admits != container.RankShared { // a command has clients only while they are there
+		served = db.engine().Serve()
+	}
+	done := sync.OnceFunc(func() { served(); db.calls.Done() })
+	end := func(ctx context.Context) { server.Shutdown(ctx); done() }
+	context.AfterFunc(db.ctx, func() { end(db.ctx) })
+	return end, nil
+}
+
+// openAsGuest opens a file for reading, and joins its holder. If the holder does not answer within
+// patience, the error wraps holder.ErrNoHolder.
+func openAsGuest(path string, o Options, patience time.Duration) (*DB, error) {
+	o.ReadOnly = true
+	db, err := openDatabase(path, o)
+	if err != nil {
+		return nil, err
+	}
+	return db.join(patience)
+}
+
+// join makes a database that is open for reading a guest. It closes it after an error.
+func (db *DB) join(patience time.Duration) (*DB, error) {
+	db.options.ReadOnly = false
+	o, path := &db.options, db.opened.Container.Path()
+	answer, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	if err := db.opened.Join(answer, o.rank(), db.findHolder); err != nil {
+		return nil, cmp.Or(db.Close(), err)
+	}
+	if o.Compression != "" {
+		info, err := db.Info()
+		if err == nil && info.Compression != o.Compression {
+			o.Logger.Warn("the option compression has no effect while another process holds the database", "path", path, "compression", info.Compression)
+		}
+	}
+	return db, nil
+}
+
+// IsGuest reports whether the database writes through another process at present. See [Options.Shared].
+func (db *DB) IsGuest() bool { return db != nil && db.engine().IsGuest() }
+
+// joins reports whether a database may be opened as a guest.
+func (o *Options) joins() bool { return o.Shared || o.Guest && o.Compression == "" }
+
+// rank returns that of a database as a guest.
+func (o *Options) rank() container.Rank {
+	switch {
+	case o.Shared:
+		return container.RankShared
+	case o.SharedOnly:
+		return container.RankCommand
+	}
+	return container.RankAny
+}
+
+// admits returns the least rank that a database admits as a holder.
+func (o *Options) admits() container.Rank {
+	switch {
+	case !o.SharedOnly:
+		return container.RankAny
+	case o.Shared:
+		return container.RankCommand
+	}
+	return container.RankShared
+}
+
+// openShared is openOrJoin with Shared. It opens a live file as a guest, even if no holder admits it yet.
+func openShared(path string, o Options) (*DB, error) {
+	o.LockTimeout = cmp.Or(o.LockTimeout, engine.SharedLockTimeout)
+	db, refusal := openOrJoin(path, o)
+	if !errors.Is(refusal, container.ErrLocked) && !status.HasCause(refusal, CodeNoHolder) {
+		return db, refusal
+	}
+	o.ReadOnly = true
+	db, err := openDatabase(path, o)
+	if err != nil {
+		return nil, refusal
+	}
+	if !db.opened.Catalog.IsLive() {
+		return nil, cmp.Or(db.Close(), refusal)
+	}
+	return db.join(time.Second)
+}
+
+// openOrJoin opens a file as a guest if its holder admits this process, and else as the holder.
+func openOrJoin(path string, o Options) (db *DB, _ error) {
+	election := engine.Election{Path: path, Rank: o.rank(), LockTimeout: o.LockTimeout}
+	election.Hold = func(lockTimeout time.Duration) (err error) {
+		db, err = openAsHolder(path, o, lockTimeout)
+		return err
+	}
+	if o.joins() {
+		election.Join = func(patience time.Duration) (err error) {
+			db, err = openAsGuest(path, o, patience)
+			return err
+		}
+	}
+	err := election.Run()
+	return db, withOp("open", err)
+}
+
+// openAsHolder opens a file for writing, and accepts the guests that the options admit.
+func openAsHolder(path string, o Options, lockTimeout time.Duration) (*DB, error) {
+	o.LockTimeout = lockTimeout
+	db, err := openDatabase(path, o)
+	if err != nil || !o.Shared && (!o.SharedOnly || system.Windows) {
+		return db, err
+	}
+	if db.opened.Catalog.IsLive() {
+		if o.Shared {
+			return nil, cmp.Or(db.Close(), commit.NoHolder())
+		}
+		return db, nil // a command, which has no bucket for guests
+	}
+	_, err = db.listen(o.admits())
+	if errors.Is(err, container.ErrNoGuests) || err != nil && !o.Shared {
+		o.Logger.Warn("other programs cannot write while this one runs", "path", path, "error", err)
+		return db, nil
+	}
+	if err != nil {
+		return nil, errors.Join(withOp("open", err), db.Close())
+	}
+	return db, nil
+}
+
+// findHolder implements engine.FindHolder for a guest.
+func (db *DB) findHolder(admitted container.Rank, dial func(context.Context) error) error {
+	o := db.options
+	o.Shared, o.MustExist, o.Compression = true, true, ""
+	o.SharedOnly = o.SharedOnly && admitted != container.RankAny
+	o.succeeds = db.opened
+	o.AcceptMissingLog, o.AcceptMissingContent = false, false // they were about the file as it was then
+	if db.Encrypted() {
+		o.Encryption = &Encryption{Like: db}
+	}
+	election := engine.Election{Path: db.opened.Container.Path(), LockTimeout: o.LockTimeout, Holds: db.held != nil}
+	election.Hold = func(lockTimeout time.Duration) error {
+		held, err := openAsHolder(election.Path, o, lockTimeout)
+		if err != nil {
+			return err
+		}
+		o.Logger.Debug("took over as the holder", "path", election.Path)
+		db.held = held
+		db.latest.Store(held.opened)
+		return nil
+	}
+	return election.ReplaceHolder(db.ctx, db.opened, dial)
 }

@@ -1,11 +1,18 @@
 package stardust
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
+	"maps"
+	"slices"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/engine"
 	"github.com/stardustdb/stardust/internal/db/retain"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 // ForgetOptions select the revisions that [DB.Forget] keeps; docs/retention.md has the rules.
@@ -195,4 +202,303 @@ func newForgetReport(from *engine.ForgetReport) *ForgetReport {
 		}
 	}
 	return r
+}
+
+// UnattendedWindow is the KeepWithin of a stored policy that has none, when [DB.Expire] or
+// [DB.Maintain] applies it. So the work of today can always be undone.
+const UnattendedWindow = retain.UnattendedWindow
+
+// SetRetention stores a retention policy in the history, as a tag is, so that clones and
+// backups have it. It stores the Keep options and Unnamed. With In, the policy overrides the
+// general one at and beneath that path. The policies of other paths stay. Nil removes all
+// policies. It forgets nothing, and makes no commit if nothing changes.
+//
+// It returns StatusInvalidArgument for options without a rule, or with both In and Unnamed; the
+// errors of [DB.Retention], unless the options are nil; and those of a commit.
+func (db *DB) SetRetention(ctx context.Context, options *ForgetOptions) error {
+	const op = "set_retention"
+	if options == nil {
+		return withOp(op, db.storeRules(ctx, func(*catalog.View) (retain.Rules, error) { return retain.Rules{}, nil }))
+	}
+	policy := options.policy()
+	in, err := options.in()
+	switch {
+	case err != nil:
+		return withOp(op, err)
+	case policy.Empty() || options.KeepWithin < 0:
+		return withOp(op, errKeepsNothing())
+	case in != "" && options.Unnamed:
+		return withOp(op, invalid("content without a name has no path, so only the general policy can free it"))
+	}
+	return withOp(op, db.storeRules(ctx, func(v *catalog.View) (retain.Rules, error) {
+		rules, err := tree.StoredRules(v)
+		if in == "" {
+			return retain.Rules{Policy: policy, Unnamed: options.Unnamed, In: rules.In}, err
+		}
+		if rules.In == nil {
+			rules.In = make(map[string]retain.Policy)
+		}
+		rules.In[in] = policy
+		return rules, err
+	}))
+}
+
+// RemoveRetention removes the policy that is stored for a path, so that the general one holds
+// there again. It returns StatusNotFound if there is none, and the errors of [DB.SetRetention].
+// The empty path removes the general policy, if there is one, and leaves those of paths.
+func (db *DB) RemoveRetention(ctx context.Context, in string) error {
+	const op = "remove_retention"
+	if in == "" {
+		return withOp(op, db.storeRules(ctx, func(v *catalog.View) (retain.Rules, error) {
+			rules, err := tree.StoredRules(v)
+			return retain.Rules{In: rules.In}, err
+		}))
+	}
+	in, err := runPath("in", in)
+	if err != nil {
+		return withOp(op, err)
+	}
+	return withOp(op, db.storeRules(ctx, func(v *catalog.View) (retain.Rules, error) {
+		rules, err := tree.StoredRules(v)
+		if _, found := rules.In[in]; err == nil && !found {
+			err = tree.Refuse(tree.Missing, "no policy is stored for %s", tree.Quote(in))
+		}
+		delete(rules.In, in)
+		return rules, err
+	}))
+}
+
+// storeRules commits the rules that a function makes of the latest state.
+func (db *DB) storeRules(ctx context.Context, change func(*catalog.View) (retain.Rules, error)) error {
+	if err := db.writable(); err != nil {
+		return err
+	}
+	// A service stores its policy at each start, which must wait for no turn, and work without its bucket.
+	if db.engine().Catalog.IsLive() || !db.engine().Queue.HasUpstream() {
+		_ = db.beforeDecision(ctx) // in an outage, the policy that the file has will do
+		differs := true
+		err := db.view(ctx, catalog.Live, true, func(v *catalog.View) (err error) {
+			_, differs, err = changedRules(v, change)
+			return err
+		})
+		if err == nil && !differs {
+			return nil
+		}
+	}
+	_, err := db.commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
+		value, differs, err := changedRules(&p.Tx().View, change)
+		if err == nil && differs {
+			p.Note(tree.AttributePolicy, value)
+		}
+		return err
+	}})
+	return err
+}
+
+// changedRules returns the rules that a function makes of a state, as they are stored, and whether the state has others.
+func changedRules(v *catalog.View, change func(*catalog.View) (retain.Rules, error)) (value []byte, differs bool, err error) {
+	rules, err := change(v)
+	stored, _ := tree.StoredRules(v) // rules that cannot be read may be removed
+	rules.Interrupted = stored.Interrupted
+	needed := !rules.Empty() || rules.Interrupted
+	if err == nil && needed {
+		value, err = json.Marshal(rules)
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	old, err := v.Note(tree.AttributePolicy)
+	return value, !bytes.Equal(old.Value, value), err
+}
+
+// Retention returns the stored general policy as options for [DB.Forget], or nil if there is none.
+// Its Zone is nil: whoever applies it says when a day begins.
+//
+// It returns StatusInvalidArgument with CodeNewerFormat for a policy with a rule that this
+// release does not know, which might keep more; and StatusClosed.
+func (db *DB) Retention() (*ForgetOptions, error) {
+	all, err := db.Retentions()
+	if len(all) == 0 || all[0].In != "" {
+		return nil, err
+	}
+	return &all[0], nil
+}
+
+// Retentions returns all stored policies: the general one, if there is one, and then those with
+// In, by path. Its errors are those of [DB.Retention].
+func (db *DB) Retentions() (all []ForgetOptions, err error) {
+	if err := db.beforeRead(context.Background(), catalog.Live); err != nil {
+		return nil, withOp("retention", err)
+	}
+	rules, err := db.storedRules()
+	if err != nil {
+		return nil, withOp("retention", err)
+	}
+	return retentionsOf(rules), nil
+}
+
+// Retentions is [DB.Retentions] as of the snapshot's revision.
+func (s *Snapshot) Retentions() (all []ForgetOptions, err error) {
+	at := s.Tree()
+	err = at.db.view(context.Background(), at.at, true, func(v *catalog.View) error {
+		rules, err := tree.StoredRules(v)
+		all = retentionsOf(rules)
+		return err
+	})
+	return all, withOp("retention", err)
+}
+
+func retentionsOf(rules retain.Rules) (all []ForgetOptions) {
+	if !rules.Policy.Empty() {
+		all = append(all, optionsOf(rules.Policy))
+		all[0].Unnamed = rules.Unnamed
+	}
+	for _, in := range slices.Sorted(maps.Keys(rules.In)) {
+		options := optionsOf(rules.In[in])
+		options.In = in
+		all = append(all, options)
+	}
+	return all
+}
+
+func (db *DB) storedRules() (rules retain.Rules, err error) {
+	err = db.view(context.Background(), catalog.Live, false, func(v *catalog.View) (err error) {
+		rules, err = tree.StoredRules(v)
+		return err
+	})
+	return rules, err
+}
+
+func optionsOf(p retain.Policy) ForgetOptions {
+	return ForgetOptions{
+		KeepLast: p.Last, KeepHourly: p.Hourly, KeepDaily: p.Daily, KeepWeekly: p.Weekly,
+		KeepMonthly: p.Monthly, KeepYearly: p.Yearly, KeepWithin: p.Within,
+	}
+}
+
+// Series is the runs of one job: those with one [RunOptions.Series], the imports with the same host
+// and destination, or two or more puts to one path. Only its own newer runs push a run out of it,
+// until [DB.EndSeries] ends it.
+type Series struct {
+	// Host is empty if its runs have none in common. Of a named series, Host and Destination are
+	// those of the newest run.
+	Host        string `json:"host,omitempty"`
+	Destination string `json:"destination"`
+	// File says that the job puts to a file, and does not import into a directory.
+	File bool `json:"file,omitempty"`
+	// Rule is the policy that holds for it, as [ForgetOptions.Rule] writes it.
+	Rule string `json:"rule"`
+	// Runs counts its readable runs, and Kept those of them that stay.
+	Runs int `json:"runs"`
+	Kept int `json:"kept"`
+	// Newest is the revision of the run with the latest time.
+	Newest     int64     `json:"newest"`
+	NewestTime time.Time `json:"newestTime"`
+	// ID is what EndSeries takes: the Name if there is one, else HOST:DESTINATION or the destination.
+	ID   string `json:"id"`
+	Name string `json:"name,omitempty"`
+	// Idle says that the job may have stopped: the rules keep its newest run only for a series, and
+	// that run is its only one or over 35 days old.
+	Idle bool `json:"idle,omitempty"`
+	// Deleted is the path of one deleted file that the newest run has, if the rules keep that run only
+	// for a series. The file is in its destination, or nothing else keeps it. Only a [ForgetReport] has it.
+	Deleted string `json:"deleted,omitempty"`
+}
+
+// Series returns the jobs whose runs the history has, by name, destination and host, with what the
+// stored policies keep of them. The zone says when a day begins; nil means UTC. It changes
+// nothing, and returns the errors of [DB.Retention].
+func (db *DB) Series(ctx context.Context, zone *time.Location) (list []Series, err error) {
+	err = db.run(ctx, "series", func(ctx context.Context) error {
+		choice, err := db.engine().Choose(ctx, engine.ForgetOptions{Stored: true, Zone: zone})
+		if err == nil {
+			list = newSeries(choice.Series)
+		}
+		return err
+	})
+	return list, err
+}
+
+// EndSeries is [DB.Forget] that first ends the series with these ids. A destination alone stands for
+// the series of all hosts. Their runs count only among all runs from then on, and a later run begins a
+// new series. Without a Keep option every revision stays.
+//
+// It changes nothing, and returns StatusNotFound with a list of the series, if an id is unknown or
+// empty, or if there is none. Its other errors are those of Forget.
+func (db *DB) EndSeries(ctx context.Context, ids []string, options *ForgetOptions) (*ForgetReport, error) {
+	if len(ids) == 0 {
+		ids = []string{""}
+	}
+	report, err := db.forget(ctx, "end_series", orZero(options), engine.ForgetOptions{EndSeries: ids})
+	if err != nil {
+		return nil, err
+	}
+	return newForgetReport(report), nil
+}
+
+func newSeries(all []retain.Series) (list []Series) {
+	for _, s := range all {
+		list = append(list, Series{
+			ID: s.ID, Name: s.Name, Idle: s.Idle,
+			Host: s.Host, Destination: s.Destination(), File: s.Put, Rule: s.Policy.String(),
+			Runs: s.Runs, Kept: len(s.Kept), Newest: s.Newest, NewestTime: s.NewestTime,
+		})
+	}
+	return list
+}
+
+// Place is a file or a bucket that the database pushes to or pulls from.
+type Place struct {
+	// Name is its URL or absolute path. If that was not recorded, it begins with "unnamed-".
+	Name string `json:"name"`
+	// Origin says that the database was cloned from there.
+	Origin bool `json:"origin,omitempty"`
+	// Revision is the last one shared with it, which [DB.Forget] keeps. It is zero if none is known.
+	Revision int64 `json:"revision,omitempty"`
+}
+
+// Places returns the places that the file remembers. It asks none of them, and is safe for concurrent
+// use. It returns StatusCanceled and StatusClosed.
+func (db *DB) Places(ctx context.Context) (list []Place, err error) {
+	err = db.view(ctx, catalog.Live, true, func(v *catalog.View) error {
+		places, err := db.engine().Places(v)
+		for _, p := range places {
+			list = append(list, Place{Name: p.Name, Origin: p.Origin, Revision: p.Bookmark.Revision})
+		}
+		return err
+	})
+	return list, withOp("places", err)
+}
+
+// ForgetVersions drops earlier versions of files from every revision, as if they had never been
+// written: a revision that showed one shows the version before it, or no file. Of each record
+// only Entity and Revision are read. Versions that are gone already are passed over. Every
+// revision stays readable, and the latest does not change. Otherwise it is as [DB.Forget],
+// whose errors it returns.
+//
+// It changes nothing, and returns StatusInvalidArgument, for a version that is current, is a
+// directory's, is shown by a tagged revision, or began with a move; and for one whose path, or
+// that of the version before it, was changed by the move of a directory.
+func (db *DB) ForgetVersions(ctx context.Context, versions []Record) (*ForgetReport, error) {
+	report, err := db.forget(ctx, "forget_versions", ForgetOptions{}, engine.ForgetOptions{Versions: versionIDs(versions)})
+	if err != nil {
+		return nil, err
+	}
+	return newForgetReport(report), nil
+}
+
+// CheckForgetVersions returns the refusal that [DB.ForgetVersions] would, without looking at
+// anything but those files' histories.
+func (db *DB) CheckForgetVersions(ctx context.Context, versions []Record) error {
+	return withOp("forget_versions", db.view(ctx, catalog.Live, true, func(v *catalog.View) error {
+		return tree.CheckDrop(v, versionIDs(versions))
+	}))
+}
+
+func versionIDs(versions []Record) map[catalog.VersionID]bool {
+	ids := make(map[catalog.VersionID]bool, len(versions))
+	for _, v := range versions {
+		ids[catalog.VersionID{Entity: v.Entity, Revision: v.Revision}] = true
+	}
+	return ids
 }

@@ -3,6 +3,8 @@ package apitest
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"maps"
@@ -11,10 +13,12 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -263,5 +267,92 @@ func TestFSFilesHaveNoWriteMethods(t *testing.T) {
 		if _, has := reflect.TypeOf(f).MethodByName(name); has {
 			t.Errorf("%T has the method %s", f, name)
 		}
+	}
+}
+
+// offline is a file system whose file "cloud/offline" cannot be fetched.
+type offline struct{ fstest.MapFS }
+
+func (o offline) Open(name string) (fs.File, error) {
+	if name == "cloud/offline" {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrPermission}
+	}
+	return o.MapFS.Open(name)
+}
+
+// Go calls the files and folders of OneDrive irregular.
+func TestFilesOfACloudAreReadOrCountedAsFailed(t *testing.T) {
+	db, tree, err := stardust.OpenTree(filepath.Join(t.TempDir(), "db"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	report, err := tree.Import(t.Context(), offline{fstest.MapFS{
+		"cloud":         {Mode: fs.ModeDir | fs.ModeIrregular | 0o755},
+		"cloud/letter":  {Mode: fs.ModeIrregular | 0o644, Data: []byte("text")},
+		"cloud/offline": {Mode: fs.ModeIrregular | 0o644, Data: []byte("far away")},
+	}}, 0, nil)
+	if err != nil || report.Failed != 1 || report.Skipped != 0 {
+		t.Errorf("%+v, %v", report, err)
+	}
+	text, err := tree.ReadFile("cloud/letter")
+	if string(text) != "text" {
+		t.Errorf("it reads as %q, %v", text, err)
+	}
+}
+
+// TestOddPathsOfTheFS opens paths that are invalid for io/fs or do not exist.
+func TestOddPathsOfTheFS(t *testing.T) {
+	db := open(t)
+	digest := upload(t, db, []byte("f"))
+	create(t, db, fmt.Sprintf(`[{name d} {name f under 1 digest {#sha256 "%v"}} {name "a\\b"} {name "é"}]`, digest))
+	tree := db.Tree().FS()
+	for path, want := range map[string]error{
+		"": fs.ErrInvalid, "/": fs.ErrInvalid, "/d": fs.ErrInvalid, "d/": fs.ErrInvalid, "./d": fs.ErrInvalid,
+		"d/../d": fs.ErrInvalid, "d//f": fs.ErrInvalid, "..": fs.ErrInvalid, "\xff": fs.ErrInvalid,
+		"D": fs.ErrNotExist, "d/f/x": fs.ErrNotExist, "e\u0301": fs.ErrNotExist, "a/b": fs.ErrNotExist,
+		"a\x00": fs.ErrNotExist, strings.Repeat("n", 5000): fs.ErrNotExist,
+		".": nil, "d": nil, "d/f": nil, `a\b`: nil, "é": nil,
+	} {
+		f, err := tree.Open(path)
+		if !errors.Is(err, want) {
+			t.Errorf("%.20q: %v, want %v", path, err, want)
+		}
+		var bad *fs.PathError
+		if err != nil && !errors.As(err, &bad) {
+			t.Errorf("%.20q: %T", path, err)
+		}
+		if err == nil {
+			f.Close()
+		}
+	}
+}
+
+// TestExportReportsNamesThatTheTargetRefuses exports ordinary names along with ones
+// that are valid in the tree but too long for most file systems.
+func TestExportReportsNamesThatTheTargetRefuses(t *testing.T) {
+	db := open(t)
+	digest := upload(t, db, []byte("f"))
+	long := strings.Repeat("x", 1000)
+	create(t, db, fmt.Sprintf(`[{name %[1]s digest {#sha256 "%[2]v"}} {name %[1]sd} {name f under 2 digest {#sha256 "%[2]v"}}
+		{name good digest {#sha256 "%[2]v"}} {name "back\\slash" digest {#sha256 "%[2]v"}}]`, long, digest))
+	dir := t.TempDir()
+	report, err := db.Tree().Export(t.Context(), 0, dir, nil)
+	refused := int64(3)
+	if system.Windows { // and the name with a backslash
+		refused++
+	}
+	if err != nil || report.Created != 5-refused || report.Failed != refused || report.Files != 4 {
+		t.Errorf("%+v, %v", report, err)
+	}
+	if data, err := os.ReadFile(filepath.Join(dir, "good")); err != nil || string(data) != "f" {
+		t.Errorf("%q, %v", data, err)
+	}
+	target := filepath.Join(dir, "missing")
+	if _, err := db.Tree().Export(t.Context(), 999, target, nil); !errors.Is(err, stardust.StatusNotFound) {
+		t.Errorf("an entity that does not exist: %v", err)
+	}
+	if _, err := os.Lstat(target); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the directory was made all the same: %v", err)
 	}
 }

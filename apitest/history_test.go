@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"math/rand/v2"
+	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,6 +20,366 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
+
+// TestTransactionsPageWithoutGapsOrRepeats uses commits of very different sizes.
+func TestTransactionsPageWithoutGapsOrRepeats(t *testing.T) {
+	db := openInRole(t, filepath.Join(need.FastDir(t), "db"), withObjects())
+	var want []int64
+	for i := range 200 {
+		nodes := 1
+		if i%40 == 3 {
+			nodes = 3000
+		}
+		var request strings.Builder
+		for n := range nodes {
+			fmt.Fprintf(&request, "{name n%d-%d}", i, n)
+		}
+		want = append(want, create(t, db, "["+request.String()+"]")[0].Revision)
+	}
+	for _, from := range []int64{-5, 0, 1, want[50], want[50] + 1, want[199], want[199] + 1} {
+		var rest []int64
+		for _, id := range want {
+			if id >= from {
+				rest = append(rest, id)
+			}
+		}
+		var got []int64
+		for transaction, err := range db.Transactions(from) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			got = append(got, transaction.ID)
+		}
+		if fmt.Sprint(got) != fmt.Sprint(rest) {
+			t.Errorf("from %d: %d transactions, want %d", from, len(got), len(rest))
+		}
+	}
+}
+
+// TestAnEntityIsNoRevisionButShowsTheStateBefore reads as of an id that belongs to a node.
+func TestAnEntityIsNoRevisionButShowsTheStateBefore(t *testing.T) {
+	need.Also32Bit(t)
+	db := open(t)
+	create(t, db, `[{name a}]`)          // entity 1, revision 2
+	create(t, db, `[{name b} {name c}]`) // entities 3 and 4, revision 5
+	for revision, want := range map[int64]string{
+		0: `[]`, 1: `[]`, 2: `a`, 3: `a`, 4: `a`, 5: `a b c`,
+	} {
+		snapshot, err := db.AsOf(revision)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var names []string
+		for r, err := range snapshot.Tree().Children(0) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			names = append(names, r.Name)
+		}
+		got := strings.Join(names, " ")
+		if got == "" {
+			got = "[]"
+		}
+		if got != want {
+			t.Errorf("as of %d: %s, want %s", revision, got, want)
+		}
+	}
+	for revision, status := range map[int64]stardust.Status{
+		-1: stardust.StatusInvalidArgument, 6: stardust.StatusNotFound, 1<<63 - 1: stardust.StatusNotFound,
+	} {
+		if _, err := db.AsOf(revision); statusOf(err) != status {
+			t.Errorf("as of %d: %v", revision, err)
+		}
+	}
+}
+
+func TestACommitNamesItsOwnAuthorAlone(t *testing.T) {
+	t.Parallel()
+	db, err := stardust.Open(filepath.Join(t.TempDir(), "db"), &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = db.Close() }()
+	put := func(author, path string) int64 {
+		record, err := db.Tree().WithContext(stardust.WithAuthor(t.Context(), author)).Put(path, strings.NewReader(path), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return record.Revision
+	}
+	want := make(map[int64]string)
+	var last int64
+	for i, author := range []string{"ann", "ann", `"Zoë" <z>`, ""} {
+		last = put(author, string(rune('a'+i)))
+		want[last] = author
+	}
+	put("bob", "a")
+	if now, err := db.Snapshot(); err != nil || now.Revision() != last {
+		t.Errorf("a write that changed nothing made a commit: %v", err)
+	}
+	check := func(forgotten bool) {
+		for tx, err := range db.Transactions(0) {
+			name, failed := db.RevisionAuthor(tx.ID)
+			if err != nil || failed != nil || name != tx.Author() || name != want[tx.ID] && (!forgotten || name != "") {
+				t.Errorf("revision %d is by %q and %q, want %q: %v, %v", tx.ID, name, tx.Author(), want[tx.ID], err, failed)
+			}
+		}
+	}
+	check(false)
+	if _, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}); err != nil {
+		t.Fatal(err)
+	}
+	check(true)
+}
+
+// historiesBeneath adds the versions of every path that ever existed under the given one.
+func historiesBeneath(t *testing.T, h stardust.PathHistory, base string, into map[string][]stardust.PathVersion) {
+	t.Helper()
+	last := ""
+	for child, err := range h.Children("") {
+		if err != nil || child.Name <= last {
+			t.Fatalf("in %q, %q after %q: %v", base, child.Name, last, err)
+		}
+		last = child.Name
+		into[path.Join(base, last)] = child.Versions()
+		historiesBeneath(t, child, path.Join(base, last), into)
+	}
+}
+
+// comparePathHistories checks the histories of all paths against the tree at each revision.
+func comparePathHistories(t *testing.T, db *stardust.DB) {
+	t.Helper()
+	top, err := db.Tree().PathHistory(0, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	histories := make(map[string][]stardust.PathVersion)
+	historiesBeneath(t, top, "", histories)
+	shown := make(map[stardust.PathVersion]bool)
+	for transaction, err := range db.Transactions(0) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if transaction.Forgotten {
+			continue
+		}
+		at := transaction.ID
+		then, err := db.AsOf(at)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, want := map[string]stardust.Record{"": {Kind: stardust.KindDirectory}}, map[string]stardust.Record{}
+		for entry, err := range then.Tree().Walk(0) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			want[entry.Path] = entry.Record
+		}
+		for path, versions := range histories {
+			for _, v := range versions {
+				if v.Since <= at && (v.Until == 0 || at < v.Until) {
+					got[path], shown[v] = v.Record, true
+				}
+			}
+		}
+		if !maps.Equal(got, want) {
+			t.Fatalf("at revision %d histories have\n%v\nand the tree\n%v", at, got, want)
+		}
+	}
+	for path, versions := range histories {
+		if slices.ContainsFunc(versions, func(v stardust.PathVersion) bool { return !shown[v] }) {
+			t.Errorf("%s has a version that no revision shows: %v", path, versions)
+		}
+		if one, err := top.Resolve(path); err != nil || !slices.Equal(one.Versions(), versions) {
+			t.Errorf("%s by itself: %v, %v; listed: %v", path, one.Versions(), err, versions)
+		}
+	}
+}
+
+func TestPathHistoriesAreWhatEachRevisionShows(t *testing.T) {
+	need.Also32Bit(t)
+	for seed := range uint64(3) {
+		db := openInRole(t, filepath.Join(need.FastDir(t), "db"), withObjects())
+		tree, random := db.Tree(), rand.New(rand.NewPCG(seed, 0))
+		name := func() string { return string(rune('a' + random.IntN(3))) }
+		place := func() string { return path.Join([]string{name(), name(), name()}[random.IntN(3):]...) }
+		for step := range 150 {
+			node, err := tree.Resolve(place())
+			into, _ := tree.Resolve(name()) // or else the root
+			switch {
+			case err != nil || step%4 == 0:
+				node, err = tree.Put(place(), strings.NewReader(fmt.Sprint(step)), &stardust.PutOptions{Parents: true})
+			case step%4 == 1:
+				err = tree.RemoveAll(node.Entity)
+			default:
+				_, err = tree.Move(node.Entity, into.Entity, name(), 0, true)
+			}
+			if err == nil && step%8 == 0 {
+				err = db.SetTag(t.Context(), fmt.Sprint("step", step), node.Revision)
+			}
+			if err != nil && !errors.Is(err, stardust.StatusInvalidArgument) && !errors.Is(err, stardust.StatusConflict) {
+				t.Fatal(err)
+			}
+		}
+		comparePathHistories(t, db)
+		if _, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 5}); err != nil {
+			t.Fatal(err)
+		}
+		comparePathHistories(t, db)
+	}
+}
+
+func TestPagesOfHistoriesMergeEveryDirectoryThatHadThePath(t *testing.T) {
+	db := open(t)
+	empty := upload(t, db, nil)
+	for _, step := range []int{3, 1, 2} {
+		nodes := []stardust.NewNode{{Name: "d"}}
+		for i := range 300 {
+			nodes = append(nodes, stardust.NewNode{Name: fmt.Sprintf("%04d", i*step), Under: 1, Digest: &empty})
+		}
+		made, err := db.Tree().Create(nodes...)
+		if err == nil {
+			err = db.Tree().RemoveAll(made[0].Entity)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	comparePathHistories(t, db)
+}
+
+func TestOnlyTransactionsHaveATime(t *testing.T) {
+	options, now := withObjects(), time.Unix(1e9, 5)
+	options.Now = func() time.Time { return now }
+	db := openInRole(t, filepath.Join(t.TempDir(), "db"), options)
+	create(t, db, `[{name a}]`)
+	now = now.Add(time.Hour)
+	made := create(t, db, `[{name b}]`)[0]
+	if at, err := db.RevisionTime(made.Revision); err != nil || !at.Equal(now) {
+		t.Errorf("%v, %v; want %v", at, err, now)
+	}
+	for _, id := range []int64{-1, 0, made.Entity, made.Revision + 1} {
+		if at, err := db.RevisionTime(id); !errors.Is(err, stardust.StatusNotFound) {
+			t.Errorf("id %d: %v, %v", id, at, err)
+		}
+	}
+}
+
+// TestTagsNameRevisions sets, moves and removes tags, and verifies them in the history,
+// in a check and after reopening.
+func TestTagsNameRevisions(t *testing.T) {
+	need.Also32Bit(t)
+	path := filepath.Join(t.TempDir(), "db")
+	db := openAt(t, path, withObjects())
+	first := create(t, db, `[{name a}]`)[0].Revision
+	second := create(t, db, `[{name b}]`)[0].Revision
+	for name, revision := range map[string]int64{"one": first, "two": second, "moves": first} {
+		if err := db.SetTag(t.Context(), name, revision); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := db.SetTag(t.Context(), "moves", second); err != nil {
+		t.Fatal(err)
+	}
+	if err := db.RemoveTag(t.Context(), "two"); err != nil {
+		t.Fatal(err)
+	}
+	if err := db.Close(); err != nil {
+		t.Fatal(err)
+	}
+	db = openAt(t, path, withObjects())
+	tags, err := db.Tags()
+	if err != nil || len(tags) != 2 || tags[0].Name != "moves" || tags[0].Revision != second || tags[1].Revision != first {
+		t.Errorf("%+v, %v", tags, err)
+	}
+	if got, err := db.TagRevision("one"); got != first || err != nil {
+		t.Errorf("one is %d, %v", got, err)
+	}
+	if _, err := db.TagRevision("two"); statusOf(err) != stardust.StatusNotFound {
+		t.Errorf("a removed tag: %v", err)
+	}
+	if err := db.RemoveTag(t.Context(), "two"); statusOf(err) != stardust.StatusNotFound {
+		t.Errorf("removing a removed tag: %v", err)
+	}
+	var set []string
+	for transaction, err := range db.Transactions(0) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		set = append(set, transaction.TagNames()...)
+	}
+	if len(set) != 5 {
+		t.Errorf("the history has %v", set)
+	}
+	if report, err := db.Check(t.Context(), nil); err != nil || report.Damaged != 0 {
+		t.Errorf("%+v, %v", report, err)
+	}
+	for _, name := range []string{"", "12", "+3", "latest", "-x", "a b", "\xff", strings.Repeat("x", 300), "a\n"} {
+		if err := db.SetTag(t.Context(), name, 0); statusOf(err) != stardust.StatusInvalidArgument {
+			t.Errorf("tag %q: %v", name, err)
+		}
+	}
+	if err := db.SetTag(t.Context(), "late", 1000); statusOf(err) != stardust.StatusNotFound {
+		t.Errorf("a tag of a revision to come: %v", err)
+	}
+}
+
+// TestARevisionIsFoundByItsTime uses a clock that jumps backward once.
+func TestARevisionIsFoundByItsTime(t *testing.T) {
+	need.Also32Bit(t)
+	day := func(n int) time.Time { return time.Date(2026, 1, n, 0, 0, 0, 0, time.UTC) }
+	now := day(1)
+	options := withObjects()
+	options.Now = func() time.Time { return now }
+	db := openInRole(t, filepath.Join(t.TempDir(), "db"), options)
+	revisions := make(map[int]int64)
+	for _, n := range []int{2, 4, 3, 6} {
+		now = day(n)
+		revisions[n] = create(t, db, `[{name d`+itoa(int64(n))+`}]`)[0].Revision
+	}
+	for _, test := range []struct{ at, want int }{{6, 6}, {9, 6}, {5, 4}, {3, 3}, {2, 2}} {
+		if got, err := db.RevisionAt(day(test.at)); err != nil || got != revisions[test.want] {
+			t.Errorf("day %d: %d, %v; want that of day %d, %d", test.at, got, err, test.want, revisions[test.want])
+		}
+	}
+	if _, err := db.RevisionAt(day(1)); statusOf(err) != stardust.StatusNotFound {
+		t.Errorf("before the first: %v", err)
+	}
+}
+
+// TestAnImportSaysItsMessage checks that the message is written even if nothing
+// changed, and that the index remains usable after a message and a tag.
+func TestAnImportSaysItsMessage(t *testing.T) {
+	x := newIndexed(t)
+	writeFiles(t, x.dir, map[string]string{"a": "a", "gone": "gone"})
+	db := x.open(t, later)
+	said := func(revision int64) (message string) {
+		for transaction, err := range db.Transactions(revision) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			message = transaction.Message()
+		}
+		return message
+	}
+	report, _ := x.run(t, db, stardust.ImportOptions{Message: "first", Delete: true})
+	if got := said(report.Revision); got != "first" {
+		t.Errorf("revision %d says %q", report.Revision, got)
+	}
+	if err := db.SetTag(t.Context(), "nightly", report.Revision); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Remove(filepath.Join(x.dir, "gone")); err != nil {
+		t.Fatal(err)
+	}
+	report, read := x.run(t, db, stardust.ImportOptions{Message: "second", Delete: true})
+	if got := said(report.Revision); got != "second" || len(read) != 0 || report.Removed != 1 {
+		t.Errorf("says %q, read %v, %+v", got, read, report)
+	}
+	if _, err := fs.Stat(db.Tree().FS(), "gone"); err == nil {
+		t.Error("what is gone is there")
+	}
+}
 
 // graceOfShared is how long a shared file keeps a revision after the next one, whatever a forget asks.
 const graceOfShared = time.Second

@@ -1,20 +1,86 @@
 package apitest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
+
+// TestASmallMirrorIsOneCommit creates, changes, moves and removes files, moves one
+// directory, removes another, and imports it all.
+func TestASmallMirrorIsOneCommit(t *testing.T) {
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{"a": "a", "d/b": "bb", "d/c": "cc", "e/f/g": "gg", "h": "file", "i/j": "jj"})
+	db := open(t)
+	mirror := func() *stardust.TransferReport {
+		t.Helper()
+		report, err := db.Tree().Import(t.Context(), os.DirFS(dir), 0, &stardust.ImportOptions{Delete: true})
+		if err != nil || report.Failed != 0 {
+			t.Fatal(report, err)
+		}
+		return report
+	}
+	mirror()
+	before := transactions(t, db)
+	for _, err := range []error{
+		os.Rename(filepath.Join(dir, "d"), filepath.Join(dir, "z")),
+		os.RemoveAll(filepath.Join(dir, "e")),
+		os.Remove(filepath.Join(dir, "h")),
+		os.Rename(filepath.Join(dir, "i", "j"), filepath.Join(dir, "k")),
+	} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	writeFiles(t, dir, map[string]string{"a": "other", "h/inner": "x", "new": "n"})
+	report := mirror()
+	if n := transactions(t, db) - before; n != 1 {
+		t.Errorf("%d commits", n)
+	}
+	// d, e, e/f, e/g; z and h are new directories.
+	if report.Moved != 3 || report.Removed != 4 || report.Updated != 1 || report.Created != 2 {
+		t.Errorf("%+v", report)
+	}
+	var found []string
+	for entry, err := range db.Tree().Walk(0) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		found = append(found, entry.Path)
+	}
+	if got := fmt.Sprint(found); got != "[ a h h/inner i k new z z/b z/c]" {
+		t.Errorf("the tree is %s", got)
+	}
+	if report := mirror(); report.Unchanged != 6 || report.Removed+report.Moved+report.Created != 0 {
+		t.Errorf("again: %+v", report)
+	}
+}
+
+func transactions(t *testing.T, db *stardust.DB) int {
+	t.Helper()
+	n := 0
+	for _, err := range db.Transactions(0) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		n++
+	}
+	return n
+}
 
 // opening is a directory that records which files are opened.
 type opening struct {
@@ -384,5 +450,285 @@ func TestAnIndexOutlivesTheRevisionThatItWasMadeAt(t *testing.T) {
 	}
 	if _, read := x.run(t, db, stardust.ImportOptions{}); len(read) != 0 {
 		t.Errorf("read %v", read)
+	}
+}
+
+// vanishing is a directory whose entries are removed just before they are opened.
+type vanishing string
+
+func (dir vanishing) Open(name string) (fs.File, error) {
+	if filepath.Ext(name) == ".tmp" {
+		_ = os.RemoveAll(filepath.Join(string(dir), name)) // the test fails if it stays
+	}
+	return os.DirFS(string(dir)).Open(name)
+}
+
+func TestWhatVanishesDuringAnImportIsSkipped(t *testing.T) {
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{"kept": "1", "file.tmp": "2", "dir.tmp/inner": "3"})
+	report, err := open(t).Tree().Import(t.Context(), vanishing(dir), 0, nil)
+	if err != nil || report.Created != 1 || report.Skipped != 2 || report.Failed != 0 {
+		t.Errorf("%+v, %v", report, err)
+	}
+}
+
+func TestAnImportLeavesOutItsOwnIndex(t *testing.T) {
+	x := newIndexed(t)
+	x.index = filepath.Join(x.dir, "cache", "imports")
+	writeFiles(t, x.dir, map[string]string{"a": "1", "cache/imports/mine.index": "2"})
+	db := x.open(t, later)
+	first, _ := x.run(t, db, stardust.ImportOptions{Delete: true})
+	again, _ := x.run(t, db, stardust.ImportOptions{Delete: true})
+	part, _ := x.run(t, db, stardust.ImportOptions{Only: []string{"cache/imports"}})
+	if first.Created != 2 || again.Revision != first.Revision || part.Revision != first.Revision {
+		t.Errorf("%+v, then %+v and %+v", first, again, part)
+	}
+}
+
+func TestTheIndexOfAnEncryptedDatabaseRevealsNothing(t *testing.T) {
+	x := newIndexed(t)
+	writeFiles(t, x.dir, map[string]string{"secret-directory/secret-file": "1", "other": "2"})
+	options := withObjects()
+	options.Now, options.Encryption = later, &stardust.Encryption{Passphrase: "open sesame"}
+	db := openAt(t, x.file, options)
+	x.run(t, db, stardust.ImportOptions{})
+	writeFiles(t, x.dir, map[string]string{"other": "three"})
+	for _, want := range []int{1, 0} {
+		if _, read := x.run(t, db, stardust.ImportOptions{}); len(read) != want {
+			t.Errorf("read %q, want %d", read, want)
+		}
+	}
+	indexes, err := filepath.Glob(filepath.Join(x.index, "*"))
+	if err != nil || len(indexes) != 1 {
+		t.Fatal(indexes, err)
+	}
+	text, err := os.ReadFile(indexes[0])
+	if err != nil || bytes.Contains(text, []byte("secret")) || bytes.Contains(text, []byte(x.dir)) {
+		t.Errorf("the index is %q, %v", text, err)
+	}
+}
+
+// TestOnlySomePathsAreImported changes many paths and imports only some of them.
+func TestOnlySomePathsAreImported(t *testing.T) {
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{"a": "a", "b": "b", "d/c": "c", "d/e/f": "f", "g/h": "h"})
+	db := open(t)
+	for _, step := range []struct {
+		what   string
+		change func() error
+		only   []string
+		want   string
+	}{
+		{"a new file in a new directory", nil, []string{"d/e/f"}, "[ d d/e d/e/f]"},
+		{"nothing", nil, []string{}, "[ d d/e d/e/f]"},
+		{"a directory, and a file in it", nil, []string{"d", "d/c"}, "[ d d/c d/e d/e/f]"},
+		{"everything", nil, []string{"g/h", "."}, "[ a b d d/c d/e d/e/f g g/h]"},
+		{"a file that is gone", func() error { return os.Remove(filepath.Join(dir, "b")) }, []string{"b"}, "[ a d d/c d/e d/e/f g g/h]"},
+		{
+			"what is in a directory that is gone", func() error { return os.RemoveAll(filepath.Join(dir, "g")) },
+			[]string{"g/h", "g/never"},
+			"[ a d d/c d/e d/e/f]",
+		},
+		{
+			"a file that moved", func() error { return os.Rename(filepath.Join(dir, "d/e/f"), filepath.Join(dir, "f")) },
+			[]string{"f", "d/e/f"},
+			"[ a d d/c d/e f]",
+		},
+		{
+			"a directory that became a file", func() error {
+				writeFiles(t, dir, map[string]string{"new": "n"})
+				if err := os.RemoveAll(filepath.Join(dir, "d")); err != nil {
+					return err
+				}
+				return os.WriteFile(filepath.Join(dir, "d"), []byte("file"), 0o666)
+			}, []string{"d/e", "d"}, "[ a d f]",
+		},
+		{"what is beneath a file", nil, []string{"d/e/f", "../a", "new/x"}, "[ a d f new]"},
+	} {
+		if step.change != nil {
+			if err := step.change(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		report, err := db.Tree().Import(t.Context(), os.DirFS(dir), 0, &stardust.ImportOptions{Delete: true, Only: step.only})
+		if err != nil || report.Failed != 0 && step.what != "what is beneath a file" {
+			t.Fatalf("%s: %+v, %v", step.what, report, err)
+		}
+		var found []string
+		for entry, err := range db.Tree().Walk(0) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			found = append(found, entry.Path)
+		}
+		if got := fmt.Sprint(found); got != step.want {
+			t.Errorf("%s: the tree is %s, want %s", step.what, got, step.want)
+		}
+		if step.what == "a file that moved" && report.Moved != 1 {
+			t.Errorf("%s: %+v", step.what, report)
+		}
+	}
+}
+
+func TestOnlyRemovesDirectoriesThatAreIncludedAndNoticesACacheThatEnds(t *testing.T) {
+	dir, tree := t.TempDir(), open(t).Tree()
+	writeFiles(t, dir, map[string]string{"gone/a": "a", "cache/b": "b", "cache/CACHEDIR.TAG": "Signature: 8a477f597d28d172789f06886806bc55"})
+	options := &stardust.ImportOptions{Delete: true, SkipCaches: true, Exclude: []string{"gone", "!gone/"}}
+	_, err := tree.Import(t.Context(), os.DirFS(dir), 0, options)
+	options.Only = []string{"gone", "cache/CACHEDIR.TAG"}
+	for _, path := range options.Only {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, path)))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if report, err := tree.Import(t.Context(), os.DirFS(dir), 0, options); err != nil || report.Created != 1 || report.Removed != 3 {
+		t.Errorf("%+v, %v", report, err)
+	}
+}
+
+func TestWhatBecameASpecialFileIsRemoved(t *testing.T) {
+	need.Also32Bit(t)
+	for _, only := range [][]string{nil, {"file", "directory/inside", "excluded"}} {
+		tree := open(t).Tree()
+		before := fstest.MapFS{"file": {}, "directory/inside": {}, "excluded": {}, "stays": {}}
+		if _, err := tree.Import(t.Context(), before, 0, nil); err != nil {
+			t.Fatal(err)
+		}
+		after := fstest.MapFS{"file": {Mode: fs.ModeNamedPipe}, "directory": {Mode: fs.ModeSocket}, "excluded": {Mode: fs.ModeDevice}, "stays": {}}
+		options := &stardust.ImportOptions{Only: only, Exclude: []string{"excluded"}}
+		if report, err := tree.Import(t.Context(), after, 0, options); err != nil || report.Removed != 0 || report.Skipped != 2 {
+			t.Errorf("only %q, without Delete: %+v, %v", only, report, err)
+		}
+		options.Delete = true
+		if report, err := tree.Import(t.Context(), after, 0, options); err != nil || report.Removed != 3 || report.Skipped != 2 {
+			t.Errorf("only %q: %+v, %v", only, report, err)
+		}
+		if left, err := fs.Glob(tree.FS(), "*"); err != nil || fmt.Sprint(left) != "[excluded stays]" {
+			t.Errorf("only %q: %q are left, %v", only, left, err)
+		}
+	}
+}
+
+// treeLines lists a tree as text: paths, kinds and content.
+func treeLines(t *testing.T, db *stardust.DB) string {
+	t.Helper()
+	var lines []string
+	err := fs.WalkDir(db.Tree().FS(), ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			lines = append(lines, path+"/")
+			return err
+		}
+		text, err := fs.ReadFile(db.Tree().FS(), path)
+		lines = append(lines, path+" "+string(text))
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}
+
+func directoryText(t *testing.T, dir string) string {
+	t.Helper()
+	var lines []string
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		name, _ := filepath.Rel(dir, path)
+		name = filepath.ToSlash(name)
+		if err != nil || entry.IsDir() {
+			lines = append(lines, name+"/")
+			return err
+		}
+		text, err := os.ReadFile(path)
+		lines = append(lines, name+" "+string(text))
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}
+
+// TestATreeMirrorsADirectory randomly changes a directory, and sometimes the tree, and
+// imports it with Delete. The tree must match the directory, with and without an index,
+// and a prior dry run must predict the changes.
+func TestATreeMirrorsADirectory(t *testing.T) {
+	for seed := range uint64(12) {
+		x := newIndexed(t)
+		writeFiles(t, x.dir, map[string]string{"a": "first"})
+		db := x.open(t, later)
+		random := rand.New(rand.NewPCG(seed, 7))
+		for round := range 25 {
+			for range random.IntN(6) {
+				randomEdit(t, random, x.dir)
+			}
+			if random.IntN(4) == 0 {
+				randomTreeEdit(t, random, db)
+			}
+			o := stardust.ImportOptions{Delete: true, ReadAll: random.IntN(8) == 0}
+			if random.IntN(6) == 0 {
+				o.Delete = false
+				x.run(t, db, o)
+				continue
+			}
+			before := treeLines(t, db)
+			o.DryRun = true
+			planned, _ := x.run(t, db, o)
+			if after := treeLines(t, db); after != before {
+				t.Fatalf("seed %d, round %d: a dry run changed\n%s\nto\n%s", seed, round, before, after)
+			}
+			o.DryRun = false
+			done, _ := x.run(t, db, o)
+			if got, want := treeLines(t, db), directoryText(t, x.dir); got != want {
+				t.Fatalf("seed %d, round %d: the tree is\n%s\nthe directory\n%s", seed, round, got, want)
+			}
+			if planned.Created != done.Created || planned.Moved != done.Moved || planned.Removed != done.Removed || planned.Updated != done.Updated || planned.Unchanged != done.Unchanged {
+				t.Errorf("seed %d, round %d: planned %+v, done %+v", seed, round, planned, done)
+			}
+		}
+		if report, err := db.Check(t.Context(), nil); err != nil || report.Damaged != 0 {
+			t.Errorf("%+v, %v", report, err)
+		}
+	}
+}
+
+func randomPath(random *rand.Rand) string {
+	path := string(rune('a' + random.IntN(4)))
+	for range random.IntN(3) {
+		path += "/" + string(rune('a'+random.IntN(4)))
+	}
+	return path
+}
+
+// randomEdit changes a directory, skipping edits that are impossible.
+func randomEdit(t *testing.T, random *rand.Rand, dir string) {
+	path := filepath.Join(dir, randomPath(random))
+	switch random.IntN(6) {
+	case 0:
+		_ = os.RemoveAll(path)
+	case 1:
+		_ = os.Rename(path, filepath.Join(dir, randomPath(random)))
+	case 2:
+		_ = os.MkdirAll(path, 0o777)
+	case 3:
+		_ = os.RemoveAll(path)
+		_ = os.MkdirAll(filepath.Dir(path), 0o777)
+		_ = os.WriteFile(path, fmt.Appendf(nil, "text %d", random.IntN(5)), 0o666)
+	default:
+		_ = os.MkdirAll(filepath.Dir(path), 0o777)
+		_ = os.WriteFile(path, fmt.Appendf(nil, "text %d", random.IntN(5)), 0o666)
+	}
+}
+
+func randomTreeEdit(t *testing.T, random *rand.Rand, db *stardust.DB) {
+	path := randomPath(random)
+	if random.IntN(2) == 0 {
+		_, _ = db.Tree().Put(path, strings.NewReader("of the tree"), &stardust.PutOptions{Parents: true})
+		return
+	}
+	if r, err := db.Tree().Resolve(path); err == nil {
+		_ = db.Tree().Remove(r.Entity, 0)
 	}
 }

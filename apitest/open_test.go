@@ -3,15 +3,22 @@ package apitest
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"hash/crc32"
+	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // atRest returns the path of a closed database with a file in it.
@@ -361,6 +368,179 @@ func TestOpenErrorsNameThePathOnce(t *testing.T) {
 			_, err := stardust.Open(path, o)
 			if err == nil || strings.Count(err.Error(), path) != 1 {
 				t.Errorf("%s: %v", path, err)
+			}
+		}
+	}
+}
+
+// Locks belong to a descriptor, so a second DB on the file stands for another process.
+func TestAnOpenFileKeepsItsContentInAnotherProcess(t *testing.T) {
+	for name, size := range map[string]int{"one chunk": 3000, "many chunks": 5 << 20} {
+		t.Run(name, func(t *testing.T) {
+			must := func(_ any, err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			path := filepath.Join(t.TempDir(), "db")
+			writer := openAt(t, path, withObjects())
+			content := noise.Bytes(1, size)
+			old := put(t, writer, "file", content)
+			readOnly := withObjects()
+			readOnly.ReadOnly = true
+			file, err := openAt(t, path, readOnly).Tree().Open(old.Digest)
+			must(nil, err)
+
+			// The second version shares chunks with the open one, which so go in two steps.
+			for _, next := range [][]byte{content[:size/2], noise.Bytes(2, size), noise.Bytes(3, size)} {
+				put(t, writer, "file", next)
+				must(writer.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}))
+				report, err := writer.Compact(t.Context(), nil)
+				if err != nil || !report.Unerased {
+					t.Fatalf("a compaction beside the reader: %+v, %v", report, err)
+				}
+				must(nil, writer.Close())
+				writer = openAt(t, path, withObjects())
+			}
+			got, err := io.ReadAll(file)
+			if err != nil || !bytes.Equal(got, content) {
+				t.Fatalf("read %d bytes of %d: %v", len(got), size, err)
+			}
+
+			must(nil, file.Close())
+			report, err := writer.Compact(t.Context(), nil)
+			if err != nil || report.Unerased {
+				t.Fatalf("a compaction after the reader: %+v, %v", report, err)
+			}
+			clean(t, writer)
+			image, err := os.ReadFile(path)
+			must(nil, err)
+			if bytes.Contains(image, content[size-64:]) || bytes.Contains(image, old.Digest[:]) {
+				t.Error("the file still has the content or its digest")
+			}
+		})
+	}
+}
+
+// Writes to a file that was moved, removed or replaced would be lost, so they are
+// refused until the file is back.
+func TestAFileThatIsNotAtItsPathTakesNoWrites(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows keeps open files where they are")
+	}
+	path := filepath.Join(t.TempDir(), "db")
+	db := openAt(t, path, withObjects())
+	create(t, db, "[{name before}]")
+	refused := func(what string) {
+		t.Helper()
+		_, err := tryCreate(t, db, "[{name lost}]")
+		if statusOf(err) != stardust.StatusIO || !errors.Is(err, container.ErrMoved) || !strings.Contains(err.Error(), "put it back at") {
+			t.Errorf("%s: a write: %v", what, err)
+		}
+	}
+	if err := os.Rename(path, path+".moved"); err != nil {
+		t.Fatal(err)
+	}
+	refused("moved")
+	// A read may need a new connection. Its error must not say that the name is missing.
+	if _, err := db.Tree().Lookup(0, "before"); err != nil && (!errors.Is(err, container.ErrMoved) || errors.Is(err, os.ErrNotExist)) {
+		t.Errorf("moved: a read: %v", err)
+	}
+	if err := os.WriteFile(path, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	refused("replaced")
+	if err := os.Rename(path+".moved", path); err != nil {
+		t.Fatal(err)
+	}
+	create(t, db, "[{name after}]")
+	if err := db.Close(); err != nil {
+		t.Fatal(err)
+	}
+	db = openAt(t, path, withObjects())
+	for name, want := range map[string]stardust.Status{"before": 0, "after": 0, "lost": stardust.StatusNotFound} {
+		if _, err := db.Tree().Lookup(0, name); statusOf(err) != want {
+			t.Errorf("%s, in the end: %v", name, err)
+		}
+	}
+}
+
+// TestAReaderSeesEveryLaterCommit has a read-only database open while another
+// writes, through checkpoints and growth of the file.
+func TestAReaderSeesEveryLaterCommit(t *testing.T) {
+	path := filepath.Join(need.FastDir(t), "db")
+	db := openAt(t, path, withObjects())
+	create(t, db, `[{name first}]`)
+	options := withObjects()
+	options.ReadOnly = true
+	reader := openAt(t, path, options)
+	for i := range 40 {
+		data := noise.Bytes(uint64(i), 1<<20)
+		digest := upload(t, db, data)
+		record := create(t, db, fmt.Sprintf(`[{name n%d digest {#sha256 "%v"}}]`, i, digest))[0]
+		got, err := reader.Tree().Lookup(0, record.Name)
+		if err != nil || got != record {
+			t.Fatalf("%+v, %v", got, err)
+		}
+		if read, err := download(reader, digest); err != nil || !bytes.Equal(read, data) {
+			t.Fatalf("payload %d: %v", i, err)
+		}
+		before, err := reader.AsOf(record.Revision - 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := before.Objects().Get(record.Entity); !errors.Is(err, stardust.StatusNotFound) {
+			t.Fatalf("before it was made: %v", err)
+		}
+	}
+}
+
+// TestLockTimeoutIsHowLongOpenWaits opens a file that is already open elsewhere: Open
+// waits for the timeout and not much longer.
+func TestLockTimeoutIsHowLongOpenWaits(t *testing.T) {
+	path := filepath.Join(need.FastDir(t), "db")
+	openAt(t, path, withObjects())
+	options := withObjects()
+	options.LockTimeout = 100 * time.Millisecond
+	start := time.Now()
+	if _, err := stardust.Open(path, options); codeOf(err) != stardust.CodeInUse {
+		t.Errorf("%v", err)
+	}
+	if waited := time.Since(start); waited < options.LockTimeout || waited > 10*time.Second {
+		t.Errorf("waited %v", waited)
+	}
+}
+
+func TestAnImportWithoutInodesRemovesWhatIsGone(t *testing.T) {
+	tree := open(t).Tree()
+	from := fstest.MapFS{"kept": {}, "gone": {}}
+	options := &stardust.ImportOptions{Delete: true, IndexDir: t.TempDir(), Source: "source"}
+	for removed := range int64(2) {
+		report, err := tree.Import(t.Context(), from, 0, options)
+		if err != nil || report.Removed != removed {
+			t.Errorf("%+v, %v; want %d removed", report, err, removed)
+		}
+		delete(from, "gone")
+	}
+}
+
+func TestAReaderSeesEachCommitOfWritersThatComeAndGo(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	writer := openAt(t, path, withObjects())
+	options := withObjects()
+	options.ReadOnly = true
+	reader := openAt(t, path, options)
+	for i := range 6 {
+		_, err := writer.Tree().WriteFile("file", []byte{byte(i)}, nil)
+		if i%2 == 1 {
+			err = errors.Join(err, writer.Close())
+			writer = openAt(t, path, withObjects())
+		}
+		for range 2 { // the second read is from the cache
+			got, failed := reader.Tree().ReadFile("file")
+			if err != nil || !bytes.Equal(got, []byte{byte(i)}) {
+				t.Fatalf("commit %d: %v, %v, %v", i, got, err, failed)
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package apitest
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"io/fs"
@@ -13,7 +14,9 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // TestPutStoresAndNamesAFileInOneCommit creates a file and its parent directories,
@@ -197,6 +200,134 @@ func TestNewContentKeepsPermissionsButIsNoLinkAndHasNoOldTime(t *testing.T) {
 		now, err := tree.FileAttributes(record.Entity)
 		if err := errors.Join(first, second, err); err != nil || now.Symlink || !now.ModTime.IsZero() || now.Mode != old.Mode {
 			t.Errorf("%s: %+v, %v", name, now, err)
+		}
+	}
+}
+
+func TestPutGivesAttributesInTheSameCommit(t *testing.T) {
+	db := openFast(t, withObjects())
+	tree := db.Tree()
+	with := func(text string) *stardust.PutOptions {
+		d, err := stardust.Parse([]byte(text), stardust.JSON)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &stardust.PutOptions{Attributes: d}
+	}
+	made, err := tree.Put("a", strings.NewReader("one"), with(`{"x":{"old":1},"y":2}`))
+	if err != nil || made.Revision != 2 {
+		t.Fatalf("%+v, %v", made, err)
+	}
+	changed, err := tree.PutPublished("a", made.Digest, with(`{"x":{"new":1},"y":null}`))
+	if err != nil || changed.Revision != 3 || changed.Size != 3 {
+		t.Fatalf("%+v, %v", changed, err)
+	}
+	same, err := tree.Put("a", strings.NewReader("one"), with(`{"x":{"new":1},"y":null}`))
+	if err != nil || same != changed {
+		t.Fatalf("the same again: %+v, %v", same, err)
+	}
+	for revision, want := range map[int64]string{made.Revision: `"x":{"old":1},"y":2`, changed.Revision: `"x":{"new":1}}`} {
+		snapshot, err := db.AsOf(revision)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d, err := snapshot.Tree().Attributes(made.Entity)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text, _ := d.JSON(); !strings.Contains(string(text), want) {
+			t.Errorf("at %d: %s, want %s", revision, text, want)
+		}
+	}
+	for _, wrong := range []string{`{"stardust/object/name":"b"}`, `{"stardust/object/digest":"00"}`, `[]`, `{"":1}`} {
+		if _, err := tree.Put("b", strings.NewReader("x"), with(wrong)); !errors.Is(err, stardust.StatusInvalidArgument) {
+			t.Errorf("%s: %v", wrong, err)
+		}
+	}
+	if _, err := tree.Resolve("b"); !errors.Is(err, stardust.StatusNotFound) {
+		t.Errorf("a refused put left %v", err)
+	}
+	if _, err := tree.PutPublished("b", stardust.Digest{1}, nil); !errors.Is(err, stardust.StatusNotFound) {
+		t.Errorf("a payload that is not there: %v", err)
+	}
+}
+
+// An upload that the caller wrote becomes a file in one commit, under Put's conditions.
+func TestPutUploadNamesInOneCommit(t *testing.T) {
+	db := open(t)
+	tree := db.Tree()
+	begin := func(content string) *stardust.Upload {
+		t.Helper()
+		upload, err := tree.Upload()
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = upload.Close() })
+		if _, err := upload.Write([]byte(content)); err != nil {
+			t.Fatal(err)
+		}
+		return upload
+	}
+	first := begin("first")
+	record, err := tree.PutUpload("a/b", first, &stardust.PutOptions{Parents: true})
+	if err != nil || record.Size != 5 || record.Name != "b" {
+		t.Fatalf("%+v, %v", record, err)
+	}
+	if _, err := first.Write([]byte("more")); err == nil {
+		t.Error("a finished upload takes more")
+	}
+	if _, err := tree.PutUpload("a/b", begin("second"), &stardust.PutOptions{New: true}); !errors.Is(err, stardust.StatusConflict) {
+		t.Errorf("over what is there: %v", err)
+	}
+	if _, err := tree.PutUpload("a/b", nil, nil); !errors.Is(err, stardust.StatusInvalidArgument) {
+		t.Errorf("no upload: %v", err)
+	}
+	other := open(t)
+	if _, err := other.Tree().PutUpload("x", begin("y"), nil); !errors.Is(err, stardust.StatusInvalidArgument) {
+		t.Errorf("another database's upload: %v", err)
+	}
+	for path, status := range map[string]stardust.Status{"a": stardust.StatusInvalidArgument, "a/b/c": stardust.StatusInvalidArgument, "missing/x": stardust.StatusNotFound} {
+		if err := tree.CheckPut(path, nil); !errors.Is(err, status) {
+			t.Errorf("check of %s: %v", path, err)
+		}
+	}
+	if err := tree.CheckPut("a/b", &stardust.PutOptions{ExpectedRevision: record.Revision}); err != nil {
+		t.Errorf("check of what may be: %v", err)
+	}
+	if _, err := tree.Put("a/b", strings.NewReader("third"), nil); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestAnUploadTellsItsDigestBeforeItIsPublished(t *testing.T) {
+	db := open(t)
+	for seed, tree := range []stardust.Tree{db.Tree(), db.Tree().Waiting()} {
+		for _, size := range []int{seed, 100, 64<<10 + 1, 1 << 20, 9 << 20} {
+			content := noise.Bytes(uint64(seed), size)
+			upload, err := tree.Upload()
+			kit.Must(t, err)
+			_, err = upload.Write(content)
+			kit.Must(t, err)
+			for range 2 {
+				digest, err := upload.Digest()
+				if err != nil || digest != digestOf(content) {
+					t.Errorf("%d bytes: digest %v, %v", size, digest, err)
+				}
+			}
+			_, err = download(db, digestOf(content))
+			if !errors.Is(err, stardust.StatusNotFound) {
+				t.Errorf("%d bytes: read before they were published: %v", size, err)
+			}
+			n, err := upload.ReadFrom(strings.NewReader("more"))
+			if n != 0 || !errors.Is(err, stardust.StatusClosed) {
+				t.Errorf("%d bytes: %d more were written, %v", size, n, err)
+			}
+			record, err := tree.PutUpload("file", upload, nil)
+			kit.Must(t, errors.Join(err, upload.Close()))
+			stored, err := download(db, record.Digest)
+			if err != nil || !bytes.Equal(stored, content) {
+				t.Errorf("%d bytes: read %d, %v", size, len(stored), err)
+			}
 		}
 	}
 }

@@ -1,12 +1,18 @@
 package apitest
 
 import (
+	"archive/tar"
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,6 +20,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/base/fileurl"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -343,6 +351,343 @@ func TestADryRunForeseesThatExcludedFilesBlockAFile(t *testing.T) {
 			&stardust.ImportOptions{Delete: true, Exclude: []string{"*.o"}, DryRun: dry})
 		if err != nil || report.Created != 0 || report.Removed != 1 || report.Failed != 1 || !strings.Contains(report.Problems[0].Err.Error(), "excluded") {
 			t.Errorf("dry run %v: %+v, %v", dry, report, err)
+		}
+	}
+}
+
+// guarded is a new database, and a local directory with the file "own".
+type guarded struct {
+	*testing.T
+	db    *stardust.DB
+	local string
+}
+
+func newGuarded(t *testing.T) guarded {
+	db, err := stardust.Open(filepath.Join(t.TempDir(), "db"), &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
+	g := guarded{t, db, t.TempDir()}
+	g.check(errors.Join(err, os.WriteFile(filepath.Join(g.local, "own"), []byte("x"), 0o600)))
+	t.Cleanup(func() { _ = db.Close() })
+	return g
+}
+
+func (g guarded) check(err error) {
+	g.Helper()
+	if err != nil {
+		g.Fatal(err)
+	}
+}
+
+func (g guarded) importAs(host, path string) {
+	_, err := g.db.Tree().ImportSources(g.Context(), []stardust.ImportSource{{Local: g.local, Path: path}}, &stardust.ImportOptions{Host: host})
+	g.check(err)
+}
+
+// mistake is a transfer that deletes. kept says whether the file at stake is still there.
+type mistake func(guarded, stardust.Guards) (_ *stardust.TransferReport, kept bool, _ error)
+
+func importOver(host, path string, from fstest.MapFS) mistake {
+	return func(g guarded, guards stardust.Guards) (*stardust.TransferReport, bool, error) {
+		g.importAs(host, path)
+		report, err := g.db.Tree().Import(g.Context(), from, 0, &stardust.ImportOptions{Delete: true, Host: "this", Guards: guards})
+		_, missing := g.db.Tree().Resolve(path + "own")
+		return report, missing == nil, err
+	}
+}
+
+func exportOver(g guarded, guards stardust.Guards) (*stardust.TransferReport, bool, error) {
+	report, err := g.db.Tree().Export(g.Context(), 0, g.local, &stardust.ExportOptions{Delete: true, Guards: guards})
+	_, missing := os.Stat(filepath.Join(g.local, "own"))
+	return report, missing == nil, err
+}
+
+func exportUnfinished(g guarded, guards stardust.Guards) (*stardust.TransferReport, bool, error) {
+	_ = g.db.Run(g.Context(), &stardust.RunOptions{Destinations: []string{"/"}}, func(ctx context.Context) error {
+		_, err := g.db.Tree().WithContext(ctx).Put("first", strings.NewReader("y"), nil)
+		g.check(err)
+		return errors.New("cut short")
+	})
+	return exportOver(g, guards)
+}
+
+func TestAGuardWarnsUnlessItIsToldToRefuse(t *testing.T) {
+	other := fstest.MapFS{"other": {Data: []byte("y")}}
+	for name, c := range map[string]struct {
+		code string
+		run  mistake
+	}{
+		"an unmounted disk":   {stardust.CodeEmptySource, importOver("this", "/", nil)},
+		"an empty host name":  {stardust.CodeOtherHost, importOver("that", "/that/", other)},
+		"a second host":       {stardust.CodeSharedDirectory, importOver("that", "/", other)},
+		"a mistyped database": {stardust.CodeEmptySource, exportOver},
+		"half of a backup":    {stardust.CodeUnfinishedRun, exportUnfinished},
+	} {
+		objects := func(err error) bool {
+			e, ok := errors.AsType[*stardust.Error](err)
+			return ok && e.Code == c.code
+		}
+		report, kept, err := c.run(newGuarded(t), stardust.Guards{})
+		if err != nil || kept || len(report.Warnings) != 1 || !objects(report.Warnings[0]) {
+			t.Errorf("%s: error %v, kept %v, warnings %v; want a removal with the warning %s", name, err, kept, report.Warnings, c.code)
+		}
+		_, kept, err = c.run(newGuarded(t), stardust.Guards{Refuse: stardust.AllGuards()})
+		if !objects(err) || !kept {
+			t.Errorf("%s: error %v, kept %v; want the refusal %s", name, err, kept, c.code)
+		}
+	}
+}
+
+func TestAnExportRemovesNothingFromItsOwnBucket(t *testing.T) {
+	g := newGuarded(t)
+	g.check(bucketdb.RecordPush(g.db, fileurl.Of(g.local, "").String()))
+	report, kept, err := exportOver(g, stardust.Guards{AllowEmpty: true})
+	if err != nil || !kept || len(report.Warnings) != 1 {
+		t.Errorf("error %v, kept %v, warnings %v; want only a warning", err, kept, report.Warnings)
+	}
+}
+
+func TestAProgramImportsSeveralSourcesOfWhichOneIsMissing(t *testing.T) {
+	g := newGuarded(t)
+	sources, err := stardust.SourcesUnder("/host", g.local, g.local+"-missing")
+	g.check(err)
+	report, err := g.db.Tree().ImportSources(t.Context(), sources, nil)
+	withoutDrive := filepath.ToSlash(g.local[len(filepath.VolumeName(g.local)):])
+	if err != nil || report.Created != 1 || report.Failed != 1 || !slices.Equal(report.Destinations, []string{"/host" + withoutDrive}) {
+		t.Errorf("%+v, %v; want one file beneath /host, and one failure", report, err)
+	}
+}
+
+// importFile imports a file system with one file.
+func (g guarded) importFile(into string, o stardust.ImportOptions, path string) *stardust.TransferReport {
+	directory, _, err := g.db.Tree().MakeDirectories(into)
+	g.check(err)
+	report, err := g.db.Tree().Import(g.Context(), fstest.MapFS{path: {Data: []byte(path)}}, directory.Entity, &o)
+	g.check(err)
+	return report
+}
+
+func TestASecondHostIsWarnedOnceWhereverTheFilesOfTheFirstAre(t *testing.T) {
+	nothing := func(guarded) {}
+	move := func(g guarded) {
+		_, err := g.db.Tree().Transact(func(b *stardust.Batch) error { return b.Rename("/a", "/moved", nil) })
+		g.check(err)
+	}
+	end := func(g guarded) {
+		_, err := g.db.EndSeries(g.Context(), []string{"/a"}, nil)
+		g.check(err)
+	}
+	add := func(g guarded) { g.importFile("/a", stardust.ImportOptions{Host: "B"}, "n") }
+	for name, c := range map[string]struct {
+		between    func(guarded)
+		into, file string
+		warnings   int
+	}{
+		"beneath":         {nothing, "/a/docs", "b", 1},
+		"above":           {nothing, "/", "a/b", 1},
+		"moved":           {move, "/moved", "b", 1},
+		"above the moved": {move, "/", "b", 1},
+		"ended":           {end, "/a", "b", 1},
+		"above the ended": {end, "/", "b", 1},
+		"after adding":    {add, "/a", "b", 1},
+		"beside":          {nothing, "/a/new", "b", 0},
+		"in its place":    {move, "/a", "b", 0},
+	} {
+		g := newGuarded(t)
+		g.importFile("/a", stardust.ImportOptions{Host: "A", Delete: true}, "docs/a")
+		c.between(g)
+		for _, want := range []int{c.warnings, 0} {
+			report := g.importFile(c.into, stardust.ImportOptions{Host: "B", Delete: true}, c.file)
+			if len(report.Warnings) != want {
+				t.Errorf("%s: warnings %v, want %d", name, report.Warnings, want)
+			}
+		}
+	}
+}
+
+func (g guarded) isUnfinished() bool {
+	now, err := g.db.Snapshot()
+	g.check(err)
+	runs, err := g.db.UnfinishedRuns(now.Revision())
+	g.check(err)
+	return len(runs) > 0
+}
+
+func TestOnlyARunWithItsFilesMakesUpForOneThatWasCutShort(t *testing.T) {
+	for _, last := range []stardust.ImportOptions{{Source: "/home"}, {Source: "/snapshot", Delete: true}} {
+		g := newGuarded(t)
+		_ = g.db.Run(t.Context(), &stardust.RunOptions{Sources: []string{"/home"}, Destinations: []string{"/k"}}, func(ctx context.Context) error {
+			_, err := g.db.Tree().WithContext(ctx).Put("k/first", strings.NewReader("y"), &stardust.PutOptions{Parents: true})
+			g.check(err)
+			return errors.New("cut short")
+		})
+		for _, note := range []string{"one", "two"} {
+			g.importFile("/k", stardust.ImportOptions{Source: "/notes"}, note)
+			_, err := g.db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
+			g.check(err)
+			if !g.isUnfinished() {
+				t.Errorf("the note %s made up for the run", note)
+			}
+		}
+		g.importFile("/k", last, "one")
+		if g.isUnfinished() {
+			t.Errorf("%s did not make up for the run", last.Source)
+		}
+	}
+}
+
+func TestALargeImportIsUnfinishedBeforeItsFirstFileArrives(t *testing.T) {
+	g := newGuarded(t)
+	g.importAs("this", "/k")
+	g.check(os.WriteFile(filepath.Join(g.local, "large"), noise.Bytes(1, 2<<20), 0o600))
+	g.importAs("this", "/k")
+	g.importAs("this", "/k") // which reads it again, and commits nothing
+	now, err := g.db.Snapshot()
+	g.check(err)
+	killed, err := g.db.KeptBefore(now.Revision())
+	g.check(err)
+	_, missing := killed.Tree().Resolve("/k/large")
+	runs, err := g.db.UnfinishedRuns(killed.Revision())
+	if err != nil || missing == nil || len(runs) != 1 || g.isUnfinished() {
+		t.Errorf("before the last commit: unfinished %v, %v; the file: %v", runs, err, missing)
+	}
+}
+
+// archiveOf returns a tar archive of entries without content.
+func archiveOf(t *testing.T, entries ...tar.Header) io.Reader {
+	t.Helper()
+	var b bytes.Buffer
+	w := tar.NewWriter(&b)
+	for i := range entries {
+		if err := w.WriteHeader(&entries[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return &b
+}
+
+// Archives give the same few names to files, directories and links in any order.
+func TestNoArchiveDamagesTheTreeOrReadsOutsideItsDirectory(t *testing.T) {
+	db := openInRole(t, filepath.Join(t.TempDir(), "db"), withObjects())
+	tree := db.Tree()
+	secret, err := tree.Put("a", strings.NewReader("secret"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	random := rand.New(rand.NewPCG(1, 1))
+	names := []string{"a", "a", "a/a", "a/a/a", "BZh"} // the last starts like bzip2
+	kinds := []byte{tar.TypeDir, tar.TypeDir, tar.TypeReg, tar.TypeReg, tar.TypeLink, tar.TypeSymlink}
+	for i := range 300 {
+		entries := make([]tar.Header, 2+random.IntN(4))
+		for j := range entries {
+			entries[j] = tar.Header{Typeflag: kinds[random.IntN(len(kinds))], Name: names[random.IntN(len(names))], Linkname: names[random.IntN(len(names))]}
+		}
+		into, _, err := tree.MakeDirectories(strconv.Itoa(i / 2)) // the second finds what the first left
+		if err == nil {
+			_, err = tree.ImportTar(t.Context(), archiveOf(t, entries...), into.Entity, &stardust.ImportOptions{Preserve: stardust.Preserve{HardLinks: true}})
+		}
+		if err != nil {
+			t.Fatalf("archive %d: %v", i, err)
+		}
+	}
+	if report, err := db.Check(t.Context(), nil); err != nil || report.Damaged > 0 {
+		t.Errorf("%+v, %v", report, err)
+	}
+	for entry, err := range tree.Walk(0) {
+		if err != nil || entry.Record.Digest == secret.Digest && entry.Path != "a" {
+			t.Fatalf("%s has the secret: %v", entry.Path, err)
+		}
+	}
+}
+
+func TestFilesWithNewContentLeaveTheirHardLinks(t *testing.T) {
+	tree, links := openInRole(t, filepath.Join(t.TempDir(), "db"), withObjects()).Tree(), stardust.Preserve{HardLinks: true}
+	var apart, out bytes.Buffer
+	w := tar.NewWriter(&apart)
+	err := errors.Join(w.AddFS(fstest.MapFS{"a": {Data: []byte("new")}, "b": {Data: []byte("new")}}), w.Close())
+	for _, archive := range []io.Reader{archiveOf(t, tar.Header{Name: "a"}, tar.Header{Name: "b", Typeflag: tar.TypeLink, Linkname: "a"}), &apart} {
+		if err == nil {
+			_, err = tree.ImportTar(t.Context(), archive, 0, &stardust.ImportOptions{Preserve: links})
+		}
+	}
+	if err := cmp.Or(err, tree.ExportTar(t.Context(), 0, &out, &links)); err != nil {
+		t.Fatal(err)
+	}
+	if n := bytes.Count(out.Bytes(), []byte("new")); n != 2 {
+		t.Errorf("the archive has the content %d times", n)
+	}
+}
+
+func TestAnIncrementalArchiveKeepsItsDirectories(t *testing.T) {
+	tree := open(t).Tree()
+	report, err := tree.ImportTar(t.Context(), archiveOf(t, tar.Header{Name: "empty/", Typeflag: 'D', Mode: 0o700, Format: tar.FormatGNU}), 0, nil)
+	if err != nil || report.Directories != 1 || report.Skipped != 0 {
+		t.Errorf("%+v, %v", report, err)
+	}
+}
+
+func TestEveryKindOfEntryIsTakenAsGNUTarTakesIt(t *testing.T) {
+	for name, test := range map[string]struct {
+		entries         []tar.Header
+		created, failed int64
+	}{
+		"a file that was named twice":  {[]tar.Header{{Name: "a"}, {Name: "./a", Typeflag: tar.TypeLink, Linkname: "a"}}, 1, 0},
+		"a link to nothing but itself": {[]tar.Header{{Name: "a", Typeflag: tar.TypeLink, Linkname: "a"}}, 0, 1},
+		"a contiguous file":            {[]tar.Header{{Name: "a", Typeflag: tar.TypeCont}}, 1, 0},
+		"git's commit":                 {[]tar.Header{{Typeflag: tar.TypeXGlobalHeader, PAXRecords: map[string]string{"comment": "897ca5b"}}}, 0, 0},
+		"a label":                      {[]tar.Header{{Name: "Monday", Typeflag: 'V'}}, 0, 0},
+		"the rest of a split file":     {[]tar.Header{{Name: "a", Typeflag: 'M'}}, 0, 1},
+	} {
+		report, err := open(t).Tree().ImportTar(t.Context(), archiveOf(t, test.entries...), 0, nil)
+		if err != nil || report.Created != test.created || report.Failed != test.failed || report.Skipped != 0 {
+			t.Errorf("%s: %+v, %v", name, report, err)
+		}
+	}
+}
+
+func TestNamesOfExtendedAttributesAreEscapedAsGNUTarDoes(t *testing.T) {
+	const record = "SCHILY.xattr.user.a%3Db%253D"
+	tree := open(t).Tree()
+	in := archiveOf(t, tar.Header{Name: "a", PAXRecords: map[string]string{record: "v"}})
+	_, err := tree.ImportTar(t.Context(), in, 0, &stardust.ImportOptions{Preserve: stardust.Preserve{Xattrs: true}})
+	file, missing := tree.Resolve("a")
+	kept, unread := tree.FileAttributes(file.Entity)
+	var out bytes.Buffer
+	if err := cmp.Or(err, missing, unread, tree.ExportTar(t.Context(), 0, &out, nil)); err != nil {
+		t.Fatal(err)
+	}
+	if string(kept.Xattrs["user.a=b%3D"]) != "v" {
+		t.Errorf("stored: %q", kept.Xattrs)
+	}
+	if h, err := tar.NewReader(&out).Next(); err != nil || h.PAXRecords[record] != "v" {
+		t.Errorf("written: %+v, %v", h, err)
+	}
+}
+
+func TestWhatFollowsAnArchiveIsStoredOrReported(t *testing.T) {
+	bytesOf := func(entries ...tar.Header) string {
+		data, _ := io.ReadAll(archiveOf(t, entries...)) // it is in memory
+		return string(data)
+	}
+	first, second, zeros := bytesOf(tar.Header{Name: "a"}), bytesOf(tar.Header{Name: "b"}), strings.Repeat("\x00", 20*512)
+	for name, c := range map[string]struct {
+		input            string
+		created, skipped int64
+		refused          bool
+	}{
+		"another":             {first + second, 2, 0, false},
+		"padded ones":         {bytesOf() + first + zeros + bytesOf() + second + zeros, 2, 0, false},
+		"a cut one":           {first + second[:512], 2, 0, true},
+		"a cut header":        {first + second[:100], 1, 0, true},
+		"text":                {first + zeros + strings.Repeat("text", 9000), 1, 0, true},
+		"an untidy padding":   {first + strings.Repeat("x", len(zeros)-len(first)), 1, 1, false},
+		"a record unheard of": {bytesOf(tar.Header{Name: "a", PAXRecords: map[string]string{"SCHILY.fflags": "nodump"}}), 1, 1, false},
+	} {
+		report, err := open(t).Tree().ImportTar(t.Context(), strings.NewReader(c.input), 0,
+			&stardust.ImportOptions{JoinedArchives: true, Preserve: stardust.PreserveAll()})
+		if report.Created != c.created || report.Skipped != c.skipped || (err != nil) != c.refused {
+			t.Errorf("%s: %+v, %v", name, report, err)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,10 +16,12 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/rescue"
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
 // cachedBucket is a bucket, and the cache of one machine.
@@ -234,5 +237,110 @@ func TestAReplayKeepsThePoliciesOfUnrelatedPaths(t *testing.T) {
 	want := []stardust.ForgetOptions{{In: "/both", KeepLast: 3}, {In: "/ours", KeepLast: 2}, {In: "/theirs", KeepLast: 3}}
 	if err != nil || !slices.Equal(got, want) || !slices.Equal(report.Replayed.Conflicts, []replay.Conflict{{Name: "/both", Reason: replay.ReasonPolicy}}) {
 		t.Errorf("the policies are %+v, want %+v; conflicts %v, %v", got, want, report.Replayed.Conflicts, err)
+	}
+}
+
+func TestEachEndpointHasItsOwnCache(t *testing.T) {
+	need.SlowUnderWine(t)
+	near, far := newCachedBucket(t, "near"), newCachedBucket(t, "far")
+	far.cache = &Cache{Dir: near.cache.Dir, URL: near.cache.URL, Endpoint: "endpoint=http://far"}
+	near.cache.Endpoint = "endpoint=http://near"
+	must(t, os.Remove(near.cache.ownerPath())) // as an earlier release leaves it
+	for i, b := range []*cachedBucket{far, near, far, near} {
+		r := b.open(false)
+		must(t, r.Close())
+		must(t, b.warnings...)
+		if r.Cloned != (i == 0) {
+			t.Errorf("use %d: the replica was made anew: %v", i, r.Cloned)
+		}
+	}
+}
+
+func TestEncryptionIsRememberedByEndpoint(t *testing.T) {
+	dir, plain := t.TempDir(), memory.New(nil)
+	near, far := &Cache{Dir: dir, URL: "s3://b/db"}, &Cache{Dir: dir, URL: "s3://b/db", Endpoint: "endpoint=http://far"}
+	must(t, addLine(near.markPath())) // as an earlier release leaves it
+	if !errors.Is(near.Observe(plain), ErrWasEncrypted) || !errors.Is(far.Observe(plain), ErrWasEncrypted) {
+		t.Error("a mark without an endpoint does not hold for all")
+	}
+	must(t, far.Observe(mustEncrypt(t, memory.New(nil), newIdentity(t))))
+	must(t, near.Observe(plain), near.AllowPlain())
+	if !errors.Is(far.Observe(plain), ErrWasEncrypted) {
+		t.Error("the other endpoint's mark is gone")
+	}
+}
+
+// awayFromService returns a service, and the cache of another machine that has changed "conf" and removed
+// "doc". The service has undone both since.
+func awayFromService(t *testing.T) (*service, *cachedBucket) {
+	s := newService(t, newStore())
+	restore := func() {
+		mustPull(t, s.db, s.store)
+		put(t, s.db, "conf", []byte("good"))
+		put(t, s.db, "doc", []byte("precious"))
+		mustPush(t, s.db, s.store)
+	}
+	restore()
+	b := &cachedBucket{T: t, store: s.store, cache: &Cache{Dir: need.FastDir(t), URL: "memory:"}}
+	r := b.open(false)
+	must(t, errOf(readFile(r.DB, "picture")), errOf(readFile(r.DB, "doc"))) // so that the cache has their content
+	put(t, r.DB, "conf", []byte("bad"))
+	must(t, errOf(r.Tree().Transact(func(b *stardust.Batch) error { return b.Delete("doc", nil) })), r.Close())
+	restore()
+	return s, b
+}
+
+func latestOf(t *testing.T, db *stardust.DB) picture {
+	now, err := db.Snapshot()
+	must(t, err)
+	return pictureAt(t, db, now.Revision())
+}
+
+func TestACacheThatSleptThroughATrimHasLostNothing(t *testing.T) {
+	s, b := awayFromService(t)
+	s.run(4)
+	b.mustFind(0)
+	must(t, errOf(b.cache.Resend(t.Context(), b.store)), b.open(true).Close())
+	must(t, b.warnings...)
+	s.mustBeRestorable()
+}
+
+func TestALossThatWasSeenBeforeATrimIsStillRepaired(t *testing.T) {
+	s, b := awayFromService(t)
+	s.run(4)
+	must(t, b.cache.putAside(lostPrefix, strings.Repeat("0", 32))) // as if a loss had been seen before the trim
+	b.mustFind(1)
+	report, err := b.cache.Resend(t.Context(), b.store)
+	if report.Commits == 0 || err != nil && !isCode(err, stardust.CodeForgotten) { // the content of the oldest is gone
+		t.Fatalf("%+v, %v", report, err)
+	}
+	want, got := latestOf(t, s.db), latestOf(t, mustClone(t, b.store))
+	for _, conflict := range report.Conflicts {
+		delete(got, conflict.KeptAs)
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("the latest revision had\n%v, and has\n%v", want, got)
+	}
+}
+
+func TestARescueFromTooEarlyARevisionUndoesNothing(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "conf", []byte("good"))
+	put(t, db, "doc", []byte("precious"))
+	early, _ := rowsOf(t, db)
+	mustPush(t, db, store)
+	lost := mustClone(t, store)
+	put(t, lost, "conf", []byte("bad"))
+	must(t, errOf(lost.Tree().Transact(func(b *stardust.Batch) error { return b.Delete("doc", nil) })))
+	// So does a bucket look that has had those commits, and has undone and forgotten them.
+	want := latestOf(t, db)
+	report, err := rescue.Commits(t.Context(), lost, db, early.Transaction, false)
+	must(t, err)
+	got := latestOf(t, db)
+	if string(content(t, db, report.Conflicts[0].KeptAs[1:])) == "bad" {
+		delete(got, report.Conflicts[0].KeptAs)
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("the latest revision had\n%v, and has\n%v", want, got)
 	}
 }

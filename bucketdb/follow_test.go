@@ -4,14 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"net"
+	"os"
 	"path/filepath"
+	"strings"
+	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/memory"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
@@ -120,4 +130,372 @@ func TestFollowEndsWithWhatDoesNotPass(t *testing.T) {
 	mustPush(t, db, mustEncrypt(t, locked, newIdentity(t)))
 	err := Follow(t.Context(), db, locked, nil)
 	mustHaveCode(t, "a bucket without its key", err, stardust.CodeKeyRequired)
+}
+
+// beforeEachCall returns a store whose calls fail with the hook's error, unless that is nil.
+func beforeEachCall(inner objectstore.Store, hook func(op string, path objectstore.Path) error) objectstore.Store {
+	return storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+		return storetest.Fault{Before: hook(op, path)}
+	}})
+}
+
+func TestFollowPushesALastTime(t *testing.T) {
+	for _, moment := range []string{"before it begins", "while it sleeps", "during a push", "during an outage"} {
+		t.Run(moment, func(t *testing.T) {
+			db, inner := newDB(t), newStore()
+			put(t, db, "first", []byte("1"))
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			stopAt := func(now string) {
+				if now == moment && ctx.Err() == nil {
+					put(t, db, "last", []byte("2"))
+					cancel()
+				}
+			}
+			var failures atomic.Int64
+			store := beforeEachCall(inner, func(string, objectstore.Path) error {
+				stopAt("during an outage")
+				if moment == "during an outage" && failures.Add(1) <= 3 {
+					return objectstore.Transient(errCut, 0)
+				}
+				return nil
+			})
+			options := FollowOptions{StopTimeout: time.Hour}
+			options.Progress = func(Progress) { stopAt("during a push") }
+			options.Sleep = func(ctx context.Context, _ time.Duration) error {
+				stopAt("while it sleeps")
+				return ctx.Err()
+			}
+			stopAt("before it begins")
+			if err := Follow(ctx, db, store, &options); err != nil {
+				t.Fatal(err)
+			}
+			if got := content(t, mustClone(t, inner), "last"); string(got) != "2" {
+				t.Errorf("the bucket has %q", got)
+			}
+		})
+	}
+}
+
+func TestFollowPushesAChangeOfKeys(t *testing.T) {
+	db, store, first := keyedFile(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	second := first
+	options := FollowOptions{StopTimeout: time.Hour}
+	options.Sleep = func(ctx context.Context, _ time.Duration) error {
+		second = addIdentity(t, db)
+		cancel()
+		return errors.Join(db.RemoveKey(1), ctx.Err())
+	}
+	err := Follow(ctx, db, store, &options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustOpenWith(t, store, true, second)
+	mustOpenWith(t, store, false, first)
+}
+
+func TestFollowFailsIfItStaysBehind(t *testing.T) {
+	for name, test := range map[string]struct {
+		fault   storetest.Fault
+		timeout time.Duration
+	}{
+		"an outage":           {storetest.Fault{Before: objectstore.Transient(errCut, 0)}, 50 * time.Millisecond},
+		"a server that hangs": {storetest.Fault{Delay: time.Hour}, 50 * time.Millisecond},
+		"a refusal":           {storetest.Fault{Before: objectstore.ErrPermissionDenied}, time.Hour},
+	} {
+		db := newDB(t)
+		put(t, db, "first", nil)
+		store := storetest.Faulty(newStore(), storetest.FaultyOptions{Script: func(string, objectstore.Path) storetest.Fault { return test.fault }})
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		err := Follow(ctx, db, store, &FollowOptions{StopTimeout: test.timeout})
+		if !errors.Is(err, ErrNotPushed) || errors.Is(err, context.Canceled) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestABucketIsBehindWhatWasCommittedDuringAPush(t *testing.T) {
+	db := newDB(t)
+	put(t, db, "first", []byte("1"))
+	ctx, cancel := context.WithCancel(t.Context())
+	var last Status
+	options := FollowOptions{Status: func(s Status) { last = s }}
+	options.Progress = func(Progress) { put(t, db, "second", []byte("2")) }
+	options.Sleep = func(context.Context, time.Duration) error {
+		cancel()
+		return ctx.Err()
+	}
+	err := Follow(ctx, db, newStore(), &options)
+	if !errors.Is(err, context.Canceled) || last.Since.IsZero() || last.Local <= last.Pushed {
+		t.Errorf("%v, %+v", err, last)
+	}
+}
+
+// bill counts the requests to a store, by their operation and the first part of their path.
+type bill struct {
+	objectstore.Store
+	mu    sync.Mutex
+	items map[string]int
+}
+
+func newBill(inner objectstore.Store) *bill {
+	b := &bill{items: make(map[string]int)}
+	b.Store = beforeEachCall(inner, func(op string, path objectstore.Path) error {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		kind, _, _ := strings.Cut(path.String(), "/")
+		b.items[op+" "+kind]++
+		return nil
+	})
+	return b
+}
+
+// settle returns the requests since it was last called.
+func (b *bill) settle() (items map[string]int, total int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	items, b.items = b.items, make(map[string]int)
+	for _, n := range items {
+		total += n
+	}
+	return items, total
+}
+
+// followSteps follows a file, and calls step after each look. It ends when that returns false.
+func followSteps(t *testing.T, db *stardust.DB, store objectstore.Store, options PushOptions, step func(n int) bool) {
+	t.Helper()
+	n, ended := 0, errors.New("ended")
+	err := Follow(t.Context(), db, store, &FollowOptions{PushOptions: options, Sleep: func(context.Context, time.Duration) error {
+		n++
+		if !step(n) {
+			return ended
+		}
+		return nil
+	}})
+	if !errors.Is(err, ended) {
+		t.Fatal(err)
+	}
+}
+
+func TestASmallPushOfAFollowerIsOneWriteAndOneRead(t *testing.T) {
+	for name, db := range map[string]*stardust.DB{"plain": newDB(t), "encrypted": openEncrypted(t, filepath.Join(need.FastDir(t), "db"), newIdentity(t))} {
+		store := newBill(memory.New(nil))
+		put(t, db, "first", nil)
+		followSteps(t, db, store, PushOptions{}, func(n int) bool {
+			items, _ := store.settle()
+			if n > 1 && !maps.Equal(items, map[string]int{"put log": 1, "head log": 1}) {
+				t.Errorf("%s: push %d took %v", name, n, items)
+			}
+			put(t, db, "small", noise.Bytes(uint64(n), 1000))
+			return n < 5
+		})
+	}
+}
+
+func TestAFollowerNoticesWhatHappenedSinceItsLastPush(t *testing.T) {
+	for name, meanwhile := range map[string]func(objectstore.Store){
+		"the bucket went back": func(store objectstore.Store) {
+			if err := errors.Join(store.Delete(t.Context(), batchlog.Path(3)), store.Delete(t.Context(), batchlog.Path(2))); err != nil {
+				t.Fatal(err)
+			}
+		},
+		"a gc wrote": func(store objectstore.Store) {
+			if report, err := GC(t.Context(), store, &GCOptions{Merge: true, Grace: -1, sizes: []int64{1}}); err != nil || report.Batches == 0 {
+				t.Fatal(report, err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db, store := newDB(t), newStore()
+			put(t, db, "first", nil)
+			followSteps(t, db, store, PushOptions{}, func(n int) bool {
+				if n == 3 {
+					meanwhile(store)
+				}
+				if n < 5 {
+					put(t, db, fmt.Sprint(n), noise.Bytes(uint64(n), 1000))
+				}
+				return n < 5
+			})
+			mustBeSound(t, store)
+			mustEqual(t, db, mustClone(t, store))
+		})
+	}
+}
+
+// pushedOneByOne returns a file that was pushed after each of its small files.
+func pushedOneByOne(t *testing.T, store objectstore.Store, pushes int, options PushOptions) *stardust.DB {
+	t.Helper()
+	db := newDB(t)
+	followSteps(t, db, store, options, func(n int) bool {
+		if n <= pushes {
+			put(t, db, fmt.Sprint(n), noise.Bytes(uint64(n), 1000))
+		}
+		return n <= pushes
+	})
+	return db
+}
+
+func TestAGCReadsOnlyTheBatchesSinceTheLastOne(t *testing.T) {
+	for _, options := range []*GCOptions{{}, {Merge: true}, {Merge: true, Grace: -1}} {
+		store := newBill(newStore())
+		db := pushedOneByOne(t, store, 40, PushOptions{})
+		for range 3 {
+			store.settle()
+			if _, err := GC(t.Context(), store, options); err != nil {
+				t.Fatal(err)
+			}
+			put(t, db, "more", noise.Bytes(0, 1000))
+			mustPush(t, db, store.Store)
+		}
+		if items, _ := store.settle(); items["get log"] > 4 || items["get bundles"] > 0 {
+			t.Errorf("%+v: a gc and a push took %v", options, items)
+		}
+		mustBeSound(t, store)
+		if err := store.Delete(t.Context(), batchlog.Path(20)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := GC(t.Context(), store, options); !errors.Is(err, ErrDamaged) {
+			t.Errorf("%+v: beside a lost batch: %v", options, err)
+		}
+	}
+}
+
+func TestAForgedSpareMakesGCDeleteNothing(t *testing.T) {
+	store := newStore()
+	db := pushedOneByOne(t, store, 3, PushOptions{inBatch: -1})
+	b, err := bucket.Open(t.Context(), store)
+	if err != nil {
+		t.Fatal(err)
+	}
+	head, errHead := b.Head(t.Context())
+	s, err := b.Load(t.Context(), head)
+	if err := errors.Join(errHead, err); err != nil {
+		t.Fatal(err)
+	}
+	first, _ := s.Chunk(1)
+	second, _ := s.Chunk(2)
+	second.Pack = first.Pack
+	s.SetChunk(second)
+	s.DropForgotten()
+	spare, err := b.Encode(t.Context(), s.State, bucket.Spare, head.Number)
+	if err == nil {
+		err = b.PutSnapshot(t.Context(), spare)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if report := collectAll(t, store); report.Packs > 0 {
+		t.Errorf("gc: %+v", report)
+	}
+	mustEqual(t, db, mustClone(t, store))
+}
+
+func TestARestoreAfterManyPushesAndAGCTakesFewRequests(t *testing.T) {
+	need.Long(t)
+	pushes, most, sizes := 200, 50, fewBatches()
+	if os.Getenv(need.LongVariable) != "" {
+		pushes, most, sizes = 20_000, 1000, nil
+	}
+	store := newBill(newStore())
+	db := pushedOneByOne(t, store, pushes, PushOptions{inBatch: -1, sizes: sizes})
+	if report, err := GC(t.Context(), store, nil); err != nil || report.Written > 0 {
+		t.Fatalf("without Merge: %+v, %v", report, err)
+	}
+	if _, err := GC(t.Context(), store, &GCOptions{Merge: true}); err != nil {
+		t.Fatal(err)
+	}
+	store.settle()
+	path := filepath.Join(need.FastDir(t), "clone")
+	if _, err := Clone(t.Context(), store, path, &PullOptions{sizes: sizes}); err != nil {
+		t.Fatal(err)
+	}
+	items, total := store.settle()
+	t.Logf("%d requests: %v", total, items)
+	if total > most {
+		t.Errorf("more than %d", most)
+	}
+	mustEqual(t, db, openDB(t, path))
+}
+
+var errLastStep = errors.New("the test has no more steps")
+
+// track runs Track, replacing each sleep with a step.
+func track(t *testing.T, db *stardust.DB, store objectstore.Store, options TrackOptions, steps ...func(wait time.Duration)) error {
+	options.Sleep = func(_ context.Context, wait time.Duration) error {
+		if len(steps) == 0 {
+			return errLastStep
+		}
+		steps[0](wait)
+		steps = steps[1:]
+		return nil
+	}
+	return Track(t.Context(), db, func(context.Context) (objectstore.Store, error) { return store, nil }, &options)
+}
+
+func TestATrackedReplicaKeepsUpByReadingAlone(t *testing.T) {
+	db, inner := newDB(t), newStore()
+	var written, changed int64
+	write := func(name string) {
+		written = put(t, db, name, []byte(name)).Revision
+		mustPush(t, db, inner)
+	}
+	write("first")
+	replica := mustClone(t, inner)
+	var down atomic.Bool
+	var requests atomic.Int64
+	store := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+		if requests.Add(1); op == objectstore.OpPut || op == objectstore.OpDelete {
+			t.Errorf("%s %s", op, path)
+		}
+		if down.Load() {
+			return storetest.Fault{Before: &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}}
+		}
+		return storetest.Fault{}
+	}})
+	caughtUp := func(wait time.Duration) {
+		if mustEqual(t, db, replica); changed != written || wait != time.Second {
+			t.Errorf("told of revision %d, not %d, and waits %v", changed, written, wait)
+		}
+		requests.Store(0)
+	}
+	problems := 0
+	down.Store(true)
+	err := track(t, replica, store, TrackOptions{Changed: func(r int64) { changed = r }, Problem: func(error) { problems++ }},
+		func(time.Duration) { write("second"); down.Store(false) },
+		caughtUp,
+		func(wait time.Duration) {
+			if requests.Load() != 1 || wait != 2*time.Second {
+				t.Errorf("a look that found nothing took %d requests, and waits %v", requests.Load(), wait)
+			}
+			write("third")
+			write("fourth")
+		},
+		caughtUp,
+		func(time.Duration) { write("fifth"); down.Store(true) },
+		func(time.Duration) { down.Store(false) },
+		caughtUp)
+	if !errors.Is(err, errLastStep) || problems != 2 {
+		t.Errorf("%v after %d problems", err, problems)
+	}
+	mustBeWhole(t, replica)
+}
+
+func TestTrackingEndsWhenSomebodyWritesToTheReplica(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "first", []byte("1"))
+	mustPush(t, db, store)
+	replica := mustClone(t, store)
+	err := track(t, replica, store, TrackOptions{}, func(time.Duration) {
+		put(t, replica, "mine", []byte("2"))
+		put(t, db, "theirs", []byte("3"))
+		mustPush(t, db, store)
+	}, func(time.Duration) {})
+	if !errors.Is(err, ErrDiverged) || string(content(t, replica, "mine")) != "2" {
+		t.Error(err)
+	}
+	mustBeWhole(t, replica)
 }

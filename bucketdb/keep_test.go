@@ -2,19 +2,23 @@ package bucketdb
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/fstest"
+	"testing/iotest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -480,4 +484,140 @@ func TestTheFileThatStartsADatabaseKeepsWhatItIsTold(t *testing.T) {
 	if keep, err := Kept(t.Context(), db.DB); err != nil || keep != 1<<20 {
 		t.Errorf("it keeps %v: %v", keep, err)
 	}
+}
+
+// measuring notes the greatest size that a file has at any write, and may deny packs.
+type measuring struct {
+	objectstore.Store
+	path string
+	peak atomic.Int64
+	deny atomic.Bool
+}
+
+func (s *measuring) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
+	if info, err := os.Stat(s.path); err == nil && info.Size() > s.peak.Load() {
+		s.peak.Store(info.Size())
+	}
+	if s.deny.Load() && strings.HasPrefix(string(path), bucket.PackPrefix) {
+		return nil, objectstore.ErrPermissionDenied
+	}
+	return s.Store.Put(ctx, path, body, options)
+}
+
+func openBounded(t *testing.T) (*DB, *measuring) {
+	t.Helper()
+	store := &measuring{Store: newStore(), path: filepath.Join(need.FastDir(t), "live")}
+	return openLiveAt(t, store, store.path, &LiveOptions{Keep: 4 << 20}), store
+}
+
+func TestKeepBoundsAFileWhileItIsWritten(t *testing.T) {
+	need.SlowUnderWine(t)
+	const size, piece = 48 << 20, 32 << 10
+	data := noise.Bytes(1, size)
+	for name, files := range map[string]int{"one file": 1, "many files": size / piece} {
+		t.Run(name, func(t *testing.T) {
+			db, store := openBounded(t)
+			source := fstest.MapFS{}
+			for i := range files {
+				source[fmt.Sprint(i)] = &fstest.MapFile{Data: data[i*size/files:][:size/files]}
+			}
+			if _, err := db.Tree().Import(t.Context(), source, 0, nil); err != nil {
+				t.Fatal(err)
+			}
+			put(t, db.DB, "again", data) // of chunks that have been evicted
+			if peak := store.peak.Load(); peak > size/2 {
+				t.Errorf("the file grew to %d bytes", peak)
+			}
+			if batches := len(pathsUnder(t, store, batchlog.Prefix)); batches > 60 {
+				t.Errorf("it took %d batches", batches)
+			}
+			clone := mustClone(t, store)
+			mustBeWhole(t, clone)
+			mustBeWhole(t, db.DB)
+			if last := fmt.Sprint(files - 1); !bytes.Equal(content(t, clone, last), source[last].Data) || !bytes.Equal(content(t, db.DB, "again"), data) {
+				t.Error("the content differs")
+			}
+			var run *stardust.Run
+			for transaction := range db.Transactions(0) {
+				run = cmp.Or(transaction.Run(), run)
+			}
+			if run.Bytes < size {
+				t.Errorf("the import counts %d bytes", run.Bytes)
+			}
+		})
+	}
+}
+
+func TestALongUploadThatFailsLeavesAWholeDatabase(t *testing.T) {
+	need.SlowUnderWine(t)
+	db, store := openBounded(t)
+	data := noise.Bytes(2, 16<<20)
+	if _, err := db.Tree().Put("f", io.MultiReader(bytes.NewReader(data[:12<<20]), iotest.ErrReader(io.ErrClosedPipe)), nil); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("a source that fails: %v", err)
+	}
+	mustBeWhole(t, mustClone(t, store))
+	store.deny.Store(true)
+	_, err := db.Tree().Put("f", bytes.NewReader(data), nil)
+	mustHaveCode(t, "a bucket that refuses", err, CodeNotWritten)
+	store.deny.Store(false)
+	put(t, db.DB, "f", data)
+	mustBeWhole(t, db.DB)
+	if !bytes.Equal(content(t, mustClone(t, store), "f"), data) {
+		t.Error("the content differs")
+	}
+}
+
+// uploadParts publishes data in parts of a size.
+func uploadParts(t *testing.T, db *stardust.DB, data []byte, size int) (parts []stardust.Digest) {
+	t.Helper()
+	for part := range slices.Chunk(data, size) {
+		parts = append(parts, put(t, db, "part", part).Digest)
+	}
+	return parts
+}
+
+func mustJoin(t *testing.T, db *stardust.DB, parts []stardust.Digest) {
+	t.Helper()
+	if _, err := db.Tree().PutJoined("joined", parts, nil); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestALazyCloneJoinsWithoutStoringAnythingTwice(t *testing.T) {
+	store, data := newStore(), noise.Bytes(1, 3<<20)
+	whole := openLive(t, store, nil)
+	parts, others := uploadParts(t, whole.DB, data, 256<<10), uploadParts(t, whole.DB, data, 1<<20)
+	path := filepath.Join(need.FastDir(t), "lazy")
+	lazy := openLiveAt(t, store, path, &LiveOptions{Keep: KeepRead})
+	mustJoin(t, lazy.DB, parts)
+	info, err := os.Stat(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if info.Size() >= 2*int64(len(data)) {
+		t.Errorf("the file has %d bytes after joining %d", info.Size(), len(data))
+	}
+	mustJoin(t, lazy.DB, others) // equal bytes, in chunks that the tables do not have here yet
+	if mustSync(t, whole); !bytes.Equal(content(t, whole.DB, "joined"), data) {
+		t.Error("another machine reads other bytes")
+	}
+}
+
+// Salvage keeps a joined manifest, even if a single chunk has all of its bytes.
+func TestASalvagedJoinedPayloadIsThatOfTheBucket(t *testing.T) {
+	store, path := newStore(), filepath.Join(need.FastDir(t), "db")
+	db, data := openDB(t, path), noise.Bytes(1, 2<<20)
+	m, err := db.Tree().Manifest(put(t, db, "large", data).Digest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustJoin(t, db, uploadParts(t, db, data[:m.Chunks[0].Size], 200<<10))
+	mustPush(t, db, store)
+	if err := db.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := stardust.Salvage(t.Context(), path, path+".new", nil); err != nil {
+		t.Fatal(err)
+	}
+	mustEqual(t, mustClone(t, store), openDB(t, path+".new"))
 }

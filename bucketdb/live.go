@@ -23,6 +23,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -241,7 +242,7 @@ func (db *DB) Close() error {
 	return err
 }
 
-// live is the upstream of an open database: see [commit.Upstream]. live_commit.go writes, and live_follow.go reads.
+// live is the upstream of an open database: see [commit.Upstream]. live.go writes, and follower.go reads.
 type live struct {
 	file    committing
 	options *LiveOptions
@@ -359,4 +360,373 @@ func (l *live) mayBegin(ctx context.Context, pulled error) error {
 		err = fmt.Errorf("%w, and the file is a replica of %s; to move the database here, push the file and clone it", pulled, cmp.Or(origin.URL, "another bucket"))
 	}
 	return err
+}
+
+// A live commit takes effect when the bucket has its batch. The commit queue drives it:
+//
+//  1. The write's content has gone through the uploader.
+//  2. Begin waits until this machine is next, and then keeps the follower from changing the file.
+//  3. The queue plans a group of writes in a transaction. Append sends its new rows as a batch.
+//  4. The queue commits the transaction. If it does not although the bucket has the batch, Recover applies that.
+//  5. End lets the follower go on. After a lost race the queue returns to step 2.
+//
+// A turn, such as an exclusive transaction, calls Reserve first. Other machines then wait until its commit.
+
+// Reserve implements commit.Upstream.
+func (l *live) Reserve(ctx context.Context, wanted func() bool) (release func(), err error) {
+	if err := l.reserved.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	if err := l.lease.Acquire(ctx, lease.Term); err != nil {
+		l.reserved.Release(1)
+		return nil, cmp.Or(ctx.Err(), notWritten(err))
+	}
+	stop := make(chan struct{})
+	go func() {
+		defer l.reserved.Release(1) // for which Close waits
+		l.lease.Renew(stop, wanted)
+	}()
+	return func() {
+		l.lease.Finish()
+		close(stop)
+	}, nil
+}
+
+// attempt implements commit.Attempt.
+type attempt struct {
+	*live
+	caughtUp bool // Begin has read to the end of the log
+	lost     bool // another writer came first
+	stop     chan struct{}
+	renewing sync.WaitGroup
+	// applyUnconfirmed is set if the PUT has succeeded, but the bucket did not confirm the previous batch.
+	// It applies the new batch to the file, and returns the error of its writes.
+	applyUnconfirmed func(context.Context) error
+}
+
+// Begin implements commit.Upstream.
+func (l *live) Begin(ctx context.Context) (commit.Attempt, error) {
+	if !l.lostRace {
+		_ = clock.Sleep(ctx, l.linger()) // Await reports a canceled ctx
+	}
+	l.lostRace = false
+	catchUps := l.log.catchUps.Load()
+	err := l.rollback.refusal()
+	if err == nil {
+		err = l.lease.Await(ctx)
+	}
+	if err == nil {
+		err = l.follower.rows.Acquire(ctx, 1)
+	}
+	if err != nil {
+		return nil, notWritten(err)
+	}
+	a := &attempt{live: l, caughtUp: l.log.catchUps.Load() > catchUps, stop: make(chan struct{})}
+	if l.lease.Owns() && l.reserved.TryAcquire(1) { // the lease is this group's own, and not a turn's
+		a.renewing.Go(func() {
+			defer l.reserved.Release(1)
+			l.lease.Renew(a.stop, func() bool { return true })
+		})
+	}
+	return a, nil
+}
+
+// linger returns how long a write waits for others to share its batch. Callers that have shared the last one get
+// a moment to write again, since a write that just misses a round trip waits for two.
+func (l *live) linger() time.Duration {
+	last := l.follower.last.Load()
+	if last == nil || len(last.Rows.Records) < 2 {
+		return l.options.Linger
+	}
+	return max(l.options.Linger, min(l.lease.Trip()/50, 2*time.Millisecond))
+}
+
+// Append is a push of what the transaction has added, read from within it.
+func (a *attempt) Append(tx *catalog.Tx, group commit.Group) (appended bool, err error) {
+	ctx := a.withTimeout(context.Background()) // each caller of the group has a context of its own
+	defer ctx.Stop()
+	p := newPusher(a.file.within(tx), a.push)
+	p.goal, p.uploaded = group.After, a.uploader.packs
+	p.wrote = func(b *batchlog.Batch) {
+		a.content.Pushed(tx, b)
+		ctx.Reset()
+	}
+	p.put = func(ctx context.Context, b *bucketformat.Batch) error {
+		a.lease.Mark(b, group.TurnGoesOn || b.After != group.After)
+		isWhole := b.Before == group.Before && b.After == group.After && !b.Removes()
+		return a.log.append(ctx, p.log, b, isWhole)
+	}
+	err = a.lease.Append(ctx, func(to *bucket.Writer) error {
+		p.log = to
+		switch {
+		case group.Before != to.End(): // a commit has failed here that the bucket has
+			return bucket.ErrTaken
+		case group.After != group.Before:
+			return p.send(ctx, group.Before, p.beginBatch)
+		case group.Early && a.caughtUp:
+			return nil
+		}
+		return a.confirmLatest(ctx, to.Last)
+	})
+	a.lost = errors.Is(err, bucket.ErrTaken)
+	if errors.As(err, new(unconfirmedError)) {
+		a.applyUnconfirmed = a.saveUnconfirmed(p, err)
+		return true, err
+	}
+	return err == nil && group.After != group.Before, outcome(err)
+}
+
+// confirmLatest returns bucket.ErrTaken if the log has a batch after last.
+func (a *attempt) confirmLatest(ctx context.Context, last *batchlog.Batch) (err error) {
+	more := false
+	unconfirmed := a.rollback.confirmDuring(ctx, last, func() {
+		err = a.bucket.Retry(ctx, func() (err error) {
+			more, err = a.bucket.Log.GoesOn(ctx, last)
+			return err
+		})
+	})
+	if more {
+		err = bucket.ErrTaken
+	}
+	return cmp.Or(unconfirmed, err)
+}
+
+// saveUnconfirmed copies the batch that was just written out of its transaction, which fails. The file must
+// get it all the same, since only a file with all batches can mend the log. The bucket may have lost its packs.
+func (a *attempt) saveUnconfirmed(p *pusher, cause error) (apply func(context.Context) error) {
+	ctx, b, saved := context.Background(), p.log.Last, a.follower.db.draft()
+	var err error
+	for _, c := range b.Rows.Chunks {
+		err = cmp.Or(err, p.db.read(ctx, c, func(data []byte) error { return saved.Add(ctx, c, data) }))
+	}
+	return func(ctx context.Context) error {
+		defer saved.Close()
+		if a.follower.partial {
+			saved.Leave(lazy.PlacesIn(b))
+		}
+		if err == nil {
+			err = saved.Apply(ctx, b.Before, b.After, b.Rows.Pages())
+		}
+		const message = "the bucket took the write, but did not confirm the commits before it; " +
+			"if it has lost those, check --repair brings them back with this one"
+		return commitError(CodeUnknownOutcome, message, advise(errors.Join(cause, err), pushRights))
+	}
+}
+
+// Recover applies the group's batch like that of another writer.
+func (a *attempt) Recover() error {
+	ctx := a.withTimeout(context.Background())
+	defer ctx.Stop()
+	if a.applyUnconfirmed != nil {
+		defer func() { a.applyUnconfirmed = nil }()
+		return a.applyUnconfirmed(ctx)
+	}
+	err := a.bucket.Retry(ctx, func() error { return a.follower.compareAndPull(ctx) })
+	if err == nil {
+		return nil
+	}
+	const message = "the write is in the bucket, but could not be applied to this file yet; check for free space, and do not repeat the write"
+	return commitError(CodeNotHere, message, advise(err, pullRights))
+}
+
+// End ends a lease that the group has left unused.
+func (a *attempt) End() {
+	a.lostRace = a.lost
+	if !a.lost {
+		a.lease.Finish()
+	}
+	a.follower.rows.Release(1)
+	close(a.stop)
+	a.renewing.Wait()
+}
+
+// outcome says what became of a group whose append has returned an error, or nil.
+func outcome(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, bucket.ErrTaken):
+		return commit.ErrUpstreamAhead
+	case errors.Is(err, ErrUnknown):
+		const message = "the bucket left a request unanswered, so the write may or may not have succeeded; check once it responds"
+		return commitError(CodeUnknownOutcome, message, err)
+	}
+	return notWritten(err)
+}
+
+func notWritten(err error) error {
+	if errors.Is(err, lease.ErrHeld) {
+		return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeWritesHeld, Op: "commit", Message: err.Error()}
+	}
+	return commitError(CodeNotWritten, "the bucket did not accept the write", advise(err, pushRights))
+}
+
+func commitError(code, message string, cause error) error {
+	return &stardust.Error{Status: stardust.StatusIO, Code: code, Op: "commit", Message: message, Err: cause}
+}
+
+const (
+	// confirmedFor is how long after a rollback check an append needs no other.
+	confirmedFor = 100 * time.Millisecond
+	// carefulAppends is how many of its first appends a process checks beforehand. So a short command leaves
+	// nothing in a bucket that has gone back.
+	carefulAppends = 3
+)
+
+// liveLog implements lease.Log for a live database. It reads through the follower, and checks each append for a rollback.
+type liveLog struct {
+	live      *live
+	appends   atomic.Int64              // that were tried
+	catchUps  atomic.Int64              // that have succeeded
+	confirmed atomic.Pointer[time.Time] // when the last of those ended; nil once an append has used it
+}
+
+func (g *liveLog) Read(ctx context.Context, window int) error {
+	return g.live.follow(ctx, func(ctx context.Context) error {
+		_, err := g.live.follower.read(ctx, window)
+		return err
+	})
+}
+
+// CatchUp also makes the rollback check of the append that follows.
+func (g *liveLog) CatchUp(ctx context.Context) error {
+	l := g.live
+	err := l.follow(ctx, func(ctx context.Context) (err error) {
+		unconfirmed := l.rollback.confirmDuring(ctx, l.follower.last.Load(), func() { err = l.follower.catchUp(ctx) })
+		return cmp.Or(unconfirmed, err)
+	})
+	if err == nil {
+		g.catchUps.Add(1)
+		g.confirmed.Store(new(time.Now())) //nolint:forbidigo // how long ago, whatever the time is
+	}
+	return err
+}
+
+func (g *liveLog) Append(ctx context.Context, to *bucket.Writer, b *bucketformat.Batch) error {
+	limited := g.live.withTimeout(ctx)
+	defer limited.Stop()
+	return g.append(limited, to, b, true)
+}
+
+// unconfirmedError says that a batch was written, but may lie behind a gap in the log.
+type unconfirmedError struct{ error }
+
+func (e unconfirmedError) Unwrap() error { return e.error }
+
+// append writes a batch, and succeeds only if the log still has the one before it.
+//
+// It checks that first, so that a refusal leaves nothing behind. On a busy log, that round trip would lose it
+// every race. So with mayHurry it then checks during the PUT, and may return an unconfirmedError.
+func (g *liveLog) append(ctx context.Context, to *bucket.Writer, b *bucketformat.Batch, mayHurry bool) (err error) {
+	l := g.live
+	if err := l.rollback.refusal(); err != nil {
+		return err
+	}
+	put := func() {
+		err = to.Append(ctx, b)
+		if err == nil {
+			l.follower.advance(to.Last)
+			l.wrote.Store(true)
+		}
+	}
+	confirmed := g.confirmed.Swap(nil)
+	hurries := g.appends.Add(1) > carefulAppends && mayHurry && l.lease.IsActive()
+	var unconfirmed error
+	switch {
+	case confirmed != nil && time.Since(*confirmed) < confirmedFor:
+		put()
+	case hurries:
+		unconfirmed = l.rollback.confirmDuring(ctx, to.Last, put)
+	default:
+		err = l.rollback.confirm(ctx, to.Last)
+		if err == nil {
+			put()
+		}
+	}
+	if err == nil && unconfirmed != nil {
+		return unconfirmedError{unconfirmed}
+	}
+	if errors.Is(err, bucket.ErrTaken) {
+		return cmp.Or(unconfirmed, err)
+	}
+	return err
+}
+
+// Upkeep is the bundles that a live database writes beside its commits.
+
+// finish does the upkeep that is due, once polling has ended. Without it, writers that
+// close before their first poll, as commands do, would never do any.
+func (l *live) finish(ctx context.Context) {
+	if !l.wrote.Load() || l.rollback.refusal() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.options.Timeout)
+	defer cancel()
+	if err := l.bundles(ctx); err != nil {
+		l.bucket.Tell(fmt.Errorf("every write is in the bucket, but a bundle, which only saves time, is not: %w", err))
+	}
+}
+
+// mostIdleLooks is how many looks at the bucket may pass before an unfinished compaction is tried again.
+const mostIdleLooks = 64
+
+// reclaimer gives back the space of what others have forgotten, in a file that stays open. After a purge it
+// leaves no byte of that. Only one goroutine may call afterLook.
+type reclaimer struct {
+	db *stardust.DB
+	// pause is how many looks lie between two tries, or zero if nothing is left to do. looks counts them.
+	pause, looks int
+}
+
+func newReclaimer(db *stardust.DB) *reclaimer {
+	r := &reclaimer{db: db}
+	if mustWipe(context.Background(), db) { // an earlier process has left that
+		r.pause = 1
+	}
+	return r
+}
+
+// afterLook compacts if a forget has come. If that fails, or a reader keeps purged bytes, later calls try again.
+func (r *reclaimer) afterLook(ctx context.Context, forgot bool) error {
+	r.looks++
+	if !forgot && (r.pause == 0 || r.looks < r.pause) {
+		return nil
+	}
+	r.looks = 0
+	r.pause = min(max(2*r.pause, 1), mostIdleLooks)
+	wipes := mustWipe(ctx, r.db)
+	report, err := r.db.Compact(ctx, &stardust.CompactOptions{Quick: !wipes})
+	if err != nil {
+		return fmt.Errorf("give back the space of what was forgotten: %w", err)
+	}
+	if !wipes || !report.Unerased {
+		r.pause = 0
+	}
+	return nil
+}
+
+// wipe compacts a file if it may have bytes of what was purged. Other free space is simply used again.
+func wipe(ctx context.Context, db *stardust.DB) {
+	if mustWipe(ctx, db) {
+		_, _ = db.Compact(ctx, nil) // or else the next process does it
+	}
+}
+
+// mustWipe reports whether a file may still have bytes of what was purged.
+func mustWipe(ctx context.Context, db *stardust.DB) bool {
+	pending, err := db.Replica().PendingWipe(ctx)
+	return err != nil || pending.Revision != 0
+}
+
+// bundles writes the missing bundles when the log has passed a multiple of their size.
+func (l *live) bundles(ctx context.Context) error {
+	n, size := l.follower.number(), l.bucket.Log.BundleSizes[0]
+	if n/size <= l.bundled/size {
+		return nil
+	}
+	if err := l.bucket.Log.WriteBundles(ctx, l.follower.last.Load().Base.Number, l.bundled, n); err != nil {
+		return err
+	}
+	l.bundled = n
+	return nil
 }

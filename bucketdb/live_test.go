@@ -3,21 +3,30 @@ package bucketdb
 import (
 	"bytes"
 	"context"
+	cryptorand "crypto/rand"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/lease"
+	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/memory"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
@@ -461,4 +470,296 @@ func TestUploadsThatHoldAllMemoryAreWritten(t *testing.T) {
 	mustSync(t, one)
 	mustSync(t, two)
 	mustEqual(t, one.DB, two.DB)
+}
+
+// A hold keeps one replica's file still. Others write on, and it catches up afterwards.
+func TestAHoldStopsOnlyItsOwnReplica(t *testing.T) {
+	store := newStore()
+	held, other := openLive(t, store, nil), openLive(t, store, nil)
+	release, err := held.HoldWrites(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	put(t, other.DB, "during", []byte("by the other"))
+	if _, err := held.Tree().Put("refused", strings.NewReader("x"), nil); !errors.Is(err, stardust.StatusConflict) {
+		t.Errorf("a write during the hold: %v", err)
+	}
+	if err := held.Sync(t.Context()); !errors.Is(err, stardust.StatusConflict) {
+		t.Errorf("a sync during the hold: %v", err)
+	}
+	release()
+	put(t, held.DB, "after", []byte("by the holder"))
+	mustSync(t, other)
+	mustEqual(t, held.DB, other.DB)
+	if _, err := other.Tree().Resolve("refused"); !errors.Is(err, stardust.StatusNotFound) {
+		t.Errorf("the refused write reached the bucket: %v", err)
+	}
+}
+
+// besideABusyWriter runs a write on one live database, whose every attempt takes three seconds,
+// while another commits five times a second. It returns the write's error, and the longest that the
+// other had to wait. With deaf, the other sees no claim, like an earlier release.
+func besideABusyWriter(t *testing.T, deaf bool, write func(*stardust.DB) error) (worst time.Duration, err error) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &distant{Store: memory.New(nil), put: 20 * time.Millisecond, get: 20 * time.Millisecond}
+		busy := openLive(t, store, nil)
+		put(t, busy.DB, "hot", nil)
+		var slow atomic.Bool
+		other := openLive(t, store, &LiveOptions{Database: &stardust.Options{
+			Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}},
+			Now: func() time.Time { // which each attempt asks for
+				if slow.Load() {
+					wait(3 * time.Second)
+				}
+				return time.Now()
+			},
+		}})
+		ctx, stop := context.WithTimeout(t.Context(), 10*time.Minute)
+		var work sync.WaitGroup
+		work.Go(func() {
+			for i := 0; clock.Sleep(ctx, 200*time.Millisecond) == nil; i++ {
+				began := time.Now()
+				if deaf {
+					pushEmpty(t, store)
+				} else {
+					put(t, busy.DB, "hot", fmt.Append(nil, i))
+				}
+				worst = max(worst, time.Since(began))
+			}
+		})
+		wait(time.Second)
+		slow.Store(true)
+		err = write(other.DB)
+		slow.Store(false)
+		if ctx.Err() != nil {
+			t.Error("the write ended only after the other had stopped")
+		}
+		wait(time.Minute)
+		stop()
+		work.Wait()
+	})
+	return worst, err
+}
+
+// pushEmpty appends a batch without rows, unless another is first.
+func pushEmpty(t *testing.T, store objectstore.Store) {
+	b, err := bucket.Open(t.Context(), store)
+	if err != nil {
+		t.Error(err)
+		return
+	}
+	w := b.NewWriter(time.Now, cryptorand.Reader)
+	if w.Last, err = b.Head(t.Context()); err == nil {
+		err = w.Append(t.Context(), w.Next())
+	}
+	if err != nil && !errors.Is(err, bucket.ErrTaken) {
+		t.Error(err)
+	}
+}
+
+func TestASlowWriteGetsItsTurnBesideABusyWriter(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
+	for name, write := range map[string]func(*stardust.DB) error{
+		"a forget": func(db *stardust.DB) error {
+			_, err := db.Forget(context.Background(), &stardust.ForgetOptions{KeepLast: 2})
+			return err
+		},
+		"a forget that finds nothing": func(db *stardust.DB) error {
+			_, err := db.Forget(context.Background(), &stardust.ForgetOptions{KeepLast: 1 << 20})
+			return err
+		},
+	} {
+		if worst, err := besideABusyWriter(t, false, write); err != nil || worst > 10*time.Second {
+			t.Errorf("%s: %v; the other waited %v", name, err, worst)
+		}
+	}
+}
+
+func TestASlowWriteFailsIfNobodyWaitsForIt(t *testing.T) {
+	need.NoRace(t)
+	_, err := besideABusyWriter(t, true, func(db *stardust.DB) error {
+		_, err := db.Tree().Create(stardust.NewNode{Name: "slow"})
+		return err
+	})
+	if e, ok := errors.AsType[*stardust.Error](err); !ok || e.Code != CodeNotWritten || !errors.Is(err, lease.ErrIgnored) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// TestAnotherMachinesForgetFailsNoWrite forgets content between its upload and its naming elsewhere.
+func TestAnotherMachinesForgetFailsNoWrite(t *testing.T) {
+	need.SlowUnderWine(t)
+	for _, data := range [][]byte{nil, noise.Bytes(1, 50_000), noise.Bytes(2, 3<<20)} {
+		for _, syncs := range []bool{false, true} {
+			store := newStore()
+			one := openLive(t, store, &LiveOptions{Every: time.Hour})
+			old := put(t, one.DB, "old", data)
+			other := openLive(t, store, &LiveOptions{Every: time.Hour})
+			uploadUnnamed(t, other.DB, string(data))
+			if err := one.Tree().Remove(old.Entity, 0); err != nil {
+				t.Fatal(err)
+			}
+			forget(t, one.DB, 1)
+			collectAll(t, store)
+			if syncs {
+				_, compacted := other.Compact(t.Context(), nil)
+				if err := errors.Join(other.Sync(t.Context()), compacted); err != nil {
+					t.Fatal(err)
+				}
+				if _, err := other.Compact(t.Context(), nil); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if _, err := other.Tree().PutPublished("new", old.Digest, nil); err != nil {
+				t.Fatalf("%d bytes: %v", len(data), err)
+			}
+			if got := content(t, mustClone(t, store), "new"); !bytes.Equal(got, data) {
+				t.Errorf("the bucket has %d bytes, want %d", len(got), len(data))
+			}
+			mustBeWhole(t, other.DB)
+		}
+	}
+}
+
+func TestContentThatGotItsNameIsNotPublishedAgain(t *testing.T) {
+	store, secret := memory.New(nil), noise.Bytes(1, 100)
+	other := openLive(t, store, &LiveOptions{Every: time.Hour})
+	put(t, other.DB, "stays", nil)
+	uploadUnnamed(t, other.DB, string(secret))
+	if _, err := other.Tree().PutPublished("secret", digest.Of(secret), nil); err != nil {
+		t.Fatal(err)
+	}
+	one := openLive(t, store, &LiveOptions{Every: time.Hour})
+	if _, err := one.Purge(t.Context(), []string{"/secret"}, nil); err != nil {
+		t.Fatal(err)
+	}
+	put(t, other.DB, "later", []byte("later"))
+	collectAll(t, store)
+	if hasBytes(t, store, secret) {
+		t.Error("the purged content is back")
+	}
+}
+
+// distant is a store with latency: half before a call takes effect, half after.
+type distant struct {
+	objectstore.Store
+	put, get time.Duration
+
+	mu          sync.Mutex
+	puts, reads int // of the log
+}
+
+func (s *distant) count(path objectstore.Path, n *int) {
+	if strings.HasPrefix(string(path), batchlog.Prefix) {
+		s.mu.Lock()
+		*n++
+		s.mu.Unlock()
+	}
+}
+
+// trip waits for half of a call, with up to 20% jitter.
+func trip(d time.Duration) {
+	wait(d/2 + time.Duration((rand.Float64()-0.5)*0.2*float64(d)))
+}
+
+// wait lets time pass in a bubble.
+func wait(d time.Duration) { _ = clock.Sleep(context.Background(), d) }
+
+func (s *distant) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, o *objectstore.PutOptions) (*objectstore.PutResult, error) {
+	s.count(path, &s.puts)
+	trip(s.put)
+	defer trip(s.put)
+	return s.Store.Put(ctx, path, body, o)
+}
+
+func (s *distant) Get(ctx context.Context, path objectstore.Path, o *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	s.count(path, &s.reads)
+	trip(s.get)
+	defer trip(s.get)
+	return s.Store.Get(ctx, path, o)
+}
+
+// contention records how busy writers affected each other.
+type contention struct {
+	batches  int
+	writes   int
+	worst    time.Duration // slowest write
+	least    int           // fewest writes by any writer
+	puts     int
+	requests int
+}
+
+// contend runs writers for a period, each with several callers that write back to back,
+// against a store where a PUT takes 50 ms and a GET 25 ms.
+func contend(t *testing.T, writers, callers int, period time.Duration, options *LiveOptions) (c contention) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &distant{Store: memory.New(nil), put: 50 * time.Millisecond, get: 25 * time.Millisecond}
+		data := map[digest.Digest][]byte{digest.Of([]byte("content")): []byte("content")}
+		var mu sync.Mutex
+		var work, sessions sync.WaitGroup
+		made := make([]int, writers)
+		all := make([]*session, writers)
+		for i := range writers {
+			o := options.normalize()
+			s := newSession(&memoryDB{data: data, gate: func(context.Context, string) error { return nil }}, &o)
+			sessions.Go(s.serve)
+			if err := s.live.attach(t.Context(), store); err != nil {
+				t.Fatal(err)
+			}
+			all[i] = s
+		}
+		for i, s := range all {
+			mine := &made[i]
+			for j := range callers {
+				work.Go(func() {
+					for n, began := 0, time.Now(); time.Since(began) < period; n++ {
+						a := &ask{s: s, change: change{label: fmt.Sprintf("%d-%d-%d", i, j, n), chunks: [][]byte{[]byte("content")}}, expect: -1, done: make(chan struct{})}
+						asked := time.Now()
+						s.asks <- a
+						<-a.done
+						if a.err != nil {
+							t.Error(a.err)
+							return
+						}
+						mu.Lock()
+						c.worst, c.writes, *mine = max(c.worst, time.Since(asked)), c.writes+1, *mine+1
+						mu.Unlock()
+					}
+				})
+			}
+		}
+		work.Wait()
+		for _, s := range all {
+			close(s.stop)
+		}
+		sessions.Wait()
+		c.least = slices.Min(made)
+		for meta, err := range store.List(t.Context(), &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
+			if err != nil || meta.Path == "" {
+				t.Fatal(err)
+			}
+			c.batches++
+		}
+		c.puts, c.requests = store.puts, store.puts+store.reads
+	})
+	return c
+}
+
+// TestWritersThatAreAlwaysBusyTakeTurns checks that no writer starves, and logs the
+// figures. STARDUST_LONG=1 runs more writers for longer.
+func TestWritersThatAreAlwaysBusyTakeTurns(t *testing.T) {
+	period, sizes := 10*time.Second, []int{2, 4}
+	if os.Getenv("STARDUST_LONG") != "" {
+		period, sizes = time.Minute, []int{1, 2, 4, 16}
+	}
+	for _, writers := range sizes {
+		c := contend(t, writers, 1, period, nil)
+		t.Logf("%2d writers: %.1f batches/s, worst wait %v, %d writes, %d of the writer with the fewest; a batch took %.2f PUTs and %.1f GETs",
+			writers, float64(c.batches)/period.Seconds(), c.worst.Round(time.Millisecond), c.writes, c.least,
+			float64(c.puts)/float64(c.batches), float64(c.requests-c.puts)/float64(c.batches))
+		if c.least < c.writes/writers/4 {
+			t.Errorf("%d writers: one made %d of %d writes", writers, c.least, c.writes)
+		}
+	}
 }

@@ -38,10 +38,10 @@ func bugs() []bug {
 		{"GC writes no horizon", ofPushes, collecting, "for len(c.garbage) > 0 {", "for false {"},
 		{"GC deletes what was named meanwhile", ofPushes, collecting, "delete(c.garbage, p.Name)", ""},
 		{"GC deletes nothing", ofPushes, collecting, "c.deletePacks, ", ""},
-		{"an unknown outcome is reported as not written", ofLive, "live_commit.go", "CodeUnknownOutcome, message, err)", "CodeNotWritten, message, err)"},
-		{"a write that only the bucket has is reported as not written", ofLive, "live_commit.go", "(CodeNotHere,", "(CodeNotWritten,"},
-		{"a write is refused on stale state", ofLive, "live_commit.go", "case group.Early && a.caughtUp:", "case group.Early:"},
-		{"a file that fell behind counts as current", ofLive, "live_commit.go", "case group.Before != to.End():", "case false:"},
+		{"an unknown outcome is reported as not written", ofLive, "live.go", "CodeUnknownOutcome, message, err)", "CodeNotWritten, message, err)"},
+		{"a write that only the bucket has is reported as not written", ofLive, "live.go", "(CodeNotHere,", "(CodeNotWritten,"},
+		{"a write is refused on stale state", ofLive, "live.go", "case group.Early && a.caughtUp:", "case group.Early:"},
+		{"a file that fell behind counts as current", ofLive, "live.go", "case group.Before != to.End():", "case false:"},
 		{"a sync ends after one window", ofLive, "follower.go", "return atEnd, f.withRows(", "return true, f.withRows("},
 		{"a batch names an uploaded pack that GC has passed", ofLive, "uploader.go", "bucket.TimeOf(pack.Name) > horizon", "bucket.TimeOf(pack.Name) > 0"},
 	}
@@ -61,7 +61,7 @@ func bugsOfExpiry() []bug {
 		{"a batch whose answer was lost counts as another's", ofLive, appending, "return l.same(n, there, data)", "return l.same(n, there, nil)"},
 		{"packs are deleted before they are retired", ofPushes, collecting, "{c.commitPlan,", "{c.deletePacks, c.commitPlan,"},
 		{"a writer trusts that the log has its chunks", ofPushes, "internal/lineage/tail.go", "if c.bookmark.State ==", "if true || c.bookmark.State =="},
-		{"a replica trusts that it has the log's chunks", ofPushes, "reload.go", "theirs != nil && *own == *theirs", "theirs != nil"},
+		{"a replica trusts that it has the log's chunks", ofPushes, "pull.go", "theirs != nil && *own == *theirs", "theirs != nil"},
 		{
 			"any snapshot of a number counts as the one that the log names", ofPushes, "internal/bucket/layout.go",
 			`name += "-" + hex.EncodeToString(s.Sum[:bucketformat.NameDigest])`,
@@ -71,7 +71,7 @@ func bugsOfExpiry() []bug {
 		{"a forget beside a push goes unnoticed", ofPushes, "send.go", "err == nil && now.Forgets != at.Forgets", "err == nil && now.Forgets < at.Forgets"},
 		{"forgotten rows count as common", ofPushes, relating, "\treturn c.hadCommit(ctx, l)\n", "\treturn true, nil\n"},
 		{"what a tombstone stands for counts as common", ofPushes, relating, "if l.After.Transaction == 0 {", "if l.After.Transaction == 0 || l.Expired != nil {"},
-		{"snapshots are not encrypted", ofPushes, "encryptedstore.go", "return strings.HasPrefix(", "return strings.HasPrefix(string(path), bucket.SnapshotPrefix) || strings.HasPrefix("},
+		{"snapshots are not encrypted", ofPushes, "encrypted.go", "return strings.HasPrefix(", "return strings.HasPrefix(string(path), bucket.SnapshotPrefix) || strings.HasPrefix("},
 		{"GC has no grace period", ofPushes, "internal/collect/base.go", "now.Sub(t) >= c.Grace", "!now.Before(t)"},
 		{"purged content stays in packs that are not thin", ofPushes, repacking, "case erases && s.waste > 0:", "case erases && false:"},
 		{"the old spare is deleted though the new one was not written", ofPushes, "internal/collect/spare.go", "if err != nil && !errors.Is(err, objectstore.ErrAlreadyExists)", "if false && !errors.Is(err, objectstore.ErrAlreadyExists)"},
@@ -102,12 +102,12 @@ func bugsOfReplay() []bug {
 func bugsOfRescue() []bug {
 	const ofRepairs, ofRollbacks, in = "TestARepairOnlyAdds", "TestSimulationOfARollback", "internal/rescue/"
 	return []bug{
-		{"a repair repeats a forget", ofRepairs, "cache_resend.go", "s.ahead && !s.forgot && onlyAdds", "s.ahead && (onlyAdds || true)"},
+		{"a repair repeats a forget", ofRepairs, "cache.go", "s.ahead && !s.forgot && onlyAdds", "s.ahead && (onlyAdds || true)"},
 		{"a repair brings a run back twice", ofRepairs, in + "rescue.go", "!s.minor && !s.had", "!s.minor"},
 		{"a repair brings back what was purged", ofRepairs, in + "purges.go", "err != nil || !p.Any", "true"},
 		{"a lost import replaces a newer one", ofRepairs, in + "backup.go", "if !b.isNewer(other, b.s) {", "if true {"},
-		{"no file keeps a doubtful batch", ofRollbacks, "live_commit.go", "err = saved.Apply(ctx, b.Before, b.After, b.Rows.Pages())", "_ = ctx"},
-		{"a repair swallows another writer's batches", ofRollbacks, "repair_log.go", "if !had {", "if !had && false {"},
+		{"no file keeps a doubtful batch", ofRollbacks, "live.go", "err = saved.Apply(ctx, b.Before, b.After, b.Rows.Pages())", "_ = ctx"},
+		{"a repair swallows another writer's batches", ofRollbacks, "repair.go", "if !had {", "if !had && false {"},
 		{"a write checks only the batch before it", ofRollbacks, "rollback.go", "if last.Number > max(1, c.gapless.Load()) {", "if false {"},
 	}
 }

@@ -2,21 +2,177 @@ package bucketdb
 
 import (
 	"bytes"
+	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/internal/db/replica"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
+	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/prefix"
+	"github.com/stardustdb/stardust/objectstore/retry"
+	"github.com/stardustdb/stardust/objectstore/s3"
+	"github.com/stardustdb/stardust/objectstore/storetest"
 )
+
+// TestCheckComparesBundlesWithTheLog checks that Check names a bundle that is damaged or
+// holds the wrong batches.
+func TestCheckComparesBundlesWithTheLog(t *testing.T) {
+	_, store := longLog(t, 9)
+	_, foreign := longLog(t, 9)
+	paths := pathsUnder(t, store, batchlog.BundlePrefix)
+	read := func(store objectstore.Store, path objectstore.Path) []byte {
+		data, _, err := objectstore.ReadAll(t.Context(), store, path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return data
+	}
+	for what, data := range map[string][]byte{
+		"whole": read(store, paths[0]), "another": read(store, paths[1]), "foreign": read(foreign, paths[0]),
+	} {
+		if _, err := store.Put(t.Context(), paths[0], objectstore.Bytes(data), nil); err != nil {
+			t.Fatal(err)
+		}
+		r, err := Check(t.Context(), store, &CheckOptions{Read: true})
+		if err != nil || r.Bundles != 2 || (r.Damaged == 0) != (what == "whole") ||
+			r.Damaged > 0 && !strings.Contains(r.Problems[0].Error(), paths[0].String()) {
+			t.Errorf("%s: %+v, %v", what, r, err)
+		}
+		if r, err := Check(t.Context(), store, nil); err != nil || r.Damaged != 0 {
+			t.Errorf("%s, without reading: %+v, %v", what, r, err)
+		}
+	}
+}
+
+// TestCheckFindsWhateverIsWrong deletes, truncates and alters each object of a bucket in
+// turn. A check that reads objects names it; one that does not still names missing objects
+// and wrong sizes. Unreferenced packs are counted, but not as damage.
+func TestCheckFindsWhateverIsWrong(t *testing.T) {
+	store := storeFor(t)
+	db := newDB(t)
+	fill(t, db)
+	mustPush(t, db, store)
+	if _, err := store.Put(t.Context(), bucket.PackPrefix+"01ARZ3NDEKTSV4RRFFQ69G5FAV", objectstore.Bytes([]byte("cut off")), nil); err != nil {
+		t.Fatal(err)
+	}
+	_, rows := rowsOf(t, db)
+	for _, read := range []bool{false, true} {
+		r, err := Check(t.Context(), store, &CheckOptions{Read: read})
+		if err != nil || r.Damaged != 0 || r.Unnamed != 1 || r.Chunks != int64(len(rows.Chunks)) ||
+			r.Payloads != int64(len(rows.Payloads)) || r.Transactions != int64(len(rows.Records)) {
+			t.Fatalf("of what is whole: %+v, %v", r, err)
+		}
+	}
+	var paths []objectstore.Path
+	for meta, err := range store.List(t.Context(), nil) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if meta.Path != bucket.GenesisPath && !strings.HasSuffix(meta.Path.String(), "FAV") {
+			paths = append(paths, meta.Path)
+		}
+	}
+	last := paths[0]
+	for _, path := range paths {
+		if strings.HasPrefix(path.String(), batchlog.Prefix) {
+			last = path
+		}
+	}
+	for _, path := range paths {
+		whole, _, err := objectstore.ReadAll(t.Context(), store, path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for what, change := range map[string]func() []byte{
+			"missing": func() []byte { return nil },
+			"cut":     func() []byte { return whole[:len(whole)-1] },
+			"altered": func() []byte {
+				b := append([]byte(nil), whole...)
+				b[len(b)/2] ^= 4
+				return b
+			},
+		} {
+			if what == "missing" && (path == last || path == bucket.SpareGenesisPath) {
+				continue // as if it had not been pushed, or by an earlier release
+			}
+			if err := store.Delete(t.Context(), path); err != nil && !errors.Is(err, objectstore.ErrNotFound) {
+				t.Fatal(err)
+			}
+			if b := change(); b != nil {
+				if _, err := store.Put(t.Context(), path, objectstore.Bytes(b), nil); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var told []error
+			r, err := Check(t.Context(), store, &CheckOptions{Read: true, Problem: func(err error) { told = append(told, err) }})
+			if err != nil || r.Damaged == 0 || len(told) != int(r.Damaged) || !strings.Contains(told[0].Error(), path.String()) {
+				t.Errorf("%s %s: %+v, %v", path, what, r, err)
+			}
+			if r, err := Check(t.Context(), store, nil); err != nil || r.Damaged == 0 && (what != "altered" || strings.HasPrefix(path.String(), batchlog.Prefix)) {
+				t.Errorf("%s %s, without reading: %+v, %v", path, what, r, err)
+			}
+		}
+		if _, err := store.Put(t.Context(), path, objectstore.Bytes(whole), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// misnumbered is a file whose manifests all list its first chunk.
+type misnumbered struct{ database }
+
+func (m misnumbered) Payloads(ctx context.Context, after, last int64, limit int) ([]replica.Payload, error) {
+	list, err := m.database.Payloads(ctx, after, last, limit)
+	for _, p := range list {
+		p.Entries[0].Chunk = 1
+	}
+	return list, err
+}
+
+func TestCheckComparesManifestsWithChunks(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "a", []byte("a"))
+	put(t, db, "b", []byte("b"))
+	p := newPusher(misnumbered{rowsOfFile(db)}, small().normalize())
+	if err := p.run(t.Context(), store); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := Check(t.Context(), store, nil); err != nil || r.Damaged != 1 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
+func TestAPushDuringACheckIsNoDamage(t *testing.T) {
+	db, inner := newDB(t), newStore()
+	mustPush(t, db, inner)
+	pushes := uint64(0)
+	store := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) storetest.Fault {
+		if op == objectstore.OpList {
+			pushes++
+			put(t, db, "a", noise.Bytes(pushes, 2*mostInBatch))
+			mustPush(t, db, inner)
+		}
+		return storetest.Fault{}
+	}})
+	if r, err := Check(t.Context(), store, nil); err != nil || r.Damaged != 0 || r.Packs == 0 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
 
 // nights pushes six times: directory d with f0 to f5, one a night, and a file that changes. With
 // expire, the first nights are behind a base.
@@ -204,4 +360,180 @@ func TestRepairRestoresTheFirstObject(t *testing.T) {
 		t.Fatalf("%+v, %v", report.Left, err)
 	}
 	mustBeReplica(t, db, mustClone(t, store))
+}
+
+// pushedAndSalvaged pushes files whose row order differs from their order on disk, except
+// for the last. It then damages the database with harm and salvages it.
+func pushedAndSalvaged(t *testing.T, store objectstore.Store, harm func(file []byte)) (*stardust.DB, *stardust.SalvageReport) {
+	t.Helper()
+	path := filepath.Join(need.FastDir(t), "db")
+	db := openDB(t, path)
+	slow, err := db.Tree().Upload()
+	if err == nil {
+		_, err = slow.Write(noise.Bytes(1, 20<<20)) // more than its buffers hold
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	put(t, db, "quick", noise.Bytes(2, 1000))
+	if _, err := db.Tree().PutUpload("slow", slow, nil); err != nil {
+		t.Fatal(err)
+	}
+	put(t, db, "last", noise.Bytes(3, 1000))
+	mustPush(t, db, store)
+	if err := db.Close(); err != nil {
+		t.Fatal(err)
+	}
+	file, err := os.ReadFile(path)
+	if err == nil {
+		harm(file)
+		err = os.WriteFile(path, file, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	report, err := stardust.Salvage(t.Context(), path, path+".saved", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return openDB(t, path+".saved"), report
+}
+
+func TestAFileSalvagedWholeContinuesItsBucket(t *testing.T) {
+	need.SlowUnderWine(t)
+	store := newStore()
+	saved, report := pushedAndSalvaged(t, store, func([]byte) {})
+	if !report.Replica {
+		t.Errorf("%+v", report)
+	}
+	put(t, saved, "slow", noise.Bytes(1, 20<<20)[:5<<20]) // of chunks that the bucket has
+	mustPush(t, saved, store)
+	mustEqual(t, saved, mustClone(t, store))
+}
+
+func TestAFileSalvagedInPartBeginsAnotherBucket(t *testing.T) {
+	need.SlowUnderWine(t)
+	store, other := newStore(), newStore()
+	saved, report := pushedAndSalvaged(t, store, func(file []byte) { file[bytes.Index(file, noise.Bytes(2, 1000))] ^= 1 })
+	put(t, saved, "quick", noise.Bytes(2, 1000))
+	if _, err := Push(t.Context(), saved, store, nil); report.Replica || !errors.Is(err, ErrDiverged) {
+		t.Errorf("%+v: %v", report, err)
+	}
+	mustPush(t, saved, other)
+	clone := mustClone(t, other)
+	put(t, clone, "more", []byte("more"))
+	mustPush(t, clone, other)
+	if _, err := Pull(t.Context(), saved, other, nil); err != nil {
+		t.Fatal(err)
+	}
+	mustEqual(t, saved, clone)
+}
+
+// realBucket is the bucket of TestDamageOnS3 while that runs.
+var realBucket objectstore.Store
+
+// storeFor is newStore, but returns a place on a real server within TestDamageOnS3.
+func storeFor(t *testing.T) objectstore.Store {
+	if strings.HasPrefix(t.Name(), "TestDamageOnS3/") {
+		return prefix.New(realBucket, objectstore.Path(rand.Text()))
+	}
+	return newStore()
+}
+
+// TestDamageOnS3 repeats the tests of damage on MinIO. Its errors differ from those of memory, and
+// from each other, since each has the id of its request.
+func TestDamageOnS3(t *testing.T) {
+	need.NoRace(t)
+	server := s3test.StartMinIO(t)
+	store, err := s3.New(t.Context(), s3.Options{
+		Bucket: server.Bucket(t, "bucket"), Endpoint: server.Endpoint, AccessKeyID: s3test.AccessKey, SecretAccessKey: s3test.SecretKey,
+	})
+	must(t, err)
+	realBucket = retry.New(store, nil) // MinIO closes a connection on which it has refused a write
+	for name, test := range map[string]func(*testing.T){
+		"repair":       TestAFileRepairsWhatTheBucketHasLost,
+		"behind":       TestAFileThatIsBehindCannotStandForTheLog,
+		"check":        TestCheckFindsWhateverIsWrong,
+		"salvage":      TestSalvageTakesWhatIsLeft,
+		"first object": TestRepairRestoresTheFirstObject,
+		"lost base":    TestTheSpareAndTheBatchesAfterItStandForALostBase,
+		"lost end":     TestALogThatLostItsEndIsNoticedUntilItIsPushedAgain,
+		"push and gc":  TestAPushOrGCThatSucceedsCanBeRestored,
+		"cache":        TestCommitsThatOnlyTheCacheHasAreSentAgain,
+		"lost purge":   TestALostPurgeIsListedAndNotRepeated,
+		"gap":          TestAJobEndsAtAGapInTheLog,
+	} {
+		t.Run(name, test)
+	}
+}
+
+// withinRequests returns a store that fails the test, and every call, after some requests.
+func withinRequests(t *testing.T, store objectstore.Store, limit int64, script func(string, objectstore.Path) storetest.Fault) objectstore.Store {
+	var requests atomic.Int64
+	return storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+		if requests.Add(1) > limit {
+			t.Errorf("more than %d requests", limit)
+			return storetest.Fault{Before: context.Canceled}
+		}
+		if script == nil {
+			return storetest.Fault{}
+		}
+		return script(op, path)
+	}})
+}
+
+func TestAJobEndsAtAGapInTheLog(t *testing.T) {
+	db, store := nights(t, false)
+	live := openLive(t, withinRequests(t, store, 200, nil), nil)
+	remove(t, store, batchlog.Path(2))
+	put(t, db, "tonight", []byte("is stored all the same"))
+	_, errPush := Push(t.Context(), db, withinRequests(t, store, 100, nil), nil)
+	for job, err := range map[string]error{"push": errPush, "audit": live.Audit(t.Context())} {
+		if !errors.Is(err, ErrDamaged) || damage.Object(err) != string(batchlog.Path(2)) {
+			t.Errorf("%s: %v", job, err)
+		}
+	}
+	if len(pathsUnder(t, store, batchlog.Prefix)) != 6 {
+		t.Error("the push stored nothing")
+	}
+}
+
+func TestDamageIsToldByItsObjectAndNotItsText(t *testing.T) {
+	for want, object := range map[int]func(attempt int) objectstore.Path{
+		2:  func(int) objectstore.Path { return "same" },
+		11: func(attempt int) objectstore.Path { return objectstore.Path(fmt.Sprint(attempt)) },
+	} {
+		attempts := 0
+		err := bucket.New(newStore(), [16]byte{}).BesideGC(func() error {
+			attempts++
+			if attempts > 100 {
+				return nil
+			}
+			return damage.Objectf("%q is missing, says request %d", object(attempts), attempts)
+		})
+		if !errors.Is(err, ErrDamaged) || attempts != want {
+			t.Errorf("%d attempts, want %d: %v", attempts, want, err)
+		}
+	}
+}
+
+// A cache in front of a bucket may go on saying that an object is missing, which a listing shows.
+func TestAJobEndsAtAStoreThatContradictsItself(t *testing.T) {
+	db, store := nights(t, false)
+	stale := func() objectstore.Store {
+		return withinRequests(t, store, 500, func(op string, path objectstore.Path) storetest.Fault {
+			if op != objectstore.OpPut && path == batchlog.Path(6) {
+				return storetest.Fault{Before: objectstore.ErrNotFound}
+			}
+			return storetest.Fault{}
+		})
+	}
+	_, errPush := Push(t.Context(), db, stale(), nil)
+	_, errPull := Pull(t.Context(), newDB(t), stale(), nil)
+	_, errGC := GC(t.Context(), stale(), nil)
+	for job, err := range map[string]error{"push": errPush, "pull": errPull, "gc": errGC} {
+		if err == nil || !strings.Contains(err.Error(), string(batchlog.Path(6))) {
+			t.Errorf("%s: %v", job, err)
+		}
+	}
 }

@@ -5,13 +5,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/silence"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -333,4 +338,318 @@ func (r *replication) problem(err error) {
 	if err != nil && r.options.Follow.Problem != nil {
 		r.options.Follow.Problem(err)
 	}
+}
+
+// With Live, Replicate holds the file as a live database, and the service's processes are its guests.
+//
+// The file is marked as live, so that no guest takes over; see internal/db/engine/live.go. It gets the mark only
+// while the bucket has all its commits, and cannot get ahead afterwards. So it may be lost at any time.
+
+const (
+	// liveTimeout is how long a call waits for a bucket that does not answer. Web servers end a worker after 30 seconds.
+	liveTimeout = 10 * time.Second
+	// The first GC waits, so that the early reads of a new machine get the bandwidth.
+	liveFirstGC = time.Minute
+	// liveLockTimeout outlasts the guests that open the file for a moment, to see whether it is live.
+	liveLockTimeout = 5 * time.Second
+)
+
+// liveHolder is a Replicate with Live.
+type liveHolder struct {
+	*replication
+	file *stardust.DB
+	// These are nil until the bucket has answered.
+	db       atomic.Pointer[DB]
+	endStore func() error
+}
+
+func (r *replication) runLive(ctx context.Context, service func(context.Context) error) (err error) {
+	if system.Windows {
+		return &stardust.Error{Status: stardust.StatusUnavailable, Op: "replicate", Err: container.ErrNoGuests}
+	}
+	if r.options.Keep == KeepAll {
+		return &stardust.Error{Status: stardust.StatusInvalidArgument, Op: "replicate", Message: "a live file fetches content when it is read, so it cannot keep all"}
+	}
+	var start Start
+	if err := r.prepare(ctx, &start); err != nil {
+		return err
+	}
+	h := &liveHolder{replication: r}
+	if h.file, err = r.open(false); err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, h.close()) }()
+	if err := h.file.Replica().SetGuestsConsistent(ctx, r.options.Consistent); err != nil {
+		return err
+	}
+	if start.Offline == nil {
+		if err := h.attach(ctx); err != nil {
+			return err
+		}
+	}
+	dismiss, err := h.file.Replica().AcceptGuests()
+	if err != nil {
+		return err
+	}
+	if r.options.Ready != nil {
+		r.options.Ready(start)
+	}
+	failed := h.serve(ctx, service)
+	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.options.Follow.StopTimeout)
+	defer cancel()
+	dismiss(ending)
+	return errors.Join(failed, h.confirm(ending))
+}
+
+// attach syncs the file and the bucket, and sends the file's commits there from now on.
+func (h *liveHolder) attach(ctx context.Context) error {
+	kept, err := lazy.KeepOf(ctx, h.file.Replica())
+	if err != nil {
+		return err
+	}
+	store, end, err := h.connect(ctx, h.file, true)
+	if err != nil {
+		return err
+	}
+	follow := &h.options.Follow
+	options := (&LiveOptions{
+		URL: follow.Place, Keep: h.keepAfter(kept), Every: follow.Every, Timeout: liveTimeout,
+		Problem: follow.Problem, Now: follow.Now, steady: true,
+	}).normalize()
+	db, err := goLive(ctx, h.file, store, &options)
+	if err != nil {
+		return errors.Join(err, end())
+	}
+	h.endStore = end
+	h.db.Store(db)
+	if h.file.Replica().IsLive() {
+		return nil
+	}
+	return h.file.Replica().MakeLive(ctx)
+}
+
+// serve calls the service, and ends it early if the file can never take a write again.
+func (h *liveHolder) serve(ctx context.Context, service func(context.Context) error) error {
+	serving, stopService := context.WithCancelCause(ctx)
+	defer stopService(nil)
+	// The service still commits while it shuts down.
+	background, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	ended := make(chan error, 2)
+	var work sync.WaitGroup
+	for _, task := range []func(context.Context) error{h.attachAndCollect, h.watch} {
+		work.Go(func() {
+			if err := task(background); err != nil && background.Err() == nil {
+				ended <- err
+				stopService(err)
+			}
+		})
+	}
+	failed := service(serving)
+	stop()
+	work.Wait()
+	close(ended)
+	return errors.Join(failed, <-ended)
+}
+
+// attachAndCollect waits for the end of an outage in which the service has started, and then runs the GCs.
+func (h *liveHolder) attachAndCollect(ctx context.Context) error {
+	if h.db.Load() == nil {
+		errAttached := errors.New("attached")
+		err := h.poller().run(ctx, func(ctx context.Context) (pollResult, error) {
+			err := h.attach(ctx)
+			if err != nil && isOutage(err) {
+				return pollFailed, nil
+			}
+			return pollChanged, cmp.Or(err, errAttached)
+		})
+		if !errors.Is(err, errAttached) {
+			return err
+		}
+	}
+	if h.options.GCEvery > 0 {
+		h.collect(ctx, h.file, min(h.options.GCEvery, liveFirstGC))
+	}
+	return nil
+}
+
+func (h *liveHolder) poller() poller {
+	return poller{every: h.options.Follow.Every, sleep: clock.Sleep, steady: true, pauseFirst: true}
+}
+
+// watch reports the status until the file is moved. The bucket counts as behind while it does not answer the polls.
+func (h *liveHolder) watch(ctx context.Context) error {
+	follow := &h.options.Follow
+	answered, polls := follow.Now(), int64(0)
+	return h.poller().run(ctx, func(ctx context.Context) (pollResult, error) {
+		if err := h.file.Replica().Placed(); err != nil {
+			return pollFailed, err
+		}
+		at, _ := h.file.Replica().Position(ctx) // the polls report that error
+		if db := h.db.Load(); db != nil && db.live.polls.Load() != polls {
+			polls, answered = db.live.polls.Load(), follow.Now()
+		}
+		status := Status{Pushed: at.Transaction, Local: at.Transaction}
+		if follow.Now().Sub(answered) > liveTimeout {
+			status.Since = answered
+		}
+		if follow.Status != nil {
+			follow.Status(status)
+		}
+		return pollIdle, nil
+	})
+}
+
+// confirm makes sure that the bucket still has what was written, since the file may be gone soon.
+func (h *liveHolder) confirm(ctx context.Context) error {
+	db := h.db.Load()
+	if db == nil {
+		return nil
+	}
+	err := cmp.Or(db.live.rollback.refusal(), db.Audit(ctx))
+	if errors.Is(err, ErrDamaged) {
+		return fmt.Errorf("%w: %w", ErrNotPushed, err)
+	}
+	if err != nil {
+		h.problem(fmt.Errorf("every write was stored, but the bucket could not be checked for lost objects: %w", err))
+	}
+	return nil
+}
+
+func (h *liveHolder) close() error {
+	db := h.db.Load()
+	if db == nil {
+		return h.file.Close()
+	}
+	return cmp.Or(db.Close(), h.endStore())
+}
+
+// # The problem
+//
+// Another machine has pushed, so the service's last commits no longer follow the log. The disk may be
+// gone in seconds, the file may be large, and the other machine may push every second.
+//
+// # Steps
+//
+//  1. The commits are replayed into a replica without content, which takes the file's place, and is pushed.
+//  2. If the other machine came first again, a lease asks it to wait, and step 1 is repeated.
+//  3. Only then does the new file get the content, from the old one as far as that has it. After a kill,
+//     the next start does that.
+
+// overtakenError says that the service was stopped for another machine's commits, and that the bucket has its own too.
+type overtakenError struct{ cause error }
+
+func (e *overtakenError) Error() string {
+	return "another machine has pushed; the bucket has the commits of both"
+}
+func (e *overtakenError) Unwrap() error { return e.cause }
+
+// rescue gets the commits of a file that the bucket has overtaken into the bucket. ended is the error of the last push.
+// It gives up once it has got nowhere for StopTimeout. A fixed deadline would strand the commits of a large file.
+func (r *replication) rescue(ctx context.Context, ended error) error {
+	limited := silence.WithLimit(ctx, r.options.Follow.StopTimeout)
+	defer limited.Stop()
+	var replays []*ReplayReport
+	var restarts batchlog.Restarts
+	var took time.Duration
+	now := r.options.Follow.Now
+	for {
+		began := now()
+		report, err := r.pushOrReplay(limited, took)
+		switch {
+		case report != nil && restarts.Allow(report.Revision):
+			replays = append(replays, report)
+			took = max(now().Sub(began), time.Second)
+			limited.Reset()
+		case report != nil:
+			return fmt.Errorf("%w: %w", ErrNotPushed, restarts.GaveUp(ended))
+		case err == nil, errors.Is(err, ErrBehind):
+			limited.Reset()
+			r.problem(r.afterReplays(limited, replays))
+			return afterRescue(ended, replays)
+		case !objectstore.IsTransient(err) || limited.Err() != nil:
+			return fmt.Errorf("%w: %w; replaying them failed: %w", ErrNotPushed, ended, err)
+		default:
+			_ = r.options.Follow.Sleep(limited, lastPushPause) // the next attempt fails if it has ended
+		}
+	}
+}
+
+// afterRescue returns the error of a Replicate whose replays were pushed.
+func afterRescue(ended error, replays []*ReplayReport) error {
+	var originals []string
+	for _, report := range replays {
+		if report.Original != "" && !report.Superseded {
+			originals = append(originals, report.Original)
+		}
+	}
+	switch {
+	case len(originals) > 0:
+		return fmt.Errorf("%w: %w; keep %s until you have copied what you need", ErrNotPushed, ErrLeftOut, strings.Join(originals, " and "))
+	case errors.Is(ended, ErrNotPushed):
+		return nil // the service had ended by itself
+	case len(replays) > 0 && !errors.Is(ended, ErrDiverged):
+		ended = ErrDiverged // the service has committed while it shut down
+	}
+	return &overtakenError{ended}
+}
+
+// pushOrReplay pushes the file. If that has diverged, it replays, and returns the report of that.
+// lost is how long the last replay took that then came too late, or zero.
+func (r *replication) pushOrReplay(ctx context.Context, lost time.Duration) (report *ReplayReport, err error) {
+	db, err := r.open(true)
+	if err != nil {
+		return nil, err
+	}
+	defer db.Close() // it is only read
+	err = r.inStore(ctx, db, false, func(store objectstore.Store) error {
+		push := r.options.Follow.PushOptions
+		push.unaudited = true
+		_, err := Push(ctx, db, store, &push)
+		if !errors.Is(err, ErrDiverged) {
+			return err
+		}
+		if lost > 0 {
+			r.problem(leaseForRetry(ctx, store, lost))
+		}
+		options := ReplayOptions{PullOptions: PullOptions{Keep: Keep(lazy.Unfilled), Problem: push.Problem}, Database: r.options.Open}
+		if err := db.Close(); err != nil {
+			return err
+		}
+		replayed, err := Replay(ctx, r.path, store, &options)
+		if err == nil {
+			report = replayed
+		}
+		return err
+	})
+	if report != nil && r.options.Replayed != nil {
+		r.options.Replayed(report)
+	}
+	return report, err
+}
+
+// afterReplays fills the file, and removes the old ones, which may have what is erased later. One
+// stays if it alone has something.
+func (r *replication) afterReplays(ctx context.Context, replays []*ReplayReport) (err error) {
+	if len(replays) == 0 {
+		return nil
+	}
+	err = r.fill(ctx, replays[0].Original)
+	for _, report := range replays {
+		if report.Superseded {
+			err = errors.Join(err, system.Remove(report.Original))
+		}
+	}
+	return err
+}
+
+// fill gives the file all content, from another file if that has it.
+func (r *replication) fill(ctx context.Context, other string) error {
+	near, err := r.openAt(other, true)
+	if err != nil {
+		return err
+	}
+	defer near.Close() // it is only read
+	_, err = r.pull(ctx, &PullOptions{Keep: KeepAll, Problem: r.options.Follow.Problem, near: rowsOfFile(near)})
+	return err
 }

@@ -6,7 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"io"
+	"iter"
+	"maps"
 	"math/rand/v2"
+	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -19,9 +24,107 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
 	"github.com/stardustdb/stardust/internal/storage/seal"
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
+
+// variant says what the members of a simulation do besides pushing and pulling.
+type variant struct {
+	live  bool // they open their replicas through the bucket
+	trims bool // their GCs delete tombstones
+}
+
+// simulate runs the schedule of a seed.
+func simulate(t *testing.T, seed int, compressor *bucketformat.Compressor, v variant, keep bool) (w *world) {
+	synctest.Test(t, func(t *testing.T) {
+		w = newWorld(t, seed, compressor, v)
+		t.Cleanup(w.killAll)
+		w.keep = keep
+		w.run()
+	})
+	return w
+}
+
+// schedules returns how many schedules TestSimulation usually runs.
+func schedules() uint64 {
+	if testing.Short() {
+		return 100
+	}
+	return 1000
+}
+
+// TestSimulation runs seeded schedules. One that STARDUST_SEED selects prints its trace when it fails.
+func TestSimulation(t *testing.T) {
+	need.SlowUnderWine(t)
+	need.NoRace(t)
+	need.Long(t)
+	simulateAll(t, need.Seeds(t, schedules(), 10_000), variant{})
+}
+
+func TestRareSchedules(t *testing.T) {
+	need.SlowUnderWine(t)
+	t.Run("a live file closes after a commit that only the bucket took", func(t *testing.T) {
+		simulateAll(t, slices.Values([]uint64{3372}), variant{live: true})
+	})
+	t.Run("a pull stops at a revision that was pushed before the file's content", func(t *testing.T) {
+		simulateAll(t, slices.Values([]uint64{11190}), variant{})
+	})
+	t.Run("a clone of an earlier revision lacks payloads that the log had then", func(t *testing.T) {
+		simulateAll(t, slices.Values([]uint64{1400475133}), variant{trims: true})
+	})
+}
+
+// simulateAll runs the schedules of some seeds, and logs what they have reached.
+func simulateAll(t *testing.T, seeds iter.Seq[uint64], v variant) {
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // or GC takes a third of the time
+	compressor, err := bucketformat.NewCompressor()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer compressor.Close()
+	totals := make(map[string]int)
+	for seed := range seeds {
+		totals["schedules"]++
+		w := simulate(t, int(seed), compressor, v, os.Getenv(need.SeedVariable) != "")
+		if t.Failed() {
+			t.Fatalf("seed %d; STARDUST_SEED=%d prints what happened", seed, seed)
+		}
+		for what, n := range w.totals {
+			totals[what] += n
+		}
+	}
+	for _, what := range slices.Sorted(maps.Keys(totals)) {
+		t.Logf("%d %s", totals[what], what)
+	}
+}
+
+// TestASeedRepeats runs schedules twice and compares what happened.
+func TestASeedRepeats(t *testing.T) {
+	need.SlowUnderWine(t)
+	need.NoRace(t)
+	need.Long(t)
+	compressor, err := bucketformat.NewCompressor()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer compressor.Close()
+	for seed := 1; seed <= 60; seed++ {
+		one := simulate(t, seed, compressor, variant{live: seed%2 == 0}, true)
+		two := simulate(t, seed, compressor, variant{live: seed%2 == 0}, true)
+		if t.Failed() {
+			return
+		}
+		for i := range min(len(one.trace), len(two.trace)) {
+			if one.trace[i] != two.trace[i] {
+				t.Fatalf("seed %d, line %d:\n%s\n%s", seed, i, one.trace[i], two.trace[i])
+			}
+		}
+		if one.sum != two.sum {
+			t.Fatalf("seed %d: one run was longer", seed)
+		}
+	}
+}
 
 // world is one seeded schedule. Several replicas concurrently write, forget, push, pull, get
 // lost and are restored from old copies, over a store that loses requests and responses, repeats
@@ -412,6 +515,295 @@ func (w *world) drain() {
 			w.fail("stuck: %d processes wait for nothing", len(w.processes))
 		default:
 			return
+		}
+	}
+}
+
+// A world chooses which waiting call passes, and what becomes of it.
+
+// hurry lets up to n calls of one process pass, while all others wait.
+func (w *world) hurry(p *process, n int) {
+	for w.settle(); n > 0 && w.letGo(p); n-- {
+		w.settle()
+	}
+}
+
+// choose picks a waiting call of a process, or of any if that is nil. It returns nil if there is
+// none.
+func (w *world) choose(of *process) *call {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	ready := slices.DeleteFunc(slices.Clone(w.waiting), func(c *call) bool {
+		return of != nil && c.p != of || c.p.stalled > w.steps && !w.quiet
+	})
+	if len(ready) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(ready, func(a, b *call) int {
+		return cmp.Or(a.p.id-b.p.id, strings.Compare(a.what, b.what), strings.Compare(a.task, b.task))
+	})
+	return ready[w.draw(len(ready))]
+}
+
+// letGo releases a waiting call, as choose picks it, and reports whether there was one.
+func (w *world) letGo(of *process) bool {
+	c := w.choose(of)
+	if c == nil || w.stalls(c) {
+		return false
+	}
+	w.mu.Lock()
+	c.gone = true
+	w.mu.Unlock()
+	if c.p.stalled > 0 {
+		c.p.stalled = -1
+		w.advance(year)
+		w.count("calls that were a year late", 1)
+	}
+	f := w.fate(c)
+	w.tell("%d: %s: %d", c.p.id, c.what, f)
+	c.grant <- f
+	if w.live {
+		synctest.Wait()
+		w.sleep(time.Duration(w.draw(20)) * time.Millisecond)
+	}
+	return true
+}
+
+// stalls decides whether a process stops at a call for a good part of the schedule. That matters
+// most at a write.
+func (w *world) stalls(c *call) bool {
+	odds := 150
+	if strings.HasPrefix(c.what, "put ") {
+		odds = 15
+	}
+	if w.quiet || c.p.rate == 0 || c.p.stalled != 0 || w.draw(odds) > 0 {
+		return false
+	}
+	c.p.stalled = w.steps + 20 + w.draw(100)
+	w.tell("%d: stalls at %s", c.p.id, c.what)
+	return true
+}
+
+// fate decides the outcome of a call.
+func (w *world) fate(c *call) fate {
+	rate := c.p.rate
+	op, path, _ := strings.Cut(c.what, " ")
+	if rate > 0 && (op == "put" || op == "delete") && path != string(bucket.GenesisPath) {
+		rate = w.rate // these are few, and matter most
+	}
+	if c.p.kind == "live" && c.p.of.session == nil {
+		rate /= 10 // any fault ends an Open
+	}
+	if w.quiet || w.random.Float64() >= rate {
+		return goesWell
+	}
+	switch op {
+	case "put":
+		return []fate{isLost, loseAnswer, isLate, isLate, isRepeated, arrivesTwice}[w.draw(6)]
+	case "delete":
+		return []fate{isLost, loseAnswer, isLate, isRepeated}[w.draw(4)]
+	case "list":
+		return []fate{isLost, isCut, isStale, isStale}[w.draw(4)]
+	case objectstore.OpGet, objectstore.OpHead:
+		return []fate{isLost, isCut}[w.draw(2)]
+	case "bookmark":
+		return isFull
+	case "commit", "apply":
+		if c.p.kind == "live" {
+			return isFull
+		}
+	}
+	return goesWell // a local commit
+}
+
+// fate is the outcome of a call waiting at its gate.
+type fate int
+
+const (
+	goesWell   fate = iota
+	isLost          // the request never arrives
+	loseAnswer      // it takes effect, and the answer is lost
+	isLate          // a time-out is reported, and it arrives later, or never
+	isRepeated      // the answer is lost, and the driver repeats the request by itself
+	arrivesTwice
+	isCut   // the body ends early
+	isStale // the listing is out of date
+	isFull  // the disk is full at commit
+)
+
+// call is a call at its gate.
+type call struct {
+	p     *process
+	what  string
+	grant chan fate
+	task  string // tells equal calls of one process apart
+	gone  bool   // it has passed, or its caller has given up
+}
+
+type taskKey struct{}
+
+// gate blocks a process's call until the world releases it.
+func (w *world) gate(ctx context.Context, p *process, what string) (fate, error) {
+	c := &call{p: p, what: what, grant: make(chan fate)}
+	c.task, _ = ctx.Value(taskKey{}).(string)
+	w.mu.Lock()
+	if p.killed {
+		w.mu.Unlock()
+		return 0, errKilled
+	}
+	w.waiting = append(w.waiting, c)
+	w.mu.Unlock()
+	select {
+	case f := <-c.grant:
+		return f, nil
+	case <-p.dead:
+	case <-ctx.Done():
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	c.gone = true
+	if p.killed {
+		return 0, errKilled
+	}
+	return 0, ctx.Err()
+}
+
+// gated is the store of a world as one process sees it.
+type gated struct {
+	objectstore.Store
+	w *world
+	p *process
+}
+
+func (s *gated) fail(op string, path objectstore.Path, err error) error {
+	return &objectstore.Error{Op: op, Store: s.String(), Path: string(path), Err: err}
+}
+
+// doubt records that a call on the log failed.
+func (s *gated) doubt(path objectstore.Path, failed bool) {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	s.p.doubtful = s.p.doubtful || failed && (strings.HasPrefix(string(path), batchlog.Prefix) || path == batchlog.TrimPath)
+}
+
+// Put implements objectstore.Store.
+func (s *gated) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
+	data, err := body.ReadAll()
+	if err != nil {
+		return nil, err
+	}
+	put := func() (*objectstore.PutResult, error) {
+		result, err := s.Store.Put(context.Background(), path, objectstore.Bytes(data), options)
+		if err == nil {
+			s.w.touch(path)
+		}
+		return result, err
+	}
+	f, err := s.w.gate(ctx, s.p, "put "+string(path))
+	s.doubt(path, f != goesWell || err != nil)
+	if err != nil && s.w.live {
+		// The request was already sent when its sender gave up or was killed.
+		s.w.later(s.p, "put "+string(path), func() error { _, err := put(); return err })
+	}
+	if err != nil {
+		return nil, s.fail(objectstore.OpPut, path, err)
+	}
+	lost := objectstore.Transient(errCut, 0)
+	switch f {
+	case isLost:
+		return nil, s.fail(objectstore.OpPut, path, lost)
+	case isLate:
+		s.w.later(s.p, "put "+string(path), func() error { _, err := put(); return err })
+		return nil, s.fail(objectstore.OpPut, path, context.DeadlineExceeded)
+	case arrivesTwice:
+		s.w.later(nil, "put "+string(path), func() error { _, err := put(); return err })
+	case isRepeated:
+		_, _ = put() // the response is lost
+	}
+	result, err := put()
+	if err == nil && f == loseAnswer {
+		return nil, s.fail(objectstore.OpPut, path, lost)
+	}
+	return result, err
+}
+
+// Get implements objectstore.Store.
+func (s *gated) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	op := objectstore.OpGet
+	if options != nil && options.Head {
+		op = objectstore.OpHead
+	}
+	f, err := s.w.gate(ctx, s.p, op+" "+string(path))
+	s.doubt(path, f != goesWell || err != nil)
+	if err == nil && f == isLost {
+		err = objectstore.Transient(errCut, 0)
+	}
+	if err != nil {
+		return nil, s.fail(op, path, err)
+	}
+	result, err := s.Store.Get(context.Background(), path, options)
+	if err == nil && f == isCut && result.Body != nil {
+		inner := result.Body
+		result.Body = struct {
+			io.Reader
+			io.Closer
+		}{io.MultiReader(io.LimitReader(inner, int64(s.w.draw(300))), cutReader{}), inner}
+	}
+	return result, err
+}
+
+// cutReader fails like a broken connection.
+type cutReader struct{}
+
+func (cutReader) Read([]byte) (int, error) {
+	return 0, objectstore.Transient(fmt.Errorf("%w: %w", errCut, io.ErrUnexpectedEOF), 0)
+}
+
+// Delete implements objectstore.Store.
+func (s *gated) Delete(ctx context.Context, path objectstore.Path) error {
+	f, err := s.w.gate(ctx, s.p, "delete "+string(path))
+	if err != nil {
+		return s.fail(objectstore.OpDelete, path, err)
+	}
+	remove := func() error {
+		s.w.touch(path)
+		return s.Store.Delete(context.Background(), path)
+	}
+	switch f {
+	case isLost:
+		return s.fail(objectstore.OpDelete, path, objectstore.Transient(errCut, 0))
+	case isLate:
+		s.w.later(nil, "delete "+string(path), remove)
+		return s.fail(objectstore.OpDelete, path, context.DeadlineExceeded)
+	case isRepeated:
+		_ = remove() // the response is lost
+	}
+	err = remove()
+	if f == loseAnswer {
+		return s.fail(objectstore.OpDelete, path, objectstore.Transient(errCut, 0))
+	}
+	return err
+}
+
+// List implements objectstore.Store.
+func (s *gated) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
+	return func(yield func(objectstore.ObjectMeta, error) bool) {
+		f, err := s.w.gate(ctx, s.p, "list "+options.Prefix+" "+options.Offset)
+		if err == nil && f == isLost {
+			err = objectstore.Transient(errCut, 0)
+		}
+		if err != nil {
+			yield(objectstore.ObjectMeta{}, s.fail(objectstore.OpList, objectstore.Path(options.Prefix), err))
+			return
+		}
+		for i, meta := range s.w.listing(options, f == isStale) {
+			if f == isCut && i > 1 {
+				yield(objectstore.ObjectMeta{}, s.fail(objectstore.OpList, objectstore.Path(options.Prefix), objectstore.Transient(errCut, 0)))
+				return
+			}
+			if strings.HasPrefix(string(meta.Path), options.Prefix) && string(meta.Path) > options.Offset && !yield(meta, nil) {
+				return
+			}
 		}
 	}
 }

@@ -7,14 +7,229 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
+
+func TestDiskFullInADownloadLeavesNoTraceAndOthersGoOn(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.put("a/old", big(300_000))
+		e.store("a/big", big(2_000_000))
+		e.store("a/small", "bytes")
+		e.disk.SetCapacity(1_000_000)
+		used := e.disk.Used()
+		err := e.h.Fetch("a/big").Wait(e.Context())
+		var failure *mirror.Local
+		if !errors.As(err, &failure) || failure.Path != "a/big" || !errors.Is(err, objectstore.ErrNoSpace) || !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("fetch: %v", err)
+		}
+		if e.disk.Used() != used {
+			t.Errorf("%d bytes in use, before %d", e.disk.Used(), used)
+		}
+		e.wantNoTemps()
+		e.fetch("a/small")
+		e.wantLocal("a/small", "bytes")
+		e.h.Evict("a/old")
+		synctest.Wait()
+		e.wantAbsent("a/old")
+		e.disk.SetCapacity(-1)
+		e.fetch("a/big")
+		e.wantLocal("a/big", big(2_000_000))
+	})
+}
+
+func TestMirrorStartsAndServesOnAFullDisk(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.put("a/x", "bytes")
+		e.close()
+		e.disk.WriteFile(dir+"/0123456789abcdef0123456789abcdef.x.obj.9", make([]byte, 1000))
+		e.disk.SetCapacity(e.disk.Used())
+		e.open()
+		e.wantLocal("a/x", "bytes")
+		e.wantNoTemps()
+	})
+}
+
+func TestReadThroughOnAFullDiskReadsTheRemote(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.store("a/x", big(100_000))
+		e.disk.SetCapacity(e.disk.Used() + 1000)
+		e.policy.routeReads(mirror.ReadThrough)
+		for range 2 {
+			got, err := e.read("a/x", &objectstore.GetOptions{Range: objectstore.Bounded(10, 20)})
+			if err != nil || got != big(100_000)[10:20] {
+				t.Errorf("read %q, %v", got, err)
+			}
+		}
+		e.wantNoTemps()
+		e.disk.SetCapacity(-1)
+		e.sleep(time.Second)
+		e.policy.routeReads(mirror.ReadThrough)
+		if _, err := e.read("a/x", nil); err != nil || !e.h.Contains("a/x") {
+			t.Errorf("after space came back: %v", err)
+		}
+	})
+}
+
+// crowd fills the disk with one copy, stores objects that no longer fit, and returns their
+// paths.
+func (e *env) crowd(n int) []objectstore.Path {
+	e.Helper()
+	e.put("a/old", big(100_000))
+	paths := make([]objectstore.Path, n)
+	for i := range paths {
+		paths[i] = objectstore.Path(fmt.Sprintf("a/new-%d", i))
+		e.store(paths[i], big(100_000))
+	}
+	e.disk.SetCapacity(e.disk.Used() + 50_000)
+	return paths
+}
+
+// wantFull fails the test unless a fetch of the paths fails for lack of space.
+func (e *env) wantFull(paths ...objectstore.Path) {
+	e.Helper()
+	err := e.h.Fetch(paths...).Wait(e.Context())
+	var failure *mirror.Local
+	if !errors.As(err, &failure) || !errors.Is(err, objectstore.ErrNoSpace) {
+		e.Fatalf("fetch on a full disk: %v", err)
+	}
+	synctest.Wait() // for the others
+}
+
+// sleep lets simulated time pass.
+func (e *env) sleep(d time.Duration) {
+	e.Helper()
+	if err := (mirror.SystemClock{}).Sleep(e.Context(), d); err != nil {
+		e.Fatal(err)
+	}
+}
+
+func TestAFullDiskIsTriedAgainNowAndThenOnly(t *testing.T) {
+	need.NoRace(t)
+	bubble(t, func(e *env) {
+		const objects = 40
+		paths := e.crowd(objects)
+		e.wantFull(paths...)
+		if n := e.remote.count("get", ""); n != objects {
+			t.Fatalf("%d GETs for %d objects", n, objects)
+		}
+		for range 6000 { // ten minutes
+			e.wantFull(paths...)
+			e.sleep(100 * time.Millisecond)
+		}
+		// The pauses are 1, 2, 4, 8, 16 and 32 s, then a minute each. Each is followed by
+		// one round of concurrent attempts, which ask for the size and find no room for it.
+		if n, most := e.remote.count("head", ""), 16*mirror.DefaultDownloadConcurrency; n == 0 || n > most {
+			t.Errorf("%d HEADs in ten minutes, at most %d wanted", n, most)
+		}
+		if n := e.remote.count("get", "") - objects; n != 0 {
+			t.Errorf("%d GETs of objects that do not fit", n)
+		}
+		e.wantNoTemps()
+	})
+}
+
+func TestReadsOnAFullDiskGoToTheRemoteAndDownloadNothing(t *testing.T) {
+	bubble(t, func(e *env) {
+		path := e.crowd(1)[0]
+		e.policy.routeReads(mirror.ReadThrough)
+		read := func() {
+			t.Helper()
+			if got, err := e.read(path, &objectstore.GetOptions{Range: objectstore.Bounded(10, 20)}); err != nil || got != big(100_000)[10:20] {
+				t.Fatalf("read %q, %v", got, err)
+			}
+		}
+		read()
+		before := e.remote.count("get", "")
+		for range 100 {
+			read()
+		}
+		if n := e.remote.count("get", "") - before; n != 100 {
+			t.Errorf("100 reads made %d GETs", n)
+		}
+	})
+}
+
+func TestRoomOnAFullDiskIsUsed(t *testing.T) {
+	for name, make := range map[string]func(e *env){
+		"a copy is evicted": func(e *env) {
+			e.h.Evict("a/old")
+			synctest.Wait()
+		},
+		"a copy is deleted": func(e *env) {
+			if err := e.m.Delete(e.Context(), "a/old"); err != nil {
+				e.Fatal(err)
+			}
+		},
+		"the disk grows": func(e *env) {
+			e.disk.SetCapacity(-1)
+			e.sleep(time.Minute)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(e *env) {
+				path := e.crowd(1)[0]
+				for range 100 { // to the longest pause
+					e.wantFull(path)
+					e.sleep(10 * time.Second)
+				}
+				make(e)
+				e.fetch(path)
+				e.wantLocal(path, big(100_000))
+			})
+		})
+	}
+}
+
+func TestAWriteThatFoundNoSpaceIsNotDownloadedAtOnce(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.crowd(0)
+		var committed *mirror.WriteCommitted
+		if _, err := e.m.Put(e.Context(), "a/new", objectstore.Bytes([]byte(big(100_000))), nil); !errors.As(err, &committed) {
+			t.Fatalf("put: %v", err)
+		}
+		e.wantFull("a/new")
+		if n := e.remote.count("get", ""); n != 0 {
+			t.Errorf("%d GETs", n)
+		}
+	})
+}
+
+func TestAReadOfADamagedCopyNeedsNeitherRoomNorADescriptor(t *testing.T) {
+	for op, failure := range map[vfs.Op]error{vfs.OpWrite: syscall.ENOSPC, vfs.OpCreate: syscall.EMFILE} {
+		bubbleWith(t, verifying, func(e *env) {
+			e.put("a/old", big(100_000))
+			e.failOn(op, ".obj.", failure)
+			e.damage("old.obj", 7)
+			e.policy.routeReads(mirror.ReadLocal)
+			e.within(0, func() { e.wantRead("a/old", nil, big(100_000)) })
+			e.wantRead("a/old", nil, big(100_000))
+			e.onDisk(nil)
+			e.sleep(time.Minute)
+			e.wantLocal("a/old", big(100_000))
+		})
+	}
+}
+
+func TestAUsedUpQuotaIsAFullDisk(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.store("a/x", "bytes")
+		e.failOn(vfs.OpWrite, ".obj.", syscall.EDQUOT)
+		for range 10 {
+			e.wantFull("a/x")
+		}
+		if n := e.remote.count("get", ""); n != 1 {
+			t.Errorf("%d GETs", n)
+		}
+	})
+}
 
 const diskTimeout = time.Second
 

@@ -1,10 +1,17 @@
 package mirror_test
 
 import (
+	"bytes"
 	"context"
+	"crypto/md5"
+	"encoding/base64"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,9 +20,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/base/crc"
+	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/s3"
 )
 
 // large is an object of several segments.
@@ -343,4 +353,212 @@ func TestOpenFailureIsLocalAndNamesThePath(t *testing.T) {
 		e.onDisk(nil)
 		e.wantLocal("a/x", "bytes")
 	})
+}
+
+// mirrorOf opens a mirror of an S3 server that retries at once.
+func mirrorOf(t *testing.T, endpoint string, client *http.Client) *mirror.Mirror {
+	t.Helper()
+	remote, err := s3.New(t.Context(), s3.Options{
+		Bucket: "bucket", Endpoint: endpoint, PathStyle: true, Region: "us-east-1",
+		AccessKeyID: "access", SecretAccessKey: "secret", HTTPClient: client,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, err := mirror.Open(t.Context(), t.TempDir(), remote, &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{
+		Backoff: objectstore.Backoff{Init: 1, Max: 1}, WithoutRemoteScan: true,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := m.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return m
+}
+
+func TestFailuresOfTheNetworkAreRetriedForever(t *testing.T) {
+	data := bytes.Repeat([]byte("0123456789"), 100_000)
+	for _, c := range s3test.Breakages() {
+		t.Run(c.Name, func(t *testing.T) {
+			t.Setenv("AWS_CA_BUNDLE", "") // the SDK cannot add it to a client that it did not make
+			endpoint, client := c.Start(t, data)
+			m := mirrorOf(t, endpoint, client)
+			if err := m.Handle().Fetch("a/object").Wait(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			got, _, err := objectstore.ReadAll(t.Context(), m, "a/object")
+			if err != nil || !bytes.Equal(got, data) {
+				t.Errorf("the local copy has %d bytes, %v", len(got), err)
+			}
+			if stats := m.Handle().Stats(); stats.DownloadRetries == 0 || stats.Hits != 1 {
+				t.Errorf("%d retries and %d hits", stats.DownloadRetries, stats.Hits)
+			}
+		})
+	}
+}
+
+// damagingServer is an S3 server with one object and its checksum. It inverts the last byte
+// in the first downloads, and may cut the first answer in half.
+type damagingServer struct {
+	data    []byte
+	kind    crc.Kind
+	cut     atomic.Bool
+	damaged atomic.Int64 // downloads still to be damaged
+}
+
+func (s *damagingServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("ETag", `"same"`)
+	sent := bytes.Clone(s.data)
+	if r.Header.Get("Range") == "" {
+		sum := binary.BigEndian.AppendUint64(nil, s.kind.Update(0, s.data))
+		if s.kind != crc.CRC64NVME {
+			sum = sum[4:]
+		}
+		w.Header().Set("X-Amz-Checksum-"+string(s.kind), base64.StdEncoding.EncodeToString(sum))
+		s.damaged.Add(-1)
+	}
+	if s.damaged.Load() >= 0 {
+		sent[len(sent)-1] ^= 0xff
+	}
+	if s.cut.Swap(false) {
+		w.Header().Set("Content-Length", strconv.Itoa(len(sent)))
+		_, _ = w.Write(sent[:len(sent)/2])
+		return
+	}
+	http.ServeContent(w, r, "", time.Unix(1e9, 0), bytes.NewReader(sent))
+}
+
+func TestADownloadThatFailsTheRemotesChecksumIsNeverInstalled(t *testing.T) {
+	t.Setenv("AWS_CA_BUNDLE", "")
+	for name, c := range map[string]struct {
+		size    int
+		kind    crc.Kind
+		cut     bool
+		lasting bool
+	}{
+		"in one answer":            {1000, crc.CRC64NVME, false, false},
+		"resumed":                  {100_000, crc.CRC32, true, false},
+		"resumed, another CRC":     {100_000, crc.CRC32C, true, false},
+		"in ranges":                {16<<20 + 1, crc.CRC64NVME, false, false},
+		"damaged there":            {1000, crc.CRC32, false, true},
+		"damaged there, in ranges": {16<<20 + 1, crc.CRC32C, false, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			handler := &damagingServer{data: []byte(big(c.size)), kind: c.kind}
+			handler.cut.Store(c.cut)
+			if handler.damaged.Store(1); c.lasting {
+				handler.damaged.Store(1000)
+			}
+			server := httptest.NewServer(handler)
+			defer server.Close()
+			m := mirrorOf(t, server.URL, server.Client())
+			got, _, err := objectstore.ReadAll(t.Context(), m, "a/object")
+			switch {
+			case !c.lasting && (err != nil || !bytes.Equal(got, handler.data)):
+				t.Errorf("%d bytes that are not the object's, %v", len(got), err)
+			case c.lasting && (err == nil || !strings.Contains(err.Error(), "the remote's object is damaged") || m.Handle().Contains("a/object")):
+				t.Errorf("%d bytes, %v", len(got), err)
+			}
+		})
+	}
+}
+
+const page = "<html>Down for maintenance</html>"
+
+// showPage has a page with an ETag answer every GET and HEAD, until end is called.
+func (e *env) showPage(etag string) (end func()) {
+	var ended atomic.Bool
+	e.remote.anyETag = true
+	e.remote.body = func(c call, result *objectstore.GetResult) {
+		if ended.Load() {
+			return
+		}
+		size := int64(len(page))
+		*result = objectstore.GetResult{Meta: objectstore.ObjectMeta{Path: c.path, Size: size, ETag: etag}, End: size}
+		if !c.options.Head {
+			result.Body = io.NopCloser(strings.NewReader(page))
+		}
+	}
+	return func() { ended.Store(true) }
+}
+
+func (e *env) failLists(err error) {
+	e.remote.setHook(func(_ context.Context, c call) error {
+		if c.op == "list" {
+			return err
+		}
+		return nil
+	})
+}
+
+func keepingAll(o *mirror.Options) { o.Retention = new(mirror.KeepAll).Retention() }
+
+func TestAPageInPlaceOfAListedObjectIsNotKept(t *testing.T) {
+	for _, etag := range []string{"", "65a1b2c3-21", fmt.Sprintf("%x", md5.Sum([]byte(page)))} {
+		synctest.Test(t, func(t *testing.T) {
+			e := newEnv(t, keepingAll)
+			e.store("x", "bytes")
+			end := e.showPage(etag)
+			e.open()
+			defer e.close()
+			e.sleep(time.Minute)
+			e.wantAbsent("x")
+			if !strings.Contains(fmt.Sprint(e.h.Warmth().Err), "proxy's page") {
+				t.Errorf("%+v", e.h.Warmth())
+			}
+			end()
+			e.sleep(time.Minute)
+			e.wantLocal("x", "bytes")
+		})
+	}
+}
+
+func TestAPageThatAMissHasReadIsNotKept(t *testing.T) {
+	for _, etag := range []string{"", "65a1b2c3-21"} {
+		bubbleWith(t, func(o *mirror.Options) { o.StreamMisses, o.DetachDownloads = true, true }, func(e *env) {
+			e.put("earlier", "bytes")
+			e.store("x", "bytes")
+			e.reopen()
+			end := e.showPage(etag)
+			e.failLists(objectstore.Transient(errors.New("the response has no list"), 0))
+			e.policy.routeReads(mirror.ReadThrough)
+			_, _ = e.read("x", nil) // it may get the page, as it would without a mirror
+			e.sleep(time.Minute)
+			e.wantAbsent("x")
+			end()
+			e.sleep(time.Minute)
+			e.wantLocal("x", "bytes")
+		})
+	}
+}
+
+func TestAnObjectThatIsOverwrittenAfterItsListingIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnv(t, keepingAll)
+		e.store("x", "old")
+		open := e.gateOn("get", "x")
+		e.open()
+		defer e.close()
+		synctest.Wait()
+		e.store("x", "new and longer")
+		open(nil)
+		synctest.Wait()
+		e.wantLocal("x", "new and longer")
+	})
+}
+
+func TestAnObjectWithoutAnETagIsKeptIfNoListingContradictsIt(t *testing.T) {
+	for _, refusal := range []error{nil, objectstore.ErrPermissionDenied, objectstore.ErrUnsupported} {
+		bubble(t, func(e *env) {
+			e.put("earlier", "bytes")
+			e.store("x", "bytes")
+			e.remote.body = func(_ call, result *objectstore.GetResult) { result.Meta.ETag = "" }
+			e.failLists(refusal)
+			e.fetch("x")
+			e.wantLocal("x", "bytes")
+		})
+	}
 }

@@ -1,10 +1,14 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/stardustdb/stardust/mirror/internal/draft"
 	"github.com/stardustdb/stardust/mirror/internal/local"
@@ -217,4 +221,275 @@ func (m *Mirror) downloadWritten(ctx context.Context, path objectstore.Path) err
 		return nil // the policy has no room for it
 	}
 	return err
+}
+
+// multipartStore returns the remote as a MultipartStore.
+func (m *Mirror) multipartStore(op string, path objectstore.Path) (objectstore.MultipartStore, error) {
+	store, ok := m.remote.(objectstore.MultipartStore)
+	if !ok {
+		return nil, m.fail(op, path, fmt.Errorf("%w: uploads of %s have no ids", objectstore.ErrUnsupported, m.remote))
+	}
+	return store, nil
+}
+
+// CreateMultipart implements objectstore.MultipartStore.
+func (m *Mirror) CreateMultipart(ctx context.Context, path objectstore.Path, options *objectstore.MultipartOptions) (string, error) {
+	if options == nil {
+		options = &objectstore.MultipartOptions{}
+	}
+	store, err := m.multipartStore(objectstore.OpCreateMultipart, path)
+	if err != nil {
+		return "", err
+	}
+	leave, err := m.enter(objectstore.OpCreateMultipart, path)
+	if err != nil {
+		return "", err
+	}
+	defer leave()
+	route, err := m.multipartRoute(path, options)
+	if err != nil {
+		return "", m.fail(objectstore.OpCreateMultipart, path, err)
+	}
+	var p *parts
+	if route == MultipartMirror {
+		if p, err = m.newParts(ctx, path, options.Attributes); err != nil {
+			return "", m.fail(objectstore.OpCreateMultipart, path, err)
+		}
+	}
+	id, err := store.CreateMultipart(ctx, path, options)
+	if err != nil {
+		p.discard()
+		return "", err
+	}
+	if p != nil {
+		m.uploads.add(uploadKey{path: path, id: id}, p)
+	}
+	return id, nil
+}
+
+// HasUpload reports whether the parts of an upload that CreateMultipart began are being kept for a
+// local copy. Other uploads gain nothing from going through the mirror.
+func (m *Mirror) HasUpload(path objectstore.Path, id string) bool {
+	return m.uploads.get(uploadKey{path: path, id: id}) != nil
+}
+
+// UploadPart implements objectstore.MultipartStore.
+func (m *Mirror) UploadPart(ctx context.Context, path objectstore.Path, id string, number int, body objectstore.Body) (objectstore.Part, error) {
+	store, err := m.multipartStore(objectstore.OpUploadPart, path)
+	if err != nil {
+		return objectstore.Part{}, err
+	}
+	leave, err := m.enter(objectstore.OpUploadPart, path)
+	if err != nil {
+		return objectstore.Part{}, err
+	}
+	defer leave()
+	p := m.uploads.get(uploadKey{path: path, id: id})
+	if p == nil || objectstore.CheckPartNumber(number) != nil {
+		return store.UploadPart(ctx, path, id, number, body)
+	}
+	var uploaded objectstore.Part
+	err = p.put(ctx, number, body, func(body objectstore.Body) (etag string, err error) {
+		uploaded, err = store.UploadPart(ctx, path, id, number, body)
+		return uploaded.ETag, err
+	})
+	if err != nil {
+		err = m.failPart(ctx, path, p, err, func(ctx context.Context) error { return store.AbortMultipart(ctx, path, id) })
+		m.settle(uploadKey{path: path, id: id}, p, err, false)
+		return objectstore.Part{}, err
+	}
+	return uploaded, nil
+}
+
+// CompleteMultipart implements objectstore.MultipartStore. Parts that an
+// earlier process uploaded are not here: then the object is downloaded before
+// it returns.
+func (m *Mirror) CompleteMultipart(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
+	const op = objectstore.OpCompleteMultipart
+	if options == nil {
+		options = &objectstore.CompleteOptions{}
+	}
+	store, err := m.multipartStore(op, path)
+	if err != nil {
+		return nil, err
+	}
+	key := uploadKey{path: path, id: id}
+	p := m.uploads.get(key)
+	if p == nil {
+		route, err := m.multipartRoute(path, &objectstore.MultipartOptions{
+			Mode: options.Mode, UpdateVersion: options.UpdateVersion, Extensions: options.Extensions,
+		})
+		if err != nil {
+			return nil, m.fail(op, path, err)
+		}
+		if route == MultipartRemote {
+			leave, err := m.enter(op, path)
+			if err != nil {
+				return nil, err
+			}
+			defer leave()
+			result, err := store.CompleteMultipart(ctx, path, id, parts, options)
+			m.supersede(ctx, path, result, err)
+			return result, err
+		}
+	}
+	result, err := m.completeParts(ctx, path, p, parts, len(options.Metadata) > 0,
+		func(ctx context.Context) (*objectstore.PutResult, error) {
+			return store.CompleteMultipart(ctx, path, id, parts, options)
+		},
+		func(ctx context.Context) error { return store.AbortMultipart(ctx, path, id) })
+	m.settle(key, p, err, err == nil)
+	return result, err
+}
+
+// AbortMultipart implements objectstore.MultipartStore.
+func (m *Mirror) AbortMultipart(ctx context.Context, path objectstore.Path, id string) error {
+	store, err := m.multipartStore(objectstore.OpAbortMultipart, path)
+	if err != nil {
+		return err
+	}
+	leave, err := m.enter(objectstore.OpAbortMultipart, path)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	key := uploadKey{path: path, id: id}
+	if p := m.uploads.get(key); p != nil {
+		p.discard()
+		m.uploads.remove(key)
+	}
+	return store.AbortMultipart(ctx, path, id)
+}
+
+// ListParts implements objectstore.MultipartStore: it asks the remote.
+func (m *Mirror) ListParts(ctx context.Context, path objectstore.Path, id string) iter.Seq2[objectstore.Part, error] {
+	store, err := m.multipartStore(objectstore.OpListParts, path)
+	if err == nil && m.closed.Load() {
+		err = m.fail(objectstore.OpListParts, path, objectstore.ErrClosed)
+	}
+	if err != nil {
+		return func(yield func(objectstore.Part, error) bool) { yield(objectstore.Part{}, err) }
+	}
+	return store.ListParts(ctx, path, id)
+}
+
+// ListMultiparts implements objectstore.MultipartStore: it asks the remote.
+func (m *Mirror) ListMultiparts(ctx context.Context, prefix string) iter.Seq2[objectstore.MultipartUpload, error] {
+	store, err := m.multipartStore(objectstore.OpListMultiparts, objectstore.Path(prefix))
+	if err == nil && m.closed.Load() {
+		err = m.fail(objectstore.OpListMultiparts, objectstore.Path(prefix), objectstore.ErrClosed)
+	}
+	if err != nil {
+		return func(yield func(objectstore.MultipartUpload, error) bool) {
+			yield(objectstore.MultipartUpload{}, err)
+		}
+	}
+	return store.ListMultiparts(ctx, prefix)
+}
+
+// settle forgets the local side of an upload that is over, as the error of its
+// last call tells: it was completed, aborted, or is unknown to the remote.
+func (m *Mirror) settle(key uploadKey, p *parts, err error, completed bool) {
+	switch {
+	case completed, isCommitted(err): // its turn discards the parts
+	case local.IsFailure(err), errors.Is(err, objectstore.ErrUploadNotFound):
+		p.discard()
+	default:
+		return
+	}
+	m.uploads.remove(key)
+}
+
+// uploads are the mirrored uploads in progress.
+type uploads struct {
+	mu    sync.Mutex
+	parts map[uploadKey]*parts
+}
+
+// uploadKey names an upload: one of the MultipartStore by its path and id,
+// another by the Upload itself.
+type uploadKey struct {
+	path   objectstore.Path
+	id     string
+	upload *mirroredUpload
+}
+
+func (u *uploads) add(key uploadKey, p *parts) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.parts == nil {
+		u.parts = map[uploadKey]*parts{}
+	}
+	u.parts[key] = p
+}
+
+func (u *uploads) get(key uploadKey) *parts {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.parts[key]
+}
+
+func (u *uploads) remove(key uploadKey) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	delete(u.parts, key)
+}
+
+// expire gives up the local sides that have been idle since the given time, oldest
+// first, and returns how many.
+func (u *uploads) expire(since time.Time) int {
+	n := 0
+	for _, x := range u.all() {
+		if x.parts.expire(since) {
+			n++
+			u.remove(x.key)
+		}
+	}
+	return n
+}
+
+// totals returns how many there are, and the bytes of their parts.
+func (u *uploads) totals() (n int, bytes int64) {
+	for _, x := range u.all() {
+		n++
+		bytes += x.parts.bytes.Load()
+	}
+	return n, bytes
+}
+
+type keyedParts struct {
+	key   uploadKey
+	parts *parts
+}
+
+// all returns all, in the order in which they began.
+func (u *uploads) all() []keyedParts {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	all := make([]keyedParts, 0, len(u.parts))
+	for key, p := range u.parts {
+		all = append(all, keyedParts{key, p})
+	}
+	slices.SortFunc(all, func(a, b keyedParts) int { return cmp.Compare(a.parts.number, b.parts.number) })
+	return all
+}
+
+// expireUploads gives up the local sides of uploads that are idle for longer than
+// UploadTimeout, until ctx ends: their clients are likely gone.
+func (m *Mirror) expireUploads(ctx context.Context) {
+	timeout := m.options.UploadTimeout
+	for m.options.Clock.Sleep(ctx, timeout/4) == nil {
+		if n := m.uploads.expire(m.options.Clock.Now().Add(-timeout)); n > 0 {
+			m.logger.Warn("discarding local data of idle uploads", "uploads", n, "resting_for", timeout)
+		}
+	}
+}
+
+// close discards the local sides of all uploads, in the order in which they began, as a
+// simulation needs it. Their remote sides go on.
+func (u *uploads) close() {
+	for _, x := range u.all() {
+		x.parts.discard()
+		u.remove(x.key)
+	}
 }

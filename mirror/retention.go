@@ -1,9 +1,16 @@
 package mirror
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
+	"github.com/stardustdb/stardust/mirror/internal/download"
+	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -71,4 +78,321 @@ func (r *Rules) prefixes() (prefixes []string) {
 		}
 	}
 	return prefixes
+}
+
+const (
+	// keepInterval is how often the keeper looks for missing objects to download.
+	keepInterval = time.Second
+	// damagePause follows damage in the remote, which only whole downloads show.
+	damagePause = 15 * time.Minute
+	// keepLogInterval is how often failing objects are logged.
+	keepLogInterval = time.Minute
+)
+
+// keepBackoff gives the pauses after failed downloads and listings.
+var keepBackoff = objectstore.Backoff{Init: keepInterval, Max: 30 * time.Second}
+
+// keeper knows which objects of a Retention are not local, and has them downloaded. The methods
+// of a nil keeper do nothing. It may be used concurrently.
+type keeper struct {
+	Retention
+	m       *Mirror
+	window  chan struct{} // has an element for each download that the keeper waits for
+	scanned chan struct{} // has an element once the scan has listed; nil if the keeper lists by itself
+	work    sync.WaitGroup
+
+	mu      sync.Mutex
+	missing map[objectstore.Path]*absence
+	failing setbacks
+	refused setbacks
+	listed  bool
+	listErr error
+}
+
+// setbacks counts the missing objects whose last download has failed in one way.
+type setbacks struct {
+	count int
+	last  error
+}
+
+// absence is what is known of a missing object.
+type absence struct {
+	among   *setbacks // nil before a failure
+	awaited bool      // by the keeper
+	pauses  int       // so far
+	due     time.Time // of the next download
+	listed  bool
+	size    int64 // as it was listed
+}
+
+// clear takes the object out of its count.
+func (a *absence) clear() {
+	if a.among == nil {
+		return
+	}
+	a.among.count--
+	if a.among.count == 0 {
+		a.among.last = nil
+	}
+	a.among = nil
+}
+
+func newKeeper(m *Mirror, retention Retention) *keeper {
+	k := &keeper{
+		Retention: retention, m: m, window: make(chan struct{}, warmWindow),
+		missing: map[objectstore.Path]*absence{}, listed: len(retention.Prefixes) == 0,
+	}
+	if m.options.ScanAcrossFolders && !m.options.WithoutRemoteScan && !k.listed {
+		k.scanned = make(chan struct{}, 1)
+	}
+	return k
+}
+
+// note records that path is missing, if it is kept and not local.
+func (k *keeper) note(path objectstore.Path) { k.update(path, func(*absence) {}) }
+
+// expectsOther reports whether a missing object was listed with another size than an answer has.
+func (k *keeper) expectsOther(answer objectstore.ObjectMeta) bool {
+	if k == nil {
+		return false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	a := k.missing[answer.Path]
+	return a != nil && a.listed && a.size != answer.Size
+}
+
+// failed records that a copy of path could not be made.
+func (k *keeper) failed(path objectstore.Path, err error) {
+	if errors.Is(err, objectstore.ErrNotFound) && k.deleted(path) {
+		return
+	}
+	if errors.Is(err, ErrDiskStalled) { // that says nothing of the object, which is due as soon as the disk answers
+		k.note(path)
+		return
+	}
+	k.update(path, func(a *absence) {
+		now := k.m.options.Clock.Now()
+		a.clear()
+		a.among = &k.failing
+		switch {
+		case k.isLasting(err):
+			a.among = &k.refused
+			a.due = now.Add(k.m.options.RemoteScanInterval)
+		case errors.Is(err, download.ErrDamagedRemote):
+			a.due = now.Add(damagePause)
+		case !now.Before(a.due):
+			a.due = now.Add(keepBackoff.Bound(a.pauses))
+			a.pauses++
+		}
+		a.among.count++
+		a.among.last = k.m.fail("fetch", path, err)
+	})
+}
+
+// isLasting reports whether the remote has refused an object for a reason that waiting does not remove.
+// A denial counts only beside copies of other objects: otherwise it is the credentials that are wrong.
+func (k *keeper) isLasting(err error) bool {
+	if len(k.Prefixes) == 0 || local.IsFailure(err) {
+		return false
+	}
+	copies, _, _ := k.m.local.Index.Totals()
+	return errors.Is(err, objectstore.ErrArchived) || errors.Is(err, objectstore.ErrInvalidOption) ||
+		errors.Is(err, objectstore.ErrInvalidPath) || errors.Is(err, objectstore.ErrUnsupported) ||
+		errors.Is(err, objectstore.ErrPermissionDenied) && copies > 0
+}
+
+func (k *keeper) update(path objectstore.Path, change func(*absence)) {
+	if k == nil || !k.Keeps(path) {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.m.local.Contains(path) { // under the lock, so that the drop of a later copy comes after
+		return
+	}
+	if k.missing[path] == nil {
+		k.missing[path] = &absence{}
+	}
+	change(k.missing[path])
+}
+
+// deleted records that the remote has no object at path, and reports whether none is needed then.
+func (k *keeper) deleted(path objectstore.Path) bool {
+	if k == nil || len(k.Prefixes) == 0 {
+		return false
+	}
+	k.drop(path)
+	return true
+}
+
+// drop records that path is not missing.
+func (k *keeper) drop(path objectstore.Path) {
+	if k == nil {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.dropLocked(path)
+}
+
+func (k *keeper) dropLocked(path objectstore.Path) {
+	a := k.missing[path]
+	if a != nil {
+		a.clear()
+	}
+	delete(k.missing, path)
+}
+
+func (k *keeper) warmth() Warmth {
+	if k == nil {
+		return Warmth{Listed: true}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return Warmth{
+		Listed: k.listed, Missing: len(k.missing) - k.refused.count,
+		Failing: k.failing.count, Err: cmp.Or(k.listErr, k.failing.last),
+		Unmirrorable: k.refused.count, Refusal: k.refused.last,
+	}
+}
+
+// run downloads what is missing until ctx ends.
+func (k *keeper) run(ctx context.Context) {
+	defer k.work.Wait()
+	if len(k.Prefixes) > 0 {
+		k.work.Go(func() { k.keepListing(ctx) })
+	}
+	clock := k.m.options.Clock
+	var logged time.Time
+	for clock.Sleep(ctx, keepInterval) == nil {
+		if w := k.warmth(); w.Err != nil && clock.Now().Sub(logged) >= keepLogInterval {
+			logged = clock.Now()
+			k.m.logger.Warn("not all that is to be kept is local; trying again", "missing", w.Missing, "failing", w.Failing, "error", w.Err)
+		}
+		k.download(ctx)
+	}
+}
+
+// keepListing lists the prefixes at once and at every remote scan, and sooner after a failure.
+func (k *keeper) keepListing(ctx context.Context) {
+	o := &k.m.options
+	for failures := 0; ; {
+		if k.scanned == nil || failures > 0 {
+			k.list(ctx, func(objectstore.ObjectMeta) {})
+		} else {
+			select {
+			case <-k.scanned:
+			case <-ctx.Done():
+			}
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		k.mu.Lock()
+		err := k.listErr
+		k.mu.Unlock()
+		k.download(ctx)
+		wait := o.RemoteScanInterval
+		switch {
+		case err != nil:
+			wait = min(wait, keepBackoff.Bound(failures))
+			failures++
+		case o.WithoutRemoteScan:
+			return
+		case k.scanned != nil:
+			failures = 0
+			continue
+		default:
+			failures = 0
+		}
+		if o.Clock.Sleep(ctx, wait) != nil {
+			return
+		}
+	}
+}
+
+// listForScan lists the prefixes if the scan shares their listings, and returns the copies that are current.
+func (k *keeper) listForScan(ctx context.Context) map[*local.Entry]bool {
+	if k == nil || k.scanned == nil {
+		return nil
+	}
+	current := map[*local.Entry]bool{}
+	k.list(ctx, func(object objectstore.ObjectMeta) {
+		if e := k.m.local.Index.Get(object.Path); e != nil {
+			current[e] = k.m.noteListed(suspect{path: object.Path, entry: e}, &object)
+		}
+	})
+	select {
+	case k.scanned <- struct{}{}:
+	default:
+	}
+	return current
+}
+
+// list finds the missing objects under the prefixes, and shows every object to see.
+func (k *keeper) list(ctx context.Context, see func(objectstore.ObjectMeta)) {
+	var failed error
+	retry := k.m.retry.AtMost(download.DetachedRetries)
+	for _, prefix := range k.Prefixes {
+		for object, err := range k.m.list(ctx, retry, objectstore.ListOptions{Prefix: prefix}) {
+			if err = cmp.Or(err, ctx.Err()); err != nil {
+				failed = err
+				break
+			}
+			see(object)
+			k.m.Compare(ctx, object) // a stale copy is a missing one
+			k.update(object.Path, func(a *absence) { a.listed, a.size = true, object.Size })
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.listed, k.listErr = k.listed || failed == nil, failed
+}
+
+// download begins the downloads that are due.
+func (k *keeper) download(ctx context.Context) {
+	if k.m.local.Disk.Err() != nil {
+		return
+	}
+	for _, path := range k.due() {
+		select {
+		case k.window <- struct{}{}:
+		case <-ctx.Done():
+			return
+		}
+		var f *download.Flight
+		if k.Keeps(path) { // the window may have been full for long
+			f = k.m.downloads.Launch(path, download.Demand{Background: true, Detached: true})
+		}
+		k.work.Go(func() {
+			if f != nil {
+				<-f.Done() // as all are at Close
+			}
+			<-k.window
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			if a := k.missing[path]; a != nil {
+				a.awaited = false
+			}
+		})
+	}
+}
+
+// due returns the missing objects to download now, in order, and drops those that are no longer kept.
+func (k *keeper) due() (paths []objectstore.Path) {
+	now := k.m.options.Clock.Now()
+	k.mu.Lock()
+	for path, a := range k.missing {
+		switch {
+		case !k.Keeps(path):
+			k.dropLocked(path)
+		case !a.awaited && !now.Before(a.due):
+			a.awaited = true
+			paths = append(paths, path)
+		}
+	}
+	k.mu.Unlock()
+	slices.Sort(paths)
+	return paths
 }

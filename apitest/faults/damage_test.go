@@ -6,17 +6,261 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/storage/btree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/chunk"
+	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
+
+// user is somebody whose every step must succeed.
+type user struct {
+	*testing.T
+	*stardust.DB
+	path string
+}
+
+func newUser(t *testing.T, hook container.Hook) *user {
+	u := &user{T: t, path: filepath.Join(need.FastDir(t), "db")}
+	u.open(hook)
+	t.Cleanup(func() { _ = u.Close() })
+	return u
+}
+
+func (u *user) must(_ any, err error) {
+	u.Helper()
+	if err != nil {
+		u.Fatal(err)
+	}
+}
+
+func (u *user) open(hook container.Hook) {
+	u.Helper()
+	db, err := stardust.Open(u.path, hooked(hook))
+	u.must(nil, err)
+	u.DB = db
+}
+
+func (u *user) put(name string, data []byte) {
+	u.Helper()
+	u.must(u.Tree().Put(name, bytes.NewReader(data), nil))
+}
+
+func (u *user) read(path string) []byte {
+	u.Helper()
+	data, err := os.ReadFile(path)
+	u.must(nil, err)
+	return data
+}
+
+// atRest closes the database and returns its bytes.
+func (u *user) atRest() []byte {
+	u.Helper()
+	u.must(nil, u.Close())
+	return u.read(u.path)
+}
+
+// salvageReport returns the files that salvage finds in these bytes, except for orphans.
+func (u *user) salvageReport(file []byte, clonable bool) (map[string]stardust.Digest, *stardust.SalvageReport) {
+	u.Helper()
+	saved := user{T: u.T, path: filepath.Join(need.FastDir(u.T), "saved")}
+	u.must(nil, os.WriteFile(u.path, file, 0o600))
+	report, err := stardust.Salvage(u.Context(), u.path, saved.path, nil)
+	u.must(nil, err)
+	saved.open(nil)
+	defer saved.Close()
+	u.must(nil, checkClean(saved.DB))
+	if clonable {
+		u.must(nil, saved.replayLog())
+	}
+	files := treeOf(u.T, saved.DB)
+	maps.DeleteFunc(files, func(path string, d stardust.Digest) bool { return strings.HasSuffix(path, d.String()) })
+	return files, report
+}
+
+func (u *user) salvage(file []byte) map[string]stardust.Digest {
+	u.Helper()
+	files, _ := u.salvageReport(file, false)
+	return files
+}
+
+// pagesEnd returns where the pages in use end, in a file that has them in one extent.
+func pagesEnd(file []byte) int64 {
+	pages, _ := btree.Header(file[firstPage:])
+	return firstPage + pages*container.PageSize
+}
+
+const firstPage int64 = 3 * container.PageSize
+
+// zeroed returns a file without the root pages of some of its tables.
+func zeroed(file []byte, tables ...string) []byte {
+	file = bytes.Clone(file)
+	for _, table := range tables {
+		clear(rootPage(file, table))
+	}
+	return file
+}
+
+// rootPage returns the page of a small table, which is where the schema made it.
+func rootPage(file []byte, table string) []byte {
+	number := map[string]int64{"chunk": 2, "node": 5, "log": 12}[table]
+	return file[firstPage+(number-1)*container.PageSize:][:container.PageSize]
+}
+
+// twoChunks returns bytes whose second and last chunk has 500.
+func twoChunks(seed uint64) []byte {
+	data := noise.Bytes(seed, chunk.Max+500)
+	return data[:chunk.Cut(data, true)+500]
+}
+
+// Before they think of salvage, people go on using a damaged file. Whichever page is hit,
+// and whether their work fails or not, it must not cost them any content.
+func TestWorkOnADamagedCatalogDestroysNoContent(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
+	a := newArchive(t, 150)
+	work := map[string]func(*stardust.DB){
+		"put":     func(db *stardust.DB) { _, _ = db.Tree().Put("/new", bytes.NewReader(noise.Bytes(0, 5000)), nil) },
+		"compact": func(db *stardust.DB) { _, _ = db.Compact(t.Context(), nil) },
+		"forget and compact": func(db *stardust.DB) {
+			_, _ = db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1, Unnamed: true})
+			_, _ = db.Compact(t.Context(), nil)
+		},
+	}
+	path := filepath.Join(need.FastDir(t), "db")
+	for page := firstPage; page < pagesEnd(a.file); page += container.PageSize {
+		for name, do := range work {
+			damaged := bytes.Clone(a.file)
+			damaged[page+2000] ^= 1
+			if err := os.WriteFile(path, damaged, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if db, err := stardust.Open(path, withObjects()); err == nil {
+				do(db)
+				_ = db.Close()
+			}
+			after, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for file, d := range a.files {
+				for _, s := range a.spans[d] {
+					if s.End() > int64(len(after)) || !bytes.Equal(after[s.Offset:s.End()], a.file[s.Offset:s.End()]) {
+						t.Fatalf("with the page at %d damaged, %s destroyed the content of %s", page, name, file)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestADamagedPageOfPayloadsLeavesOtherFilesReadableAfterACrash(t *testing.T) {
+	need.Also32Bit(t)
+	u := newUser(t, nil)
+	for i := range 100 {
+		u.must(store(u.DB, []byte{byte(i)}))
+	}
+	file, first := append(u.atRest(), "the rest of a killed upload"...), digestOf([]byte{0})
+	file[bytes.LastIndex(file, first[:])] ^= 1
+	u.must(nil, os.WriteFile(u.path, file, 0o600))
+	db, err := stardust.Open(u.path, &stardust.Options{ReadOnly: true, Plugins: withObjects().Plugins})
+	u.must(nil, err)
+	defer db.Close()
+	u.must(load(db, digestOf([]byte{99})))
+}
+
+func TestARefusalBesideLeftOverSharedMemoryNamesTheDamageAndKeepsThat(t *testing.T) {
+	need.NotOnWindows(t, "there a refused open does not put shared memory back, since a reader may have locked it")
+	u := newUser(t, nil)
+	u.put("file", nil)
+	u.must(nil, errors.Join(os.WriteFile(u.path, zeroed(u.atRest(), "log"), 0o600), os.WriteFile(u.path+"-shm", nil, 0o600)))
+	if _, err := stardust.Open(u.path, nil); !errors.Is(err, stardust.StatusEvaluationFailed) || errors.Is(err, os.ErrNotExist) {
+		t.Error(err)
+	}
+	u.read(u.path + "-shm")
+}
+
+// A disk that loses a write leaves an older page, whose checksum is right.
+func TestALostPageWriteCostsNoContent(t *testing.T) {
+	for _, size := range []int{5000, 5 << 20} { // one chunk, and several
+		u := newUser(t, nil)
+		u.put("x", []byte("x"))
+		before := u.atRest()
+		u.open(nil)
+		u.put("y", noise.Bytes(1, size))
+		want, file := treeOf(t, u.DB), u.atRest()
+		const chunks = 4 * container.PageSize // the table's only page
+		copy(file[chunks:], before[chunks:][:container.PageSize])
+		u.must(nil, os.WriteFile(u.path, file, 0o600))
+		u.open(nil)
+		_, put := u.Tree().Put("z", strings.NewReader("z"), nil)
+		if backup := u.Backup(t.Context(), u.path+".backup", nil); !errors.Is(put, stardust.StatusEvaluationFailed) || !errors.Is(backup, stardust.StatusEvaluationFailed) {
+			t.Errorf("put: %v; backup: %v", put, backup)
+		}
+		if got := u.salvage(u.atRest()); !maps.Equal(got, want) {
+			t.Errorf("salvage finds %v", got)
+		}
+	}
+}
+
+// The second session gives forgettable content a name again, and splits pages. Whichever of its
+// page writes is lost, salvage finds every file, before and after an attempt to forget.
+func TestNoLostPageWriteCostsAFile(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
+	u, shared := newUser(t, nil), noise.Bytes(1, 20_000)
+	u.put("x", shared)
+	u.put("x", nil)
+	before := u.atRest()
+	u.open(nil)
+	u.put("again", shared)
+	for i := range 14 {
+		u.put(fmt.Sprintf("%400d", i), []byte{byte(i)})
+	}
+	want, file := treeOf(t, u.DB), u.atRest()
+	for page := firstPage; page < pagesEnd(file); page += container.PageSize {
+		stale := bytes.Clone(file)
+		copy(stale[page:], before[page:][:container.PageSize])
+		first := u.salvage(stale)
+		if db, err := stardust.Open(u.path, withObjects()); err == nil {
+			_, _ = db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
+			_, _ = db.Compact(t.Context(), nil)
+			_ = db.Close()
+		}
+		if second := u.salvage(u.read(u.path)); !maps.Equal(first, want) || !maps.Equal(second, want) {
+			t.Errorf("the page at %d: %d and then %d files are not the %d that it had", page, len(first), len(second), len(want))
+		}
+	}
+}
+
+func TestAnOlderPageWithAsManyChunksCostsNoContent(t *testing.T) {
+	u := newUser(t, nil)
+	u.put("file", twoChunks(1))
+	before := u.atRest()
+	u.open(nil)
+	u.put("file", twoChunks(2))
+	u.must(u.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}))
+	want, file := treeOf(t, u.DB), u.atRest()
+	copy(rootPage(file, "chunk"), rootPage(before, "chunk"))
+	u.must(nil, os.WriteFile(u.path, file, 0o600))
+	u.open(nil)
+	if _, err := u.Compact(t.Context(), nil); !errors.Is(err, stardust.StatusEvaluationFailed) {
+		t.Errorf("compact: %v", err)
+	}
+	if got := u.salvage(u.atRest()); !maps.Equal(got, want) {
+		t.Errorf("salvage finds %v", got)
+	}
+}
 
 func openSession(t *testing.T) *session {
 	t.Helper()
@@ -242,4 +486,106 @@ func checkManifestCount(ctx context.Context, db *stardust.DB, digest stardust.Di
 		return fmt.Errorf("%d chunks, want %d", n, want)
 	}
 	return nil
+}
+
+// TestWalksAndExportsGoOnPastDamage damages each catalog page in turn. For every file,
+// a walk either shows it correctly or returns an error naming it or its incomplete
+// directory; an export writes what the walk shows.
+func TestWalksAndExportsGoOnPastDamage(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
+	a := newArchive(t, 1500)
+	dir := need.FastDir(t)
+	path := filepath.Join(dir, "db")
+	shown, all, opened := 0, 0, 0
+	for _, at := range a.pages[1:] {
+		for off := at[0]; off < at[1]; off += 4096 * int64(stepOf(7, 1)) {
+			p := bytes.Clone(a.file)
+			p[off+2000] ^= 1
+			if err := os.WriteFile(path, p, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			db, err := stardust.Open(path, &stardust.Options{ReadOnly: true, Plugins: withObjects().Plugins})
+			if err != nil {
+				continue // the schema, or what every open reads
+			}
+			opened++
+			files, lost := make(map[string]stardust.Digest), make(map[string]bool)
+			for entry, err := range db.Tree().Walk(0) {
+				name := strings.Trim(entry.Path, "/")
+				switch {
+				case errors.Is(err, stardust.StatusEvaluationFailed):
+					lost[name] = true
+				case err != nil:
+					t.Fatal(err)
+				case entry.Record.Kind == stardust.KindFile:
+					files[name] = entry.Record.Digest
+				}
+			}
+			for name, d := range files {
+				if a.files[name] != d {
+					t.Errorf("page at %d: %s is wrong", off, name)
+				}
+			}
+			for name := range a.files {
+				all++
+				if _, ok := files[name]; ok {
+					shown++
+				} else if !named(lost, name) {
+					t.Errorf("page at %d: %s is missing and nothing says so", off, name)
+				}
+			}
+			if opened%10 == 0 {
+				a.exportDamaged(t, db, filepath.Join(dir, "out"), files)
+			}
+			if err := db.Close(); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+	t.Logf("%d pages, %.2f %% of the files shown", opened, 100*float64(shown)/float64(all))
+	if shown < all*8/10 {
+		t.Error("a page costs more than its own files")
+	}
+}
+
+func stepOf(short, long int) int {
+	if longTests() {
+		return long
+	}
+	return short
+}
+
+// named reports whether an error names a file or a directory containing it.
+func named(lost map[string]bool, name string) bool {
+	for {
+		if lost[name] {
+			return true
+		}
+		i := strings.LastIndexByte(name, '/')
+		if i < 0 {
+			return lost[""]
+		}
+		name = name[:i]
+	}
+}
+
+// exportDamaged exports a damaged database and checks that everything a walk shows is written.
+func (a *archive) exportDamaged(t *testing.T, db *stardust.DB, to string, files map[string]stardust.Digest) {
+	t.Helper()
+	defer os.RemoveAll(to)
+	report, err := db.Tree().Export(t.Context(), 0, to, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	there := int64(0)
+	for name, d := range files {
+		data, err := os.ReadFile(filepath.Join(to, filepath.FromSlash(name)))
+		if err == nil && digestOf(data) == d {
+			there++
+		}
+	}
+	if missing := int64(len(files)) - there; missing > report.Failed || there < report.Created {
+		t.Errorf("%d of %d files are there, the report says %+v", there, len(files), report)
+	}
 }

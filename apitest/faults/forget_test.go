@@ -11,11 +11,19 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -39,7 +47,7 @@ func TestActsBetweenTheStepsOfAForget(t *testing.T) {
 
 func TestTheStepsCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
-	const steps, confirm = "../../internal/db/engine/forget_steps.go", "../../internal/storage/catalog/forget_confirm.go"
+	const steps, confirm = "../../internal/db/engine/forget_steps.go", "../../internal/storage/catalog/forget_steps.go"
 	for name, bug := range map[string]plant.Bug{
 		"a new tag or pin is overlooked": {File: steps, Right: "!s.steps.Drops(pin.First, pin.Last)", Wrong: "true"},
 		"a new policy is overlooked":     {File: steps, Right: "policy != s.decision.Policy", Wrong: "policy < 0"},
@@ -348,4 +356,293 @@ func (r *stepsRun) replicate() {
 	if !slices.Equal(got, want) {
 		r.must(fmt.Errorf("the replica has the revisions %v, not %v", got, want))
 	}
+}
+
+func TestForgottenChunksLeaveTheCache(t *testing.T) {
+	u := newUser(t, nil)
+	u.put("f", noise.Bytes(1, 500_000))
+	record, err := u.Tree().Resolve("f")
+	u.must(nil, err)
+	reader, err := u.Tree().Open(record.Digest)
+	u.must(nil, err)
+	u.must(reader.ReadAt(make([]byte, 10), 5))
+	u.must(nil, reader.Close())
+	before := access.Engine(u.DB).Payloads.Cached()
+	u.put("f", nil)
+	u.must(u.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}))
+	if after := access.Engine(u.DB).Payloads.Cached(); before == 0 || after != 0 {
+		t.Errorf("the caches had %d bytes, and have %d", before, after)
+	}
+}
+
+// A holder may be stopped in the middle of a commit, for as long as it likes.
+func TestOnlyReadersOfWhatGoesWaitForAStepOfAForget(t *testing.T) {
+	var inCommit atomic.Pointer[func()]
+	u := newUser(t, func(op container.Op, do func() error) error {
+		if op.WAL && op.Kind == container.OpSync && inCommit.Load() != nil {
+			(*inCommit.Swap(nil))()
+		}
+		return do()
+	})
+	var snapshots []*stardust.Snapshot
+	for i := range 3 {
+		u.put("file", fmt.Append(nil, i))
+		s, err := u.Snapshot()
+		u.must(nil, err)
+		snapshots = append(snapshots, s)
+	}
+	pin := func(s *stardust.Snapshot, patience time.Duration) error {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		unpin, err := s.Pin(ctx)
+		if err == nil {
+			unpin()
+		}
+		return err
+	}
+	kept, doomed := errors.New("no step was made"), error(nil)
+	read := func() { kept, doomed = pin(snapshots[2], 20*time.Second), pin(snapshots[1], 50*time.Millisecond) }
+	setPace(u.DB, 100, func() { inCommit.Store(&read) })
+	u.must(u.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}))
+	if kept != nil || doomed == nil {
+		t.Errorf("pinning the latest revision: %v; pinning the one before: %v", kept, doomed)
+	}
+}
+
+// busyContext calls a function whenever somebody asks whether it has ended.
+type busyContext struct {
+	context.Context //nolint:containedctx // it is one
+	act             func()
+}
+
+func (c busyContext) Err() error {
+	c.act()
+	return c.Context.Err()
+}
+
+func TestABackupKeepsWhatWasWrittenAsItBegan(t *testing.T) {
+	u := newUser(t, nil)
+	for i := range uint64(40) {
+		u.put(fmt.Sprint(i), noise.Bytes(i, 100))
+	}
+	var writes atomic.Uint64
+	overwrite := func() {
+		n := writes.Add(1)
+		if n < 20 {
+			_, _ = u.Tree().WriteFile("busy", noise.Bytes(100+n, 5000), nil) // a failure shows in expire
+		}
+	}
+	var failed error
+	expire := sync.OnceFunc(func() {
+		writes.Store(20)
+		_, wrote := u.Tree().WriteFile("busy", nil, nil)
+		_, forgot := u.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
+		_, compacted := u.Compact(t.Context(), nil)
+		failed = errors.Join(wrote, forgot, compacted)
+	})
+	err := access.Engine(u.DB).Backup(busyContext{t.Context(), overwrite}, u.path+".backup", func(engine.ChunkProgress) { expire() })
+	u.must(nil, errors.Join(err, failed))
+}
+
+func TestAPassForgetsInTheGapBetweenTwoPushes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u := newUser(t, nil)
+		u.must(nil, u.SetRetention(t.Context(), &stardust.ForgetOptions{KeepWithin: time.Second}))
+		old, err := u.Tree().WriteFile("file", []byte("old"), nil)
+		u.must(nil, err)
+		u.put("file", []byte("new"))
+		u.must(nil, clock.Sleep(t.Context(), time.Minute))
+		ctx, stop := context.WithCancel(t.Context())
+		var maintaining sync.WaitGroup
+		for push := range 3 {
+			unpin, err := access.Engine(u.DB).PinAll(ctx)
+			u.must(nil, err)
+			if push == 0 {
+				maintaining.Go(func() { _ = u.Maintain(ctx, nil) })
+			}
+			u.must(nil, clock.Sleep(ctx, 4300*time.Millisecond))
+			unpin()
+			u.must(nil, clock.Sleep(ctx, 50*time.Millisecond))
+		}
+		stop()
+		maintaining.Wait()
+		_, err = u.AsOf(old.Revision)
+		if !errors.Is(err, stardust.StatusNotFound) {
+			t.Errorf("the old revision: %v", err)
+		}
+	})
+}
+
+// forgetAfterLostWrite lets a holder check its tables and go on. The disk then loses what it has written to
+// one page, and the holder or a guest forgets. It returns the end of the pages too.
+func forgetAfterLostWrite(t *testing.T, page int64, asGuest bool) (report *stardust.ForgetReport, end int64, err error) {
+	options := withObjects()
+	options.Shared = true
+	u := &user{T: t, path: filepath.Join(need.FastDir(t), "db")}
+	u.DB, err = stardust.Open(u.path, options)
+	u.must(nil, err)
+	defer u.Close()
+	settle := func() []byte {
+		u.must(access.Engine(u.DB).Catalog.Settle(t.Context(), func() error { return nil }))
+		return u.read(u.path)
+	}
+	large, shared := noise.Bytes(1, 1000), noise.Bytes(2, 100)
+	u.put("x", shared)
+	u.put("x", large)
+	u.must(u.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 2}))
+	before := settle()
+	u.put("again", shared)
+	latest, err := u.Snapshot()
+	u.must(nil, err)
+	u.must(nil, u.SetTag(t.Context(), "kept", latest.Revision()))
+	u.put("x", nil)
+	for i := range 3 {
+		u.put(fmt.Sprintf("%900d", i), []byte{byte(i)})
+	}
+	end = pagesEnd(settle())
+	if page > 0 {
+		file, err := os.OpenFile(u.path, os.O_WRONLY, 0)
+		u.must(nil, err)
+		u.must(file.WriteAt(before[page:][:container.PageSize], page))
+		u.must(nil, file.Close())
+	}
+	caller := u.DB
+	if asGuest {
+		caller, err = stardust.Open(u.path, options)
+		if err != nil {
+			return nil, end, err
+		}
+		defer caller.Close()
+	}
+	report, err = caller.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
+	return report, end, err
+}
+
+// A holder checks all tables only once. No page that goes back after that may make a forget take more.
+func TestNoPageThatGoesBackUnderAHolderMakesAForgetTakeMore(t *testing.T) {
+	need.NoRace(t)
+	need.NotOnWindows(t, need.NoGuests)
+	sound, end, err := forgetAfterLostWrite(t, 0, false)
+	if err != nil || sound.Forgotten == 0 {
+		t.Fatalf("without damage: %+v, %v", sound, err)
+	}
+	for page := firstPage; page < end; page += container.PageSize {
+		for _, asGuest := range []bool{false, true} {
+			t.Run(fmt.Sprint(page, asGuest), func(t *testing.T) {
+				t.Parallel()
+				got, _, err := forgetAfterLostWrite(t, page, asGuest)
+				if err != nil && !errors.Is(err, stardust.StatusEvaluationFailed) {
+					t.Errorf("the refusal does not tell of damage: %v", err)
+				}
+				same := func(a, b stardust.RetainedRevision) bool { return a.ID == b.ID && slices.Equal(a.Reasons, b.Reasons) }
+				if err == nil && (!slices.EqualFunc(got.Revisions, sound.Revisions, same) || got.Versions != sound.Versions || got.ChunkBytes != sound.ChunkBytes) {
+					t.Errorf("it forgets %+v, not %+v", got, sound)
+				}
+			})
+		}
+	}
+}
+
+// After each session, every page of the tables is zeroed, and set back to each of its earlier states.
+// A forget must then be refused, or take nothing that it leaves in the sound file.
+func TestNoStaleOrZeroedPageMakesAForgetTakeMore(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
+	u, ctx := newUser(t, nil), t.Context()
+	tagLatest := func(name string) {
+		latest, err := u.Snapshot()
+		u.must(nil, err)
+		u.must(nil, u.SetTag(ctx, name, latest.Revision()))
+	}
+	dump := func(text string) {
+		u.must(nil, u.DB.Run(ctx, &stardust.RunOptions{Stepwise: true}, func(ctx context.Context) error {
+			_, err := u.Tree().WithContext(ctx).Put("dump", strings.NewReader(text), nil)
+			return err
+		}))
+	}
+	churn := func(session int) {
+		for i := range 3 {
+			u.put(fmt.Sprintf("%900d", i), noise.Bytes(uint64(10*session+i), 100)) // long names split pages
+		}
+	}
+	var images [][]byte
+	for session, act := range []func(){
+		func() { u.put("big", twoChunks(1)) },
+		func() {
+			u.put("big", append(twoChunks(1), "one more line"...))
+			tagLatest("kept")
+			dump("first")
+			dump("second")
+		},
+		func() {
+			u.must(u.Forget(ctx, &stardust.ForgetOptions{KeepLast: 8}))
+			tagLatest("kept")
+			u.must(nil, u.SetRetention(ctx, &stardust.ForgetOptions{In: "/dump", KeepLast: 5}))
+		},
+		func() {
+			dump("third")
+			u.put("again", noise.Bytes(20, 100))
+			u.must(u.Forget(ctx, &stardust.ForgetOptions{KeepLast: 1}))
+			u.must(nil, u.RemoveTag(ctx, "kept"))
+		},
+	} {
+		act()
+		churn(session)
+		images = append(images, u.atRest())
+		if session > 0 {
+			sweepPages(u, images, 1)
+		}
+		u.open(nil)
+	}
+	sweepPages(u, images, 6) // this reaches back to where forgotten revisions would count
+}
+
+// sweepPages damages the last of a file's images, one page at a time.
+func sweepPages(u *user, images [][]byte, keep int) {
+	file := images[len(images)-1]
+	sound, err := forgetInCopy(u, file, keep)
+	u.must(nil, err)
+	if keep == 1 && sound.Forgotten == 0 {
+		u.Fatal("there is nothing to forget")
+	}
+	for page := firstPage; page < pagesEnd(file); page += container.PageSize {
+		states := [][]byte{make([]byte, container.PageSize)}
+		for _, image := range images {
+			states = append(states, image[page:][:container.PageSize])
+		}
+		states = slices.CompactFunc(states, bytes.Equal)
+		for age, state := range states[:len(states)-1] {
+			damaged := bytes.Clone(file)
+			copy(damaged[page:], state)
+			got, err := forgetInCopy(u, damaged, keep)
+			if err != nil {
+				continue
+			}
+			for _, want := range sound.Revisions {
+				kept := func(r stardust.RetainedRevision) bool { return r.ID == want.ID && r.Reasons != nil }
+				if want.Reasons != nil && !slices.ContainsFunc(got.Revisions, kept) {
+					u.Errorf("session %d, state %d of the page at %d: revision %d goes, despite %q", len(images), age, page, want.ID, want.Reasons)
+				}
+			}
+			if got.Versions > sound.Versions || got.Payloads > sound.Payloads || got.ChunkBytes > sound.ChunkBytes {
+				u.Errorf("session %d, state %d of the page at %d: %d bytes go, not %d", len(images), age, page, got.ChunkBytes, sound.ChunkBytes)
+			}
+		}
+	}
+}
+
+func forgetInCopy(u *user, file []byte, keep int) (*stardust.ForgetReport, error) {
+	dir := need.FastDir(u.T)
+	defer os.RemoveAll(dir)
+	u.must(nil, os.WriteFile(dir+"/db", file, 0o600))
+	db, err := stardust.Open(dir+"/db", withObjects())
+	if err != nil {
+		return nil, err
+	}
+	defer db.Close()
+	report, err := db.Forget(u.Context(), &stardust.ForgetOptions{KeepLast: keep})
+	if err != nil && !errors.Is(err, stardust.StatusEvaluationFailed) {
+		u.Errorf("the refusal does not tell of damage: %v", err)
+	}
+	return report, err
 }

@@ -2,20 +2,28 @@ package faults
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/payload"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/storage/heap"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -376,4 +384,272 @@ func TestSalvageRefusals(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestSalvageReattachesWhatTheRootDoesNotReach salvages files whose log is whole but breaks
+// the rules of the tree, as the log of a faulty writer may.
+func TestSalvageReattachesWhatTheRootDoesNotReach(t *testing.T) {
+	const outer, inner, file = 1, 2, 4
+	for name, c := range map[string]struct {
+		facts []catalog.Fact
+		want  string
+	}{
+		"a removed parent": {
+			[]catalog.Fact{catalog.Retract(outer, catalog.AttributeParent), catalog.Retract(outer, catalog.AttributeName)},
+			"lost+found/inner/leaf",
+		},
+		"a file as parent": {[]catalog.Fact{catalog.Int64(inner, catalog.AttributeParent, file)}, "lost+found/inner/leaf"},
+		"a loop":           {[]catalog.Fact{catalog.Int64(outer, catalog.AttributeParent, inner)}, "lost+found/outer/inner/leaf"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := need.FastDir(t)
+			broken, saved := newSession(filepath.Join(dir, "broken")), newSession(filepath.Join(dir, "saved"))
+			broken.options.Encryption, saved.options.Encryption = nil, nil
+			content := `digest {#sha256 "` + digestOf([]byte("x")).String() + `"}`
+			for _, step := range []step{
+				stepOpen(), stepUpload([]byte("x")),
+				stepCreate(`[{name outer} {name inner under 1} {name leaf under 2 ` + content + `} {name file ` + content + `}]`),
+				stepUnchecked(c.facts), stepClose(),
+			} {
+				if err := step.run(broken); err != nil {
+					t.Fatalf("%s: %v", step.name, err)
+				}
+			}
+			report, err := stardust.Salvage(t.Context(), broken.path, saved.path, nil)
+			if err := errors.Join(err, saved.open()); err != nil {
+				t.Fatal(err)
+			}
+			if len(report.Unsure) != 1 || report.Files != 2 || report.Replica {
+				t.Errorf("%+v", report)
+			}
+			_, err = saved.db.Tree().Resolve(c.want)
+			if err := errors.Join(err, checkClean(saved.db), saved.close()); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// stepUnchecked commits facts without asking whether the tree allows them.
+func stepUnchecked(facts []catalog.Fact) step {
+	return step{"unchecked commit", func(s *session) error {
+		_, err := access.Engine(s.db).Queue.Commit(context.Background(), commit.Write{Plan: func(p *commit.Plan) error {
+			return p.Replay(&catalog.Transaction{ID: p.Next(), Time: time.Unix(1, 0), Facts: facts})
+		}})
+		return err
+	}}
+}
+
+// Pages that are free, or beyond the end after a compaction, once had rows that are no longer true.
+func TestSalvageBringsBackNothingThatWasForgotten(t *testing.T) {
+	need.NoRace(t)
+	u := newUser(t, nil)
+	for round := range 6 {
+		source := fstest.MapFS{}
+		for i := range 150 {
+			file := &fstest.MapFile{Data: fmt.Append(nil, i)}
+			source[fmt.Sprint("k", i)], source[fmt.Sprint("f", round, "-", i)] = file, file
+		}
+		u.must(u.Tree().Import(t.Context(), source, 0, &stardust.ImportOptions{Delete: true}))
+	}
+	unforgotten := u.atRest()
+	u.open(nil)
+	u.must(u.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}))
+	want, forgotten := treeOf(t, u.DB), u.atRest()
+	u.open(nil)
+	u.must(u.Compact(t.Context(), nil))
+	extent, compacted := access.Engine(u.DB).Container.Reserved()[1], u.atRest()
+	earlier := bytes.Clone(compacted) // as earlier versions left it
+	end := pagesEnd(earlier)
+	copy(earlier[end:extent.End()], unforgotten[end:])
+	forgotten[extent.Offset] ^= 1 // the first page says which are in use
+	compacted[extent.Offset] ^= 1
+	for name, file := range map[string][]byte{"forgotten": forgotten, "compacted": compacted, "earlier": earlier} {
+		if got := u.salvage(file); !maps.Equal(got, want) {
+			t.Errorf("%s: %d files are not the %d that it had", name, len(got), len(want))
+		}
+	}
+}
+
+func TestSalvageUsesTheLogThoughTheSecondNoteIsLost(t *testing.T) {
+	u := newUser(t, nil)
+	u.put("f", []byte("in the log"))
+	want, file, log := treeOf(t, u.DB), u.read(u.path), u.read(u.path+"-wal")
+	u.atRest()
+	u.must(nil, os.WriteFile(u.path+"-wal", log, 0o600))
+	file[bytes.LastIndex(file, []byte("SDnote"))] ^= 1
+	if got := u.salvage(file); !maps.Equal(got, want) {
+		t.Errorf("salvage finds %v", got)
+	}
+}
+
+func TestSalvageRefusesNewerTables(t *testing.T) {
+	u := newUser(t, nil)
+	conn, err := sqlite3.Open(access.Engine(u.DB).Container.DSN())
+	u.must(nil, err)
+	u.must(nil, errors.Join(conn.Exec(`PRAGMA user_version = 99`), conn.Close(), u.Close()))
+	_, err = stardust.Salvage(t.Context(), u.path, u.path+".saved", nil)
+	if e, ok := errors.AsType[*stardust.Error](err); !ok || e.Code != stardust.CodeNewerFormat {
+		t.Error(err)
+	}
+}
+
+func TestSalvageShowsWholePayloadsWhoseNamesAreLost(t *testing.T) {
+	need.Also32Bit(t)
+	u, small, large := newUser(t, nil), []byte("small"), twoChunks(1)
+	u.put("small", small)
+	u.put("large", large)
+	_, report := u.salvageReport(zeroed(u.atRest(), "node", "log"), false)
+	if len(report.Orphans) != 2 || !slices.Contains(report.Orphans, digestOf(small)) || !slices.Contains(report.Orphans, digestOf(large)) {
+		t.Errorf("%+v", report)
+	}
+}
+
+func TestSalvageFindsALastChunkThatIsASmallFileToo(t *testing.T) {
+	u, large := newUser(t, nil), twoChunks(1)
+	u.put("so that chunks and payloads have different ids", twoChunks(2))
+	u.put("tail", large[len(large)-500:])
+	u.put("large", large)
+	want := treeOf(t, u.DB)
+	if got := u.salvage(zeroed(u.atRest(), "chunk")); !maps.Equal(got, want) {
+		t.Errorf("salvage finds %v", got)
+	}
+}
+
+func TestAFileWhoseLatestContentIsLostGetsItsLastWholeVersion(t *testing.T) {
+	u := newUser(t, nil)
+	versions := [][]byte{noise.Bytes(1, 5000), noise.Bytes(2, 5000), noise.Bytes(3, 5000), noise.Bytes(4, 5000)}
+	u.put("forgotten", versions[0])
+	u.put("forgotten", versions[3])
+	u.must(u.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}))
+	u.put("f", versions[0])
+	whole, err := u.Tree().WriteFile("f", versions[1], nil)
+	u.must(nil, err)
+	u.put("f", versions[2])
+	u.put("f", versions[3])
+	file := u.atRest()
+	for _, lost := range versions[2:] {
+		file[bytes.Index(file, lost)] ^= 1
+	}
+	files, report := u.salvageReport(file, true)
+	if len(files) != 1 || files["f"] != whole.Digest {
+		t.Errorf("the files are %v", files)
+	}
+	lost := report.LostFiles
+	if report.Lossless() || len(lost) != 2 || lost[0].Earlier != 0 || lost[1].Earlier != whole.Revision || lost[1].Digest != digestOf(versions[3]) {
+		t.Errorf("lost: %+v", lost)
+	}
+}
+
+// TestSimulationOfSalvage reuses a few names over and over, forgets now and then, and loses
+// pages or their last writes. Salvage must always make a sound file, and the same tree
+// whenever it says that nothing was lost.
+func TestSimulationOfSalvage(t *testing.T) {
+	need.NoRace(t)
+	need.Long(t)
+	need.SlowUnderWine(t)
+	for seed := range need.Seeds(t, 6, 300) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			u, random := newUser(t, nil), rand.New(rand.NewPCG(seed, 3))
+			forgets := seed%3 > 0
+			past := versions{}
+			u.shuffle(random, 60, forgets, past)
+			wasBefore, earlier := treeOf(t, u.DB), u.atRest()
+			u.open(nil)
+			u.shuffle(random, 40, forgets, past)
+			want, extent, file := treeOf(t, u.DB), access.Engine(u.DB).Container.Reserved()[1], u.atRest()
+			pages := min(extent.Size, pagesEnd(file)-firstPage) / container.PageSize
+			for trial := range 20 {
+				damaged, stale := bytes.Clone(file), trial%2 == 1
+				for range (trial + 1) / 2 {
+					at := extent.Offset + container.PageSize*random.Int64N(pages)
+					if damaged[at] = ^file[at]; stale {
+						copy(damaged[at:], earlier[at:][:container.PageSize])
+					}
+				}
+				several := stale && trial > 1 // docs/repair.md and docs/limits.md have the two limits of this case
+				got, report := u.salvageReport(damaged, !forgets && !several)
+				// If the log and the nodes both went back, they agree on the earlier tree.
+				same := maps.Equal(got, want) || several && maps.Equal(got, wasBefore)
+				if report.Lossless() && !same || trial == 0 && !report.Lossless() {
+					t.Errorf("trial %d: same tree %v, %d pages damaged, doubt %v", trial, same, report.DamagedPages, report.Doubt)
+				}
+				for path, d := range got {
+					if !stale && !strings.HasPrefix(path, "lost+found") && past.promised(report, path, want[path]) != d {
+						t.Errorf("trial %d: %s is wrong", trial, strings.ReplaceAll(path, " ", ""))
+					}
+				}
+			}
+		})
+	}
+}
+
+// versions are the digests that nodes have had, by entity and revision.
+type versions map[[2]int64]stardust.Digest
+
+// promised returns what a salvaged file must have: its latest content, or the earlier version that the report names.
+func (v versions) promised(report *stardust.SalvageReport, path string, latest stardust.Digest) stardust.Digest {
+	for _, lost := range report.LostFiles {
+		if lost.Path == "/"+path && lost.Earlier != 0 {
+			return v[[2]int64{lost.Entity, lost.Earlier}]
+		}
+	}
+	return latest
+}
+
+// shuffle makes random calls, some of which the tree refuses. Long names fill many pages.
+func (u *user) shuffle(random *rand.Rand, calls int, forgets bool, past versions) {
+	for range calls {
+		var all []stardust.Entry
+		for entry, err := range u.Tree().Walk(0) {
+			u.must(nil, err)
+			all = append(all, entry)
+			past[[2]int64{entry.Record.Entity, entry.Record.Revision}] = entry.Record.Digest
+		}
+		node, in := all[random.IntN(len(all))].Record, all[random.IntN(len(all))]
+		if in.Record.Kind == stardust.KindFile {
+			in = all[0]
+		}
+		name := fmt.Sprintf("%300d", random.IntN(4))
+		switch n := random.IntN(40); {
+		case n < 12:
+			_, _ = u.Tree().Put(path.Join(in.Path, name), strings.NewReader(fmt.Sprint(random.Uint64())), nil)
+		case n < 18:
+			_, _, _ = u.Tree().MakeDirectories(path.Join(in.Path, name))
+		case n < 30:
+			_, _ = u.Tree().Move(node.Entity, in.Record.Entity, name, 0, true)
+		case n < 33:
+			_ = u.Tree().Remove(node.Entity, 0)
+		case n < 36:
+			patch, err := stardust.Parse(fmt.Appendf(nil, "{size %d}", n), stardust.DUST)
+			u.must(nil, err)
+			_, _ = u.Patch(node.Entity, patch, 0)
+		case n < 38:
+			_ = u.SetTag(u.Context(), fmt.Sprint("tag", n), node.Revision)
+		case n < 39:
+			_, _, _ = u.Tree().MakeDirectories("lost+found")
+		case forgets:
+			u.must(u.Forget(u.Context(), &stardust.ForgetOptions{KeepLast: 1 + random.IntN(3)}))
+		}
+	}
+}
+
+// replayLog applies the log to empty tables, as a clone does.
+func (u *user) replayLog() error {
+	to, err := catalog.Open("file::memory:", catalog.Options{})
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+	return access.Engine(u.DB).Catalog.Read(u.Context(), catalog.Live, func(v *catalog.View) error {
+		return to.Write(u.Context(), func(tx *catalog.Tx) error {
+			var all []error
+			ok := func(err error) bool { all = append(all, err); return err == nil }
+			ok(v.Payloads(0, func(p *catalog.Payload) bool {
+				return ok(tx.Replay(nil, []catalog.Manifest{{Row: p.ID, Digest: p.Digest}}))
+			}))
+			ok(v.Transactions(0, func(tr *catalog.Transaction) bool { return ok(tx.Apply(tr)) }))
+			return errors.Join(all...)
+		})
+	})
 }

@@ -85,7 +85,7 @@ static int is_our_socket(int fd) {
 	return names_a_holder(&own) || names_a_holder(&peer);
 }
 
-/* The names are those of internal/base/spool and internal/storage/container/reserve.go. */
+/* The names are those of internal/base/spool and internal/storage/container/space.go. */
 static int is_our_temporary(const char *path) {
 	const char *name = strrchr(path, '/');
 	return name != NULL && (starts_with(name, "/.stardust-spool-") || starts_with(name, "/.stardust-reserve-"));

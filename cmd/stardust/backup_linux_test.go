@@ -2,22 +2,318 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
+	"filippo.io/age"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"golang.org/x/sys/unix"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
+	"github.com/stardustdb/stardust/internal/testing/s3test"
 )
+
+// flakyNetwork stands between a machine and its bucket.
+type flakyNetwork struct {
+	next http.Handler
+	down atomic.Bool
+	// left is how many bytes of packs pass until it goes down. The number of requests varies between runs.
+	left atomic.Int64
+}
+
+// pass counts bytes of a pack, and breaks the connection if the network is down.
+func (n *flakyNetwork) pass(bytes int64) {
+	left := n.left.Add(-bytes)
+	if left <= 0 && left+bytes > 0 {
+		n.down.Store(true)
+	}
+	if n.down.Load() {
+		panic(http.ErrAbortHandler)
+	}
+}
+
+func (n *flakyNetwork) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var uploaded int64
+	if strings.Contains(r.URL.Path, "/packs/") {
+		w, uploaded = packResponse{w, n}, max(0, r.ContentLength)
+	}
+	n.pass(uploaded)
+	n.next.ServeHTTP(w, r)
+}
+
+type packResponse struct {
+	http.ResponseWriter
+	network *flakyNetwork
+}
+
+func (w packResponse) Write(p []byte) (int, error) {
+	w.network.pass(int64(len(p)))
+	return w.ResponseWriter.Write(p)
+}
+
+// during runs a job that loses the network after some bytes of packs. Once the job says that
+// it waits, it calls meanwhile and brings the network back.
+func (n *flakyNetwork) during(t *testing.T, bytes int64, job *exec.Cmd, meanwhile func()) error {
+	t.Helper()
+	n.left.Store(bytes)
+	stderr, err := job.StderrPipe()
+	if err := errors.Join(err, job.Start()); err != nil {
+		t.Fatal(err)
+	}
+	waited := false
+	for lines := bufio.NewScanner(stderr); lines.Scan(); {
+		t.Log(lines.Text())
+		if strings.Contains(lines.Text(), "waiting up to") {
+			meanwhile()
+			n.down.Store(false)
+			waited = true
+		}
+	}
+	if !waited {
+		t.Fatalf("%v did not say that it waits, and ended with %v", job.Args, job.Wait())
+	}
+	return job.Wait()
+}
+
+func TestAMachineComesBackThroughAKillAndAnOutage(t *testing.T) {
+	need.NoRace(t)
+	need.Ask(t, need.Rsync, need.ACLTools)
+	t.Parallel()
+	server, dir := s3test.StartMinIO(t), need.FastDir(t)
+	network := &flakyNetwork{next: kit.Forward(server.Endpoint)}
+	front := httptest.NewServer(network)
+	defer front.Close()
+	identity, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	count := 20_000 // more than an export looks ahead
+	if os.Getenv("STARDUST_LONG") != "" {
+		count = 100_000
+	}
+	const midway = 16 << 20 // of the 22 MiB that do not compress
+	image := slices.Concat(noise.Bytes(1, 20<<20), make([]byte, 24<<20), bytes.Repeat(noise.Bytes(2, 2<<20), 6))
+	files := map[string]string{"identity": identity.String(), "machine/vm/disk.img": string(image)}
+	for i := range count {
+		files[fmt.Sprintf("machine/home/d%d/f%d", i/100, i)] = strings.Repeat(fmt.Sprintln(i), 1+i%50)
+	}
+	saveFiles(t, dir, files)
+	shell(t, dir, `cd machine; truncate -s 40M vm/sparse; echo end >>vm/sparse; ln home/d0/f0 vm/hard; ln -s d0 home/link
+		setfacl -m u:5555:rx,d:u:5555:r home/d0; chmod 1777 home/d1; chmod 2750 .; chown -hR 4321:4321 . 2>/dev/null || true`)
+	url := "s3://" + server.Bucket(t, "backups") + "/laptop?path-style=true&endpoint=" + front.URL
+	old := &laptop{t: t, name: "old", home: dir + "/old", identity: dir + "/identity"}
+	old.run("create", url, "--encrypt")
+	if err := network.during(t, midway, old.command("import", url, "machine", "--delete"), func() {}); err != nil {
+		t.Fatal(err)
+	}
+	old.run("forget", url, "--keep-daily", "7", "--compact")
+
+	fresh := &laptop{t: t, name: "new", home: dir + "/new", identity: old.identity}
+	export := []string{"export", url, "restored", "--preserve", "all"}
+	killed := fresh.command(export...)
+	_ = network.during(t, midway, killed, func() { _ = killed.Process.Kill() })
+	if err := network.during(t, 1, fresh.command(export...), func() {}); err != nil {
+		t.Fatal(err)
+	}
+	differences := shell(t, dir, "rsync -naHAXci --delete machine/ restored/ | head")
+	if differences != "" {
+		t.Errorf("the restored machine differs:\n%s", differences)
+	}
+
+	out, err := fresh.command("export", strings.Replace(url, "backups", "mistyped", 1), "none").CombinedOutput()
+	if err == nil || bytes.Contains(out, []byte("waiting")) {
+		t.Errorf("a wrong bucket should fail at once: %v: %s", err, out)
+	}
+}
+
+// laptop is a machine with a home, in which its cache lies.
+type laptop struct {
+	t               *testing.T
+	name, home, url string
+	identity        string
+}
+
+func (l *laptop) command(args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(l.t.Context(), "stardust", append(args, "--identity", l.identity)...)
+	cmd.Dir = filepath.Dir(l.home)
+	cmd.Env = []string{
+		"HOME=" + l.home, "PATH=" + os.Getenv("PATH"), "TMPDIR=" + os.TempDir(), "GOGC=" + startsFast, "AWS_EC2_METADATA_DISABLED=true",
+		"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey, "AWS_REGION=" + s3test.Region,
+	}
+	return cmd
+}
+
+// run may be called from any goroutine.
+func (l *laptop) run(args ...string) string {
+	out, err := l.command(args...).CombinedOutput()
+	if err != nil {
+		l.t.Errorf("%s: %v: %v\n%s", l.name, args, err, out)
+	}
+	return string(out)
+}
+
+func (l *laptop) importing() []string {
+	return []string{"import", l.url, l.home, "/" + l.name, "--delete", "--host", l.name}
+}
+
+// night is the recipe of docs/bucket.md, with a rule that bites within one day.
+func (l *laptop) night() string {
+	return l.run(l.importing()...) + l.run("forget", l.url, "--in", "/"+l.name, "--keep-last", "2", "--compact")
+}
+
+// work changes the files.
+func (l *laptop) work(day int, random *rand.Rand) {
+	thesis := fmt.Sprintf("%s on day %d", l.name, day)
+	files := map[string]string{"docs/thesis": thesis, "docs/film": string(noise.Bytes(random.Uint64(), 2<<20))}
+	for i := range 20 {
+		files[fmt.Sprintf("docs/note%d", random.IntN(60))] = fmt.Sprint(thesis, i)
+	}
+	saveFiles(l.t, l.home, files)
+	_ = os.Remove(fmt.Sprintf("%s/docs/note%d", l.home, random.IntN(60))) // it may not be there
+}
+
+// killedImport ends an import once it has begun to read a file that it cannot finish.
+func (l *laptop) killedImport() {
+	endless := filepath.Join(l.home, "docs/endless")
+	saveFiles(l.t, l.home, map[string]string{"docs/endless": string(noise.Bytes(1, 1<<20))})
+	if err := os.Truncate(endless, 1<<40); err != nil {
+		l.t.Fatal(err)
+	}
+	defer os.Remove(endless)
+	read := watchReads(l.t, filepath.Dir(endless))
+	cmd := l.command(l.importing()...)
+	if err := cmd.Start(); err != nil {
+		l.t.Fatal(err)
+	}
+	kit.Eventually(l.t, "the import reads the endless file", func() bool { return slices.Contains(read(), "endless") })
+	// Meanwhile this machine can read, and a second job is told why it cannot write.
+	l.run("ls", l.url)
+	if out, err := l.command("mkdir", l.url, "second", "--lock-timeout", "0").CombinedOutput(); err == nil || !strings.Contains(string(out), "another command on this machine") {
+		l.t.Errorf("a second writer: %v: %s", err, out)
+	}
+	_ = cmd.Process.Kill()
+	_ = cmd.Wait()
+}
+
+func TestThreeLaptopsAndAFire(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	server := s3test.StartMinIO(t)
+	dir := t.TempDir()
+	identity, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	saveFiles(t, dir, map[string]string{"identity": identity.String()})
+	url := "s3://" + server.Bucket(t, "backups") + "/home?path-style=true&endpoint=" + server.Endpoint
+	newLaptop := func(name string) *laptop {
+		return &laptop{t: t, name: name, home: filepath.Join(dir, name), url: url, identity: filepath.Join(dir, "identity")}
+	}
+	laptops := []*laptop{newLaptop("one"), newLaptop("two"), newLaptop("three")}
+	laptops[0].run("create", url, "--encrypt")
+
+	random := rand.New(rand.NewPCG(3, 5))
+	const days = 4
+	var lastChange time.Time
+	for day := 1; day <= days && !t.Failed(); day++ {
+		for _, l := range laptops {
+			l.work(day, random)
+		}
+		lastChange = time.Now()
+		var nights sync.WaitGroup
+		for i, l := range laptops {
+			switch {
+			case day == 2 && i == 1:
+				l.killedImport()
+			case day == 3 && i == 0: // at any moment
+				cmd := l.command(l.importing()...)
+				if err := cmd.Start(); err != nil {
+					t.Fatal(err)
+				}
+				time.AfterFunc(time.Duration(random.IntN(500))*time.Millisecond, func() { _ = cmd.Process.Kill() })
+				_ = cmd.Wait()
+			case day == 3 && i == 2:
+				shell(t, l.home, "rm -r .cache")
+			}
+			nights.Go(func() { l.night() })
+		}
+		nights.Wait()
+	}
+
+	// An import reads a file again if that had changed less than two seconds before the last one.
+	quiet := laptops[1]
+	time.Sleep(time.Until(lastChange.Add(2 * time.Second))) //nolint:forbidigo // change times come from the real clock
+	quiet.night()
+	laptops[0].run("put", url, "identity", "/one/extra")
+	laptops[0].night()
+	read := watchReads(t, quiet.home+"/docs")
+	if said, files := quiet.night(), read(); len(files) > 0 || !strings.Contains(said, "as before") {
+		t.Errorf("an unchanged night read %v: %s", files, said)
+	}
+
+	rescue := newLaptop("rescue")
+	rescue.run("compact", url, "--keep", "0")
+	rescue.run("check", url, "--read")
+	for _, l := range laptops {
+		if said := rescue.run("export", url, l.name, l.name+".restored"); strings.Contains(said, "warning") {
+			t.Error(said)
+		}
+		shell(t, dir, "diff -r "+l.name+"/docs "+l.name+".restored/docs; test ! -e "+l.name+".restored/.cache/stardust/replicas")
+		if log := rescue.run("log", url, l.name+"/docs/thesis"); strings.Count(log, "\n") >= days {
+			t.Errorf("nothing has expired:\n%s", log)
+		}
+	}
+	rescue.run("restore", url, "two/docs/thesis", "--previous")
+	if got := rescue.run("cat", url, "two/docs/thesis"); got != "two on day 3" {
+		t.Errorf("the night before has %q", got)
+	}
+}
+
+func TestAFullCacheIsNamedAndLosesNothing(t *testing.T) {
+	need.NoRace(t)
+	need.Ask(t, need.Mount)
+	t.Parallel()
+	dir := t.TempDir()
+	saveFiles(t, dir, map[string]string{"src/small": "kept", "cache/x": ""})
+	cache := filepath.Join(dir, "cache")
+	if err := syscall.Mount("tmpfs", cache, "tmpfs", 0, "size=8m"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = syscall.Unmount(cache, syscall.MNT_DETACH) })
+	shell(t, dir, "stardust create file:bucket; stardust import file:bucket src")
+	saveFiles(t, dir, map[string]string{"src/large": string(noise.Bytes(1, 12<<20))})
+	for _, before := range []string{"true", "cat /dev/zero >cache/filler || true", "rm -r cache/stardust; cat /dev/zero >>cache/filler || true"} {
+		said := shell(t, dir, before+"; if stardust import file:bucket src; then exit 1; fi")
+		if !strings.Contains(said, "is full; make room there, or name another with XDG_CACHE_HOME") {
+			t.Errorf("after %s: %s", before, said)
+		}
+	}
+	shell(t, dir, `
+		export XDG_CACHE_HOME=$PWD/roomy
+		stardust check file:bucket --read
+		stardust import file:bucket src
+		stardust export file:bucket out
+		diff -r src out`)
+}
 
 // shell runs a script that must succeed, and returns what it printed.
 func shell(t *testing.T, dir, script string) string {
@@ -278,4 +574,33 @@ func TestAPushToExFATSaysWhatWorksThere(t *testing.T) {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
 	shell(t, dir, "stardust push db usb/copy.stardust; stardust mkdir db b; stardust push db; stardust ls usb/copy.stardust b")
+}
+
+func TestABackupCycleOnCeph(t *testing.T) {
+	need.BeforeRelease(t)
+	server := s3test.StartCeph(t)
+	s := siteOn(t, server)
+	kit.Must(t, os.Mkdir(filepath.Join(s.dir, "home"), 0o700))
+	s.do("create", s.url)
+	var last []byte
+	for night := range uint64(3) {
+		last = noise.Bytes(night, 3<<20)
+		kit.Must(t, os.WriteFile(filepath.Join(s.dir, "home/photo"), last, 0o600))
+		s.do("import", s.url, "home", "/home")
+		s.do("forget", s.url, "--keep-last", "1")
+		s.do("gc", s.url, "--keep", "0", "--keep-tombstones", "0")
+	}
+	s.do("fsck", s.url, "--read")
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	s.do("export", s.url, "/home", "restored")
+	restored, err := os.ReadFile(filepath.Join(s.dir, "restored/photo"))
+	if err != nil || !bytes.Equal(restored, last) {
+		t.Errorf("the restored file differs: %v", err)
+	}
+
+	_, err = server.Client().PutBucketVersioning(t.Context(), &s3.PutBucketVersioningInput{
+		Bucket: new("backups"), VersioningConfiguration: &types.VersioningConfiguration{Status: types.BucketVersioningStatusEnabled},
+	})
+	kit.Must(t, err)
+	s.mustEnd(start(t, s.dir, "mkdir", s.url, "/more"), 1, "versioning")
 }

@@ -13,10 +13,15 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/db/retain"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
+	"github.com/stardustdb/stardust/objectstore"
 )
 
 // forget holds the flags of the command.
@@ -336,4 +341,219 @@ func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
 	}
 	f.print(e, s, report)
 	return nil
+}
+
+// countInBucket replaces the bytes that a report has counted in the cache by those of the content.
+func (f *forget) countInBucket(db *stardust.DB, report *stardust.PurgeReport) error {
+	if !f.inBucket {
+		return nil
+	}
+	info, err := db.Info()
+	report.ChunkBytes, report.LeftBytes = report.ContentBytes, info.ChunkBytes
+	if f.DryRun {
+		report.LeftBytes -= report.ContentBytes
+	}
+	return err
+}
+
+// describeForget says in one line when a forget reached a bucket, and what it took.
+func describeForget(f *bucketdb.Forget) string {
+	var ranges, parts []string
+	for _, r := range f.Ranges {
+		ranges = append(ranges, strings.TrimSuffix(fmt.Sprintf("%d-%d", r[0], r[1]), fmt.Sprint("-", r[0])))
+	}
+	if f.Purge {
+		parts = append(parts, "purged paths from all revisions")
+	}
+	if ranges != nil {
+		parts = append(parts, "forgot revisions in "+strings.Join(ranges, ", "))
+	}
+	if f.Whole {
+		parts = append(parts, "replaced the whole history")
+	} else {
+		parts = append(parts, "removed "+ui.Plural(int64(f.Payloads), "payload", "payloads"))
+	}
+	return fmt.Sprintf("%s  at revision %d: %s", f.Time.Local().Format(time.DateTime), f.Revision, strings.Join(parts, "; "))
+}
+
+// forgets ends the log of a bucket with the forgets that can still be undone, since these make no revision.
+func (h *logFlags) forgets(ctx context.Context, e *env, db *stardust.DB, file string) error {
+	at, isBucket, err := bucketAt(file)
+	if err != nil || !isBucket {
+		return err
+	}
+	position, err := db.Replica().Position(ctx)
+	if err != nil || position.Forgets == 0 {
+		return err
+	}
+	return at.InBucket(ctx, &e.Opener, db, func(store objectstore.Store) error {
+		list, err := bucketdb.Forgets(ctx, store, h.last)
+		for i := range list {
+			if list[i].Revision >= h.from.number {
+				e.Printf("%-17s %s  (not final yet)\n", "forget", describeForget(&list[i]))
+			}
+		}
+		return err
+	})
+}
+
+// purged is an argument of --path or --pattern. Their order matters, since the last one that matches decides.
+type purged struct {
+	text      string
+	isPattern bool // it is never taken for a stored path
+}
+
+// purgeFlag implements pflag.Value for one of the two flags.
+type purgeFlag struct {
+	all       *[]purged
+	isPattern bool
+}
+
+func (f purgeFlag) Set(text string) error {
+	*f.all = append(*f.all, purged{text, f.isPattern})
+	return nil
+}
+
+func (purgeFlag) String() string { return "" }
+
+func (purgeFlag) Type() string { return "stringArray" }
+
+// patterns returns those of the purge.
+func (f *forget) patterns(ctx context.Context, e *env, db *stardust.DB) (patterns []string, err error) {
+	for _, one := range f.paths {
+		pattern := one.text
+		if !one.isPattern {
+			pattern, err = pathOrPattern(ctx, e, db, one.text)
+		}
+		if err != nil {
+			return nil, err
+		}
+		patterns = append(patterns, pattern)
+	}
+	return patterns, nil
+}
+
+// pathOrPattern returns the pattern for an argument of --path. Other people choose the names of files, so a stored
+// path can look like a pattern. It then means that file, and is refused if its wildcards match others.
+// One without wildcards that matches others stays a pattern, since scripts rely on a name matching in every directory.
+func pathOrPattern(ctx context.Context, e *env, db *stardust.DB, argument string) (string, error) {
+	path := "/" + strings.TrimPrefix(localname.Stored(argument), "/")
+	exact := patternOf(path)
+	if exact == argument {
+		return argument, nil
+	}
+	stored, err := wasStored(ctx, db, path)
+	if err != nil || !stored {
+		return argument, err
+	}
+	others, err := matchesOthers(ctx, db, strings.TrimPrefix(argument, "!"), exact)
+	if err != nil || !others {
+		return exact, err
+	}
+	if !strings.ContainsAny(argument, "*?[") {
+		e.Warn("warning: --path %s is taken as a pattern, and matches other files than %s; for that path alone write --path %s",
+			ui.ShellWord(argument), ui.Quote(path), ui.ShellWord(exact))
+		return argument, nil
+	}
+	return "", ui.Usagef("--path %s is both a stored path and a pattern for other files, so nothing was erased; for that path write --path %s, and for the pattern write --pattern %s",
+		ui.ShellWord(argument), ui.ShellWord(exact), ui.ShellWord(argument))
+}
+
+// wasStored reports whether some revision has a path. With a slash at its end, it must be that of a directory.
+func wasStored(ctx context.Context, db *stardust.DB, path string) (bool, error) {
+	names, err := tree.SplitPath(path)
+	if err != nil || len(names) == 0 || strings.Contains(path, "//") {
+		return false, nil
+	}
+	versions, err := history.Versions(ctx, db, path, history.Scope{})
+	for i := range versions {
+		if versions[i].Kind == stardust.KindDirectory || !strings.HasSuffix(path, "/") {
+			return true, nil
+		}
+	}
+	return false, err
+}
+
+// matchesOthers reports whether a pattern would purge anything outside of what an exact one does.
+func matchesOthers(ctx context.Context, db *stardust.DB, pattern, exact string) (bool, error) {
+	if err := new(ignore.Rules).Add(pattern); err != nil {
+		return false, nil
+	}
+	beneath := strings.TrimSuffix(exact, "/") + "/**"
+	_, err := db.Purge(ctx, []string{pattern, "!" + exact, "!" + beneath}, &stardust.ForgetOptions{DryRun: true})
+	switch {
+	case errors.Is(err, stardust.StatusNotFound):
+		return false, nil
+	case errors.Is(err, stardust.StatusInvalidArgument): // it has found files, and refuses to take them
+		return true, nil
+	}
+	return err == nil, err
+}
+
+// readPlaces reads the file's places, and finds REMOTE among them. Those of a bucket's cache are not the user's.
+func (f *forget) readPlaces(ctx context.Context, db *stardust.DB) (err error) {
+	if !f.inBucket {
+		f.places, err = db.Places(ctx)
+	}
+	if f.DetachFrom != "" {
+		f.DetachFrom = recordedName(f.places, f.DetachFrom)
+	}
+	return err
+}
+
+// recordedName returns the name under which a file knows a place that the user has typed, or else
+// that text. The place need not exist any more.
+func recordedName(places []stardust.Place, text string) string {
+	spellings := []string{text}
+	typed, err := open.FindPlace(text)
+	if err == nil {
+		name, _ := typed.Absolute() // or it matches none
+		spellings = append(spellings, name)
+	}
+	for _, place := range places {
+		same := func(name string) bool { return strings.TrimSuffix(name, "/") == strings.TrimSuffix(place.Name, "/") }
+		if slices.ContainsFunc(spellings, same) {
+			return place.Name
+		}
+	}
+	return text
+}
+
+// describePlace says what a place is to the file.
+func describePlace(e *env, place stardust.Place) string {
+	text := e.Name(open.Redacted(place.Name))
+	if place.Origin {
+		text += " (the origin)"
+	}
+	if place.Revision != 0 {
+		text += fmt.Sprintf(", for which revision %d stays", place.Revision)
+	}
+	return text
+}
+
+// detaches reports whether the command makes the file forget a place.
+func (f *forget) detaches(place stardust.Place) bool {
+	return f.Detach && (f.DetachFrom == "" || f.DetachFrom == place.Name)
+}
+
+// noticeOrigin tells of an origin that could not be detached.
+func (f *forget) noticeOrigin(ctx context.Context, e *env, db *stardust.DB) {
+	if !slices.ContainsFunc(f.places, func(p stardust.Place) bool { return p.Origin && f.detaches(p) }) {
+		return
+	}
+	keep, err := bucketdb.Kept(ctx, db)
+	if err == nil && keep != bucketdb.KeepAll {
+		e.Notice("the file keeps its origin, since some of its content is only there; run stardust pull --keep all, and then detach again")
+	}
+}
+
+func (f *forget) printPlaces(e *env) {
+	for _, place := range f.places {
+		switch {
+		case f.detaches(place):
+			e.Println(f.tense("Detached from ", "Would detach from ") + e.Name(open.Redacted(place.Name)) + ".")
+		case f.DryRun:
+			e.Println("Place: " + describePlace(e, place) + ".")
+		}
+	}
 }

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -214,4 +217,204 @@ func scan(ctx context.Context, list *sourceList, b *ui.Bar) (end func()) {
 		cancel()
 		running.Wait()
 	}
+}
+
+// store imports the sources as one run, and says what that did.
+func (im *importing) store(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
+	before, err := s.DB.Snapshot()
+	if err := cmp.Or(err, checkWay(s, list.into)); err != nil {
+		return nil, err
+	}
+	defer collectLessOften()()
+	report, err := im.transfer(ctx, e, s, list)
+	if err == nil {
+		err = im.setTag(ctx, e, s, report)
+	}
+	err = im.summarize(ctx, e, "Imported", list.where(report), report, err)
+	switch {
+	case im.json || err != nil || report.Failed > 0:
+	case report.Revision == before.Revision():
+		e.Printf("Revision %d, as before.\n", report.Revision)
+	default:
+		e.Printf("Revision %d.\n", report.Revision)
+	}
+	return report, err
+}
+
+// plan is store for a dry run.
+func (im *importing) plan(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
+	if err := checkWay(s, list.into); err != nil {
+		return nil, err
+	}
+	report, err := im.transfer(ctx, e, s, list)
+	if err != nil && report.Files == 0 {
+		return nil, err
+	}
+	return report, im.summarize(ctx, e, "Would import", list.where(report), report, err)
+}
+
+func (im *importing) setTag(ctx context.Context, e *env, s *open.Session, report *stardust.TransferReport) error {
+	switch {
+	case im.tag == "":
+		return nil
+	case report.Failed > 0:
+		e.Notice("revision %d is incomplete and was not tagged; stardust tag can tag it anyway", report.Revision)
+		return nil
+	}
+	// The tag's commit has the time of the import.
+	return s.DB.Run(ctx, &stardust.RunOptions{Time: im.time}, func(ctx context.Context) error {
+		return moveTag(ctx, e, s.DB, im.tag, report.Revision)
+	})
+}
+
+// checkWay returns an error if a path, or one above it, is a file's.
+func checkWay(s *open.Session, path string) error {
+	for ; path != ""; path, _ = splitPath(path) {
+		if r, err := s.Tree.Resolve(path); err == nil && !isDirectory(r) {
+			return ui.About(absolute(path), open.ErrNotDirectory)
+		}
+	}
+	return nil
+}
+
+// namedDestinations is how many destinations a summary names.
+const namedDestinations = 8
+
+// where says where the sources go.
+func (l *sourceList) where(report *stardust.TransferReport) string {
+	paths := report.Destinations
+	if len(paths) == 0 {
+		paths = append(paths, absolute(l.into))
+	}
+	if more := len(paths) - namedDestinations; more > 0 {
+		return fmt.Sprintf("into %s and %d more", strings.Join(paths[:namedDestinations], ", "), more)
+	}
+	return "into " + strings.Join(paths, ", ")
+}
+
+// options are those of the import that the flags ask for, without callbacks.
+func (im *importing) options(e *env) *stardust.ImportOptions {
+	return &stardust.ImportOptions{
+		Workers: im.workers, Delete: im.delete, DeleteExcluded: im.excluded, SkipCaches: im.skipCaches, OneFileSystem: im.oneDevice,
+		ReadAll: im.readAll, DryRun: im.dryRun, IndexDir: e.indexes,
+		Host: im.job.host, Series: im.job.series, Time: im.time, Guards: im.guards(e, im.file),
+		Preserve: im.preserve.Preserve, OptionalXattrs: !im.preserve.given, Message: im.message,
+	}
+}
+
+// transfer imports the sources, with a bar.
+func (im *importing) transfer(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
+	b := e.NewBar("import", 0)
+	scanned := scan(ctx, list, b)
+	options := im.options(e)
+	options.Progress, options.Problem = im.progress(b), im.problem(b)
+	options.Change = im.change(e, absolute, im.dryRun)
+	report, err := s.Tree.ImportSources(ctx, list.sources, options)
+	scanned()
+	b.Done(report.Bytes)
+	return report, err
+}
+
+// allowEmptyFlag adds the flag that turns the guard against an empty source off.
+func allowEmptyFlag(cmd *cobra.Command, allow *bool, source string) {
+	cmd.Flags().BoolVar(allow, "allow-empty", false, "with --delete, go on although "+source+" has no files")
+}
+
+// guards returns those of an import into a database.
+func (im *importing) guards(e *env, file string) stardust.Guards {
+	g := stardust.Guards{
+		Refuse: []string{stardust.CodeEmptySource}, AllowEmpty: im.allowEmpty, OwnDirs: ownDirs(e, file),
+		SpareOtherHosts: e.Upstream != "",
+		Warning:         func(err error) { e.Warn("warning: %s", ui.Explain(err)) },
+	}
+	switch {
+	case im.strict:
+		g.Refuse = stardust.AllGuards()
+	case e.UsesBucket(file):
+		g.Refuse = append(g.Refuse, stardust.CodeOtherHost)
+	}
+	return g
+}
+
+// isRefusal reports whether a guard has kept a transfer from beginning.
+func isRefusal(err error) bool {
+	e, ok := errors.AsType[*stardust.Error](err)
+	return ok && e.Code != stardust.CodeUnfinishedRun && slices.Contains(stardust.AllGuards(), e.Code)
+}
+
+// ownDirs returns the local directories in which a command's database lives, without links in their
+// paths: its bucket, and the cache of replicas. As with a database's file, an import never stores
+// them, and an export never changes them.
+func ownDirs(e *env, file string) (dirs []string) {
+	places := []string{e.Upstream}
+	if e.UsesBucket(file) {
+		places = append(places, file)
+		cache, err := open.ReplicasDir()
+		if err == nil {
+			dirs = append(dirs, localfs.Resolved(cache))
+		}
+	}
+	for _, place := range places {
+		dir := open.LocalDir(place)
+		if dir != "" {
+			dirs = append(dirs, localfs.Resolved(dir))
+		}
+	}
+	return dirs
+}
+
+// sourceList is the sources that a command line names.
+type sourceList struct {
+	into string
+	// shared says that each source lies at its own path beneath into, as with --into.
+	shared  bool
+	sources []stardust.ImportSource
+	err     error // why they cannot be imported
+}
+
+// oneSource is the list for DIR and PATH.
+func oneSource(local, into string) *sourceList {
+	source, err := stardust.SourceInto(into, local)
+	return &sourceList{into: into, sources: []stardust.ImportSource{source}, err: err}
+}
+
+// sourcesUnder is the list for --into.
+func sourcesUnder(into string, locals []string) *sourceList {
+	sources, err := stardust.SourcesUnder(into, locals...)
+	if errors.Is(err, stardust.StatusInvalidArgument) {
+		err = ui.Usagef("%s", ui.Explain(err))
+	}
+	return &sourceList{into: into, shared: true, sources: sources, err: err}
+}
+
+// noteSecondSource speaks up if PATH names something local besides DIR, as when both were
+// meant to be imported.
+func noteSecondSource(e *env, dir, path string) {
+	source, err := os.Stat(dir)
+	other, missing := os.Stat(path)
+	if err != nil || missing != nil || os.SameFile(source, other) || cleanPath(path) == "" {
+		return
+	}
+	if full, err := filepath.Abs(dir); err == nil && filepath.Base(full) == filepath.Base(path) {
+		return // it gets its own name
+	}
+	kind := "file"
+	if other.IsDir() {
+		kind = "directory"
+	}
+	e.Notice("%s is where %s goes in the database; the local %s %s is not imported; --into / imports both",
+		ui.Quote(absolute(cleanPath(path))), ui.Quote(dir), kind, ui.Quote(path))
+}
+
+// openLocalDirectory opens a directory so that nothing outside it can be reached
+// through it.
+func openLocalDirectory(path string) (*os.Root, error) {
+	info, err := os.Stat(path)
+	if err == nil && !info.IsDir() {
+		err = ui.About(path, errors.New("is not a directory; stardust put stores single files"))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return os.OpenRoot(path)
 }

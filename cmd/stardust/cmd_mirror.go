@@ -1,11 +1,15 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/sidecar"
+	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
@@ -146,4 +151,211 @@ func (f *mirrorFlags) openWith(ctx context.Context, e *env, policy mirror.Policy
 		}()
 		return fn(m)
 	})
+}
+
+// policyFlags say what a mirror keeps.
+type policyFlags struct {
+	name     string
+	root     string
+	rooted   bool // --root was given, be it empty
+	segments []string
+	prefix   string
+	rules    []string
+	limit    byteSize
+}
+
+func (p *policyFlags) addFlags(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&p.name, "policy", "all", "what to keep: slatedb, all, rules or lru")
+	flags.StringVar(&p.root, "root", "", "slatedb: the database's path as its program gives it, / for the store's top; warms at startup")
+	flags.StringArrayVar(&p.segments, "segment", nil,
+		"slatedb: keep only segments that begin with this text or these 0xHEX bytes, '' for the root segment; may be repeated")
+	flags.StringVar(&p.prefix, "prefix", "", "all: keep only paths that begin with this")
+	flags.StringArrayVar(&p.rules, "keep", nil, "rules: keep paths that match this glob, such as '**/*.sst'; may be repeated")
+	flags.Var(&p.limit, "limit", "lru: keep up to this many bytes, such as 10GiB")
+}
+
+// check refuses flags of policies that were not chosen.
+func (p *policyFlags) check(cmd *cobra.Command) error {
+	of := map[string]string{"root": "slatedb", "segment": "slatedb", "prefix": "all", "keep": "rules", "limit": "lru", "compactions-poll": "slatedb"}
+	for flag, policy := range of {
+		if cmd.Flags().Changed(flag) && p.name != policy {
+			return ui.Usagef("--%s belongs to --policy %s, not %s", flag, policy, p.name)
+		}
+	}
+	p.rooted = cmd.Flags().Changed("root")
+	// The paths of objects have no slash in front.
+	p.prefix = fromTop(p.prefix)
+	for i, glob := range p.rules {
+		p.rules[i] = keyPattern(glob)
+	}
+	switch p.name {
+	case "slatedb", "all":
+	case "rules":
+		if len(p.rules) == 0 {
+			return ui.Usagef("--policy rules needs at least one --keep")
+		}
+	case "lru":
+		if p.limit <= 0 {
+			return ui.Usagef("--policy lru needs --limit")
+		}
+	default:
+		return ui.Usagef("--policy %q: must be slatedb, all, rules or lru", p.name)
+	}
+	return nil
+}
+
+// fromTop removes the / or ./ that a path may begin with.
+func fromTop(path string) string { return strings.TrimLeft(strings.TrimPrefix(path, "./"), "/") }
+
+// keyPattern returns a glob as it matches keys. A folder stands for all that is in it.
+func keyPattern(glob string) string {
+	pattern := fromTop(glob)
+	if pattern == "" || strings.HasSuffix(glob, "/") {
+		return pattern + "**"
+	}
+	return pattern
+}
+
+// slateOptions returns what the flags say of the SlateDB.
+func (p *policyFlags) slateOptions() (*slatedb.PolicyOptions, error) {
+	options := &slatedb.PolicyOptions{PathTags: true}
+	if p.root != "" || p.rooted {
+		root, err := parseRoot(p.root)
+		if err != nil {
+			return nil, err
+		}
+		options.Root = &root
+	}
+	if len(p.segments) == 0 {
+		return options, nil
+	}
+	starts := make([][]byte, len(p.segments))
+	for i, text := range p.segments {
+		starts[i] = []byte(text)
+		digits, isHex := strings.CutPrefix(text, "0x")
+		if !isHex {
+			continue
+		}
+		start, err := hex.DecodeString(digits)
+		if err != nil {
+			return nil, ui.Usagef("--segment %q: 0x must be followed by pairs of hexadecimal digits", text)
+		}
+		starts[i] = start
+	}
+	options.SegmentPredicate = func(_ *slatedb.Manifest, segment []byte) bool {
+		return slices.ContainsFunc(starts, func(start []byte) bool {
+			return bytes.HasPrefix(segment, start) && (len(start) > 0 || len(segment) == 0)
+		})
+	}
+	return options, nil
+}
+
+// build returns the policy that keeps what the flags say, unless that is a SlateDB.
+func (p *policyFlags) build() (mirror.Policy, error) {
+	switch p.name {
+	case "rules":
+		rules, err := p.buildRules()
+		return rules, err
+	case "lru":
+		return mirror.NewLRU(int64(p.limit))
+	}
+	return &mirror.KeepAll{Prefix: p.prefix, WithoutWarming: true}, nil
+}
+
+// buildRules returns the policy that keeps what any --keep matches.
+func (p *policyFlags) buildRules() (*mirror.Rules, error) {
+	rules := make([]mirror.Rule, len(p.rules))
+	for i, glob := range p.rules {
+		rules[i] = mirror.Keep("")
+		rules[i].Glob = glob
+	}
+	policy, err := mirror.NewRules(rules...)
+	if err != nil {
+		return nil, ui.Usage(err)
+	}
+	return policy, nil
+}
+
+// retentionOf returns what a long-running mirror keeps local by itself under a policy; nil for none.
+func retentionOf(policy mirror.Policy) *mirror.Retention {
+	if p, ok := policy.(interface{ Retention() *mirror.Retention }); ok {
+		return p.Retention()
+	}
+	return nil
+}
+
+const (
+	// mirrorLockWait is how long a command waits for a process that has a mirror's directory and does not answer.
+	mirrorLockWait = 10 * time.Second
+	mirrorLockPoll = 50 * time.Millisecond
+)
+
+// awaitMirrorDir calls open again while dir is locked by a process that does not answer. That may be a
+// server which is starting or stopping, or a short command such as status.
+func awaitMirrorDir[T any](ctx context.Context, dir string, open func() (T, error)) (T, error) {
+	waiting, cancel := context.WithTimeout(ctx, mirrorLockWait)
+	defer cancel()
+	for {
+		opened, err := open()
+		if !errors.Is(err, vfs.ErrLocked) || mirrorAnswers(waiting, dir) {
+			return opened, err
+		}
+		if clock.Sleep(waiting, mirrorLockPoll) != nil {
+			return opened, cmp.Or(ctx.Err(), err)
+		}
+	}
+}
+
+// mirrorAnswers reports whether a process serves dir. It asks, since a killed one leaves its address behind.
+func mirrorAnswers(ctx context.Context, dir string) bool {
+	running, err := sidecar.DialControl(dir)
+	if err == nil {
+		_, err = running.Usage(ctx)
+	}
+	return err == nil
+}
+
+// downloadWatch shows a mirror's downloads on a bar until it is done.
+type downloadWatch struct {
+	mirror *mirror.Mirror
+	bar    *ui.Bar
+	cancel context.CancelFunc
+	ended  chan struct{}
+}
+
+// watchStep is how often the bar looks.
+const watchStep = 200 * time.Millisecond
+
+func watchDownloads(ctx context.Context, e *env, m *mirror.Mirror) *downloadWatch {
+	ctx, cancel := context.WithCancel(ctx)
+	w := &downloadWatch{m, e.NewBar("warming", 0), cancel, make(chan struct{})}
+	go func() {
+		defer close(w.ended)
+		for (mirror.SystemClock{}).Sleep(ctx, watchStep) == nil {
+			w.look()
+		}
+	}()
+	return w
+}
+
+// look updates the bar: the remaining bytes of running downloads count toward the
+// total.
+func (w *downloadWatch) look() {
+	stats := w.mirror.Handle().Stats()
+	total := stats.DownloadedBytes
+	for _, d := range stats.Downloads {
+		total += max(0, d.Size-d.Done)
+	}
+	w.bar.SetTotal(total)
+	w.bar.Set(stats.DownloadedBytes)
+}
+
+// done ends the bar and returns the mirror's statistics.
+func (w *downloadWatch) done() mirror.Stats {
+	w.cancel()
+	<-w.ended
+	stats := w.mirror.Handle().Stats()
+	w.bar.Done(stats.DownloadedBytes)
+	return stats
 }

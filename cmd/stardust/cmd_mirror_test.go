@@ -5,22 +5,37 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/oklog/ulid/v2"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/gateway/sidecar"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/mirror/vfs"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/memory"
+	"github.com/stardustdb/stardust/slatedb"
+	"github.com/stardustdb/stardust/slatedb/slatetest"
 )
 
 // The endpoint's own keys in these tests.
@@ -448,4 +463,212 @@ func waitForTemporary(t *testing.T, dir string) {
 func waitRefused(t *testing.T, address string) {
 	t.Helper()
 	kit.Eventually(t, "nothing listens", func() bool { return !kit.Listens(t.Context(), address) })
+}
+
+// unsigned returns the status of a request without a signature or a body.
+func (s *served) unsigned(method, key string) int {
+	s.t.Helper()
+	request, err := http.NewRequestWithContext(s.t.Context(), method, s.url+"/mirror/"+key, nil)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	response, err := s.http.Do(request)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer response.Body.Close()
+	return response.StatusCode
+}
+
+func TestAnAnonymousSidecarIsReadOnlyOrSaysWhoCanWrite(t *testing.T) {
+	for readOnly, want := range map[bool][3]int{false: {200, 200, 204}, true: {200, 403, 403}} {
+		dir := upstreamDir(t, "old")
+		s := serve(t, dir, "--upstream", "./up", "--anonymous", "--read-only="+strconv.FormatBool(readOnly))
+		got := [3]int{s.unsigned("GET", "old"), s.unsigned("PUT", "new"), s.unsigned("DELETE", "old")}
+		if got != want {
+			t.Errorf("read-only %v: GET, PUT and DELETE got %v, want %v", readOnly, got, want)
+		}
+		for key, there := range map[string]bool{"old": readOnly, "new": !readOnly} {
+			_, err := os.Stat(filepath.Join(dir, "up", key))
+			if (err == nil) != there {
+				t.Errorf("read-only %v: %s: %v; in the bucket: want %v", readOnly, key, err, there)
+			}
+		}
+		s.stop()
+		if strings.Contains(s.said.String(), "every user of this machine can write") == readOnly {
+			t.Errorf("read-only %v: it said %q; want the notice only if anybody can write", readOnly, &s.said)
+		}
+	}
+}
+
+func TestWithWriteOnceACopyAnswersAHEAD(t *testing.T) {
+	for writeOnce, want := range map[bool]int{false: http.StatusNotFound, true: http.StatusOK} {
+		dir := upstreamDir(t, "object")
+		s := serve(t, dir, "--upstream", "./up", "--anonymous", "--write-once="+strconv.FormatBool(writeOnce))
+		s.waitReady()
+		if err := os.Remove(filepath.Join(dir, "up", "object")); err != nil {
+			t.Fatal(err)
+		}
+		got := s.unsigned("HEAD", "object")
+		if got != want {
+			t.Errorf("write-once %v: a HEAD of an object that left the bucket got %d, want %d", writeOnce, got, want)
+		}
+	}
+}
+
+func TestASidecarSaysAtItsStartIfCopiesAnswerInAnOutage(t *testing.T) {
+	for flag, risky := range map[string]bool{"--policy=all": true, "--no-outage-fallback": false, "--write-once": false, "--consistent": false, "--policy=slatedb": false} {
+		s := serve(t, upstreamDir(t, "object"), "--upstream", "./up", flag)
+		s.waitReady()
+		s.stop()
+		if strings.Contains(s.said.String(), "--consistent prevents that") != risky {
+			t.Errorf("with %s it said %q; a warning: want %v", flag, &s.said, risky)
+		}
+	}
+}
+
+func TestADirectoryInsideTheUpstreamIsRefusedThroughALink(t *testing.T) {
+	need.Ask(t, need.Symlinks)
+	dir := upstreamDir(t, "object")
+	err := os.Symlink("up", filepath.Join(dir, "link"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, flags := range []string{"--upstream ./up --dir link/new/m", "--upstream ./link --dir up/m"} {
+		_, _, stderr := stardustCommand(t, dir, strings.Fields("mirror warm "+flags)...)
+		if !strings.Contains(stderr, "would mirror itself") {
+			t.Errorf("%s: %q", flags, stderr)
+		}
+	}
+}
+
+func TestACommandMustNameTheRemoteOfARunningSidecar(t *testing.T) {
+	dir := upstreamDir(t, "dir/object")
+	s := serve(t, dir, "--upstream", "./up", "--identity", "s3://old")
+	s.waitReady()
+	for _, c := range []struct{ command, want string }{
+		{"evict --all --upstream ./up/dir", `mirrors "s3://old", not`},
+		{"evict --all --upstream ./up --identity s3://other", `mirrors "s3://old", not`},
+		{"status --upstream ./up", "1 object, "},
+		{"status --upstream ./up/dir --identity s3://old/", "1 object, "},
+	} {
+		_, stdout, stderr := stardustCommand(t, dir, strings.Fields("mirror "+c.command+" --dir m")...)
+		if !strings.Contains(stdout+stderr, c.want) {
+			t.Errorf("%s: %q, %q; want %q", c.command, stdout, stderr, c.want)
+		}
+	}
+}
+
+func TestABucketThatGetsHalfAnUploadIsNotBlamedOnTheClient(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", serveAccess)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", serveSecret)
+	bucket := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if path.Base(r.URL.Path) == "dropped" {
+			panic(http.ErrAbortHandler)
+		}
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", path.Base(r.URL.Path))
+	}))
+	defer bucket.Close()
+	s := serve(t, t.TempDir(), "--upstream", "s3://bucket?region=us-east-1&path-style=true&endpoint="+bucket.URL, "--policy", "lru", "--limit", "1MiB")
+	for _, key := range []string{"dropped", "IncompleteBody", "RequestTimeout"} {
+		_, err := s.client(s.secret).PutObject(t.Context(), &awss3.PutObjectInput{
+			Bucket: aws.String("mirror"), Key: aws.String(key), Body: bytes.NewReader(make([]byte, 3<<20)),
+		})
+		if err == nil || !strings.Contains(err.Error(), "StatusCode: 500") {
+			t.Errorf("%s: %v, want 500", key, err)
+		}
+	}
+}
+
+func TestACommandWaitsForAMirrorThatStartsOrStops(t *testing.T) {
+	for _, starts := range []bool{true, false} {
+		dir, remote := t.TempDir(), memory.New(nil)
+		open := func() (*mirror.Mirror, error) {
+			m, err := mirror.Open(t.Context(), dir, remote, &mirror.KeepAll{}, nil)
+			if err == nil {
+				t.Cleanup(func() { kit.Must(t, m.Close()) })
+			}
+			return m, err
+		}
+		holder, err := open()
+		kit.Must(t, err)
+		tries := 0
+		_, err = awaitMirrorDir(t.Context(), dir, func() (*mirror.Mirror, error) {
+			tries++
+			switch {
+			case tries == 2 && starts:
+				t.Cleanup(sidecar.ServeControl(t.Context(), holder, dir, slog.New(slog.DiscardHandler)))
+			case tries == 2:
+				kit.Must(t, holder.Close())
+			}
+			return open()
+		})
+		if tries < 2 || (err != nil) != starts {
+			t.Errorf("starts %v: after %d tries: %v", starts, tries, err)
+		}
+	}
+}
+
+func TestTheWaitForAMirrorsDirectoryEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		_, err := awaitMirrorDir(t.Context(), t.TempDir(), func() (int, error) { return 0, vfs.ErrLocked })
+		if !errors.Is(err, vfs.ErrLocked) || time.Since(began) != mirrorLockWait {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
+}
+
+// segmentedDatabase returns a directory whose "up" has the database "db". Its root segment has one
+// SST, and its other segments two, four and eight.
+func segmentedDatabase(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	write := func(path objectstore.Path, data []byte) {
+		name := filepath.Join(dir, "up", string(path))
+		if err := os.MkdirAll(filepath.Dir(name), 0o777); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(name, data, 0o666); err != nil {
+			t.Fatal(err)
+		}
+	}
+	tree := func(ssts int) (tree slatedb.Tree) {
+		for i := range ssts {
+			id := ulid.ULID{byte(ssts), 15: byte(i)}
+			tree.L0 = append(tree.L0, slatedb.SSTView{ID: id, SST: &slatedb.SST{ID: id}})
+			write(slatedb.Name{Root: "db", Kind: slatedb.KindCompacted, SST: id}.Path(), []byte("sst"))
+		}
+		return tree
+	}
+	write(slatedb.ManifestPath("db", 1), slatetest.EncodeManifest(&slatedb.Manifest{
+		FormatVersion: 2, Root: tree(1), SegmentExtractor: "day", Segments: []slatedb.Segment{
+			{Prefix: []byte("20250101"), Tree: tree(2)}, {Prefix: []byte("20260101"), Tree: tree(4)}, {Prefix: []byte{0xff, 1}, Tree: tree(8)},
+		},
+	}))
+	return dir
+}
+
+func TestSegmentChoosesWhatIsMirrored(t *testing.T) {
+	for want, flags := range map[string][]string{
+		"15 objects local": nil,
+		"1 object local":   {"--segment="},
+		"4 objects local":  {"--segment=2026"},
+		"6 objects local":  {"--segment=202"},
+		"9 objects local":  {"--segment=0xFF", "--segment="},
+		"0 objects local":  {"--segment=202601011"},
+	} {
+		args := append([]string{"mirror", "warm", "--upstream", "./up", "--dir", "m", "--policy", "slatedb", "--root", "db"}, flags...)
+		if code, stdout, stderr := stardustCommand(t, segmentedDatabase(t), args...); code != 0 || !strings.HasPrefix(stdout, want) {
+			t.Errorf("%q: %d, %s%s", flags, code, stdout, stderr)
+		}
+	}
+	ownKeys(t)
+	s := serve(t, segmentedDatabase(t), "--upstream", "./up", "--policy", "slatedb", "--root", "db", "--segment", "2025")
+	s.waitReady()
+	if status := s.status(); status.Objects != 2 {
+		t.Errorf("%+v", status)
+	}
 }

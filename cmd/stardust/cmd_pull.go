@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -9,6 +10,8 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -102,4 +105,123 @@ func runPull(ctx context.Context, e *env, db *stardust.DB, from open.Place, asJS
 			return bucketdb.Pull(ctx, db, store, options)
 		})
 	})
+}
+
+// replayed is the report of pull --replay as --json prints it.
+type replayed struct {
+	carried
+	Replayed  int64             `json:"replayed"`
+	Conflicts []replay.Conflict `json:"conflicts"`
+	Purged    []string          `json:"purged,omitempty"`
+	Original  string            `json:"original,omitempty"`
+}
+
+// divergedByRuns reports whether an error is that of a file whose own commits only record runs.
+func divergedByRuns(db *stardust.DB, err error) bool {
+	diverged, ok := errors.AsType[*bucketdb.DivergedError](err)
+	return ok && replay.OnlyRuns(db, diverged.Revision)
+}
+
+// runReplay is pull --replay. Without keepOld, the file as it was is removed, if the new one has all of it.
+func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOptions, asJSON, keepOld bool) error {
+	file := args[0]
+	var from open.Place
+	var keys *stardust.DB // closed, but its key may open the bucket
+	err := e.ReadBeside(ctx, file, func(db *stardust.DB) (err error) {
+		keys = db
+		if from, err = otherPlace(ctx, db, args); err == nil && len(args) > 1 {
+			pull.URL, err = from.Absolute()
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if from.File != "" && pull.Keep != 0 {
+		return ui.Usagef("--keep is for a bucket; %s is a file", ui.Quote(from.Text))
+	}
+	bar := e.NewBar("pull", 0)
+	pull.Progress = func(p bucketdb.Progress) { bar.Set(p.Bytes) }
+	options := &bucketdb.ReplayOptions{PullOptions: pull, Database: e.Options(false)}
+	options.Database.Encryption = &stardust.Encryption{Like: keys}
+	report := new(bucketdb.ReplayReport)
+	if from.File != "" {
+		err = from.InFile(ctx, &e.Opener, false, func(other *stardust.DB) (err error) {
+			report, err = bucketdb.ReplayFile(ctx, file, other, options)
+			return err
+		})
+	} else {
+		err = from.InBucket(ctx, &e.Opener, keys, func(store objectstore.Store) (err error) {
+			report, err = bucketdb.Replay(ctx, file, store, options)
+			return err
+		})
+	}
+	bar.Done(report.Bytes)
+	if err != nil {
+		return ui.Stopped(ctx, open.OnFullDisk(file, err), "nothing is lost; run the same command again")
+	}
+	if report.StillRead {
+		warnStillRead(e, file)
+	}
+	if !keepOld && report.Superseded && system.Remove(report.Original) == nil {
+		report.Original, report.Replayed = "", nil
+	}
+	return printReplayed(e, from, report, asJSON)
+}
+
+func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON bool) error {
+	out := replayed{carried: carriedReport(&r.Report), Conflicts: []replay.Conflict{}, Original: r.Original}
+	if r.Replayed != nil {
+		out.Replayed, out.Conflicts = r.Replayed.Commits, append(out.Conflicts, r.Replayed.Conflicts...)
+		out.Purged = r.Replayed.Purged
+	}
+	if asJSON {
+		return e.PrintJSON(out)
+	}
+	e.Println(carriedText("pull", "Pulled", e.Name(open.Redacted(from.Text)), &r.Report))
+	tellConflicts(e, func(format string, args ...any) { e.Printf(format+"\n", args...) }, out.Conflicts)
+	for _, path := range out.Purged {
+		e.Printf("purged again: %s\n", e.Name(path))
+	}
+	if r.Replayed == nil {
+		return nil
+	}
+	advice := "which you may delete"
+	if !r.Superseded {
+		advice = "which alone has what was left out"
+	}
+	e.Printf("Replayed %s after those; stardust push sends them. The file as it was is %s, %s.\n",
+		ui.Plural(out.Replayed, "commit", "commits"), e.Name(r.Original), advice)
+	return nil
+}
+
+// tellConflicts says one line for each conflict.
+func tellConflicts(e *env, say func(format string, args ...any), conflicts []replay.Conflict) {
+	for _, c := range conflicts {
+		name := e.Name(c.Name)
+		if c.Tag {
+			name = "the tag " + name
+		}
+		switch {
+		case c.Reason == replay.ReasonPurged:
+			say("conflict: %s: left out, since the other side has purged it, or removed it for good", name)
+		case c.Reason == replay.ReasonErased:
+			say("conflict: %s: the other side changed it, but this file has purged it, so a push erases it there too; "+
+				"to keep it, export it from there first, or within a day from a stardust clone --at a time before the push", name)
+		case c.Reason == replay.ReasonSpared:
+			say("conflict: %s: the other side put it at a path that you have purged; it stays, so purge it too if it must go", name)
+		case c.Reason == replay.ReasonTransaction && c.KeptAs == "":
+			say("conflict: %s: its transaction was left out as a whole", name)
+		case c.Reason == replay.ReasonTransaction:
+			say("conflict: %s: its transaction was left out as a whole; this file's version is %s", name, e.Name(c.KeptAs))
+		case c.Reason == replay.ReasonExpired:
+			say("conflict: %s: left out, since its content is not in this file and has expired in the bucket", name)
+		case c.Reason == replay.ReasonPolicy:
+			say("conflict: both sides changed the retention policy of %s; the other side's policy was kept; save yours again if you need it", name)
+		case c.KeptAs == "":
+			say("conflict: %s: this file's change was left out", name)
+		default:
+			say("conflict: %s: this file's version is %s", name, e.Name(c.KeptAs))
+		}
+	}
 }

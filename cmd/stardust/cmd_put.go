@@ -1,13 +1,18 @@
 package main
 
 import (
+	"bufio"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,6 +22,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
@@ -326,4 +332,120 @@ func openLocal(ctx context.Context, e *env, s *open.Session, local string) (r io
 func isRegular(f *os.File) bool {
 	info, err := f.Stat()
 	return err == nil && system.IsRegular(info)
+}
+
+// commandGrace is how long a command may take to end once it was asked to.
+const commandGrace = 10 * time.Second
+
+// runCommand stores what a command prints at a path, unless it fails.
+func (p *putting) runCommand(ctx context.Context, e *env, file, to string, words []string) error {
+	if _, err := exec.LookPath(words[0]); err != nil { // before a database is made for nothing
+		return fmt.Errorf("%s: no such command", ui.Quote(words[0]))
+	}
+	err := writeAsOneRun(ctx, e, file, true, p.runOptions(), func(ctx context.Context, s *open.Session) error {
+		if p.parents {
+			if err := p.makeParents(s, to, false); err != nil {
+				return err
+			}
+		}
+		d, err := findDestination(s, to, false)
+		if err != nil {
+			return err
+		}
+		if d.name == "" {
+			return errors.New("a command's output has no name; give the path of a file, not of a directory")
+		}
+		if _, found, err := d.existing(s, d.name); err != nil {
+			return err
+		} else if found && p.keep {
+			return ui.About(absolute(d.at("")), errKept)
+		}
+		b := e.NewBar("put", 0)
+		err = p.storeOutput(ctx, e, s, b, d, words)
+		b.Done(b.Count())
+		return err
+	})
+	return ui.Stopped(ctx, err, "nothing was stored")
+}
+
+// storeOutput runs a command and publishes its output once it has succeeded.
+func (p *putting) storeOutput(ctx context.Context, e *env, s *open.Session, b *ui.Bar, d destination, words []string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
+	cmd.Stdin, cmd.Stderr = e.In, e.ErrForChild()
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.WaitDelay = commandGrace
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	waited := false
+	wait := func() (*attributes.File, error) {
+		waited = true
+		if err := cmd.Wait(); err != nil {
+			return nil, fmt.Errorf("%s: %w; nothing was stored", ui.Quote(strings.Join(words, " ")), err)
+		}
+		return nil, nil
+	}
+	err = p.store(e, s, d.at(d.name), b.Reader(refuseOwn(s, "the command's output", out)), wait)
+	if !waited {
+		cancel()
+		_ = out.Close() // ends a command that ignores the signal and keeps writing
+		_ = cmd.Wait()  // the first error says more
+	}
+	return err
+}
+
+// errOwnFile says that a file is the database, which would grow without end if it
+// stored itself.
+var errOwnFile = errors.New("is the database; not stored")
+
+func owns(s *open.Session, f *os.File) bool {
+	info, err := f.Stat()
+	return err == nil && s.DB.Owns(info)
+}
+
+// refuseOwn returns a reader of a stream that fails with errOwnFile if the stream begins
+// like the database and outgrows the size that the file had at first: it is then reading
+// back what is being stored.
+func refuseOwn(s *open.Session, name string, stream io.Reader) io.Reader {
+	r := bufio.NewReader(stream)
+	var read, limit int64
+	return readerFunc(func(p []byte) (n int, err error) {
+		if read == 0 {
+			if limit, err = streamLimit(s, r); err != nil {
+				return 0, err
+			}
+		}
+		n, err = r.Read(p)
+		if read += int64(n); read > limit {
+			return 0, ui.About(name, fmt.Errorf("%w (if it is only a copy, put it from a file instead of a pipe)", errOwnFile))
+		}
+		return n, err
+	})
+}
+
+// streamLimit returns how many bytes a stream may have, judging by its beginning.
+func streamLimit(s *open.Session, r *bufio.Reader) (int64, error) {
+	head, err := r.Peek(container.IdentityEnd)
+	if err != nil && err != io.EOF {
+		return 0, err
+	}
+	identity := container.IdentityOf(head)
+	if identity == nil {
+		return math.MaxInt64, nil
+	}
+	info, err := s.DB.Info()
+	if err != nil || info.Identity != hex.EncodeToString(identity) {
+		return math.MaxInt64, err
+	}
+	file, err := os.Stat(info.Path)
+	if err != nil {
+		return 0, err
+	}
+	return file.Size(), nil
 }

@@ -2,13 +2,24 @@ package main
 
 import (
 	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os/exec"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/child"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/objectstore"
 )
 
 func newReplicateCommand(e *env) *cobra.Command {
@@ -106,4 +117,241 @@ func (r *replicating) check(cmd *cobra.Command) error {
 		return ui.Usagef("%s is not encrypted; stardust clone --encrypt makes a file that is", ui.Quote(r.file))
 	}
 	return cmp.Or(open.CheckNewPath(r.file), r.pace.check())
+}
+
+// The exit codes with which a shell reports a program that it cannot start.
+const exitNotExecutable, exitNotFound = 126, 127
+
+// replicating is a replicate command. It writes only to standard error: standard output is the program's.
+type replicating struct {
+	env              *env
+	file             string
+	to               open.Place
+	pace             following
+	live, consistent bool
+	keep             keeping
+	gcEvery, gcKeep  time.Duration
+	gcTombstones     time.Duration // as bucketdb.GCOptions.KeepTombstones has it
+}
+
+func (r *replicating) run(ctx context.Context, args []string) error {
+	program, err := child.New(args)
+	if err != nil {
+		return cannotRun(err)
+	}
+	defer program.Close()
+	program.Timeout, program.Warn = r.pace.stopTimeout, r.env.Warn
+	options, end, err := r.options(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+
+	// A signal interrupts only the start. Later ones are the program's, to which SIGHUP may mean "reload".
+	starting, interrupt := context.WithCancel(context.WithoutCancel(ctx))
+	defer interrupt()
+	disarm := context.AfterFunc(ctx, interrupt)
+	code, ran := 0, false
+	var unstarted error
+	err = bucketdb.Replicate(starting, r.file, r.connect, func(failed context.Context) error {
+		if !disarm() {
+			return context.Canceled
+		}
+		code, unstarted = program.Run(failed)
+		ran = true
+		return nil
+	}, options)
+	switch {
+	case unstarted != nil:
+		return cannotRun(unstarted)
+	case err == nil:
+		return ui.Exit(code, nil)
+	case !ran:
+		err = fmt.Errorf("%s was not started: %w", args[0], r.explain(err))
+		return ui.Stopped(ctx, err, args[0]+" was not started; the same command continues from here")
+	case errors.Is(err, bucketdb.ErrNotPushed):
+		r.env.Warn("%s has ended with the exit code %d", args[0], code)
+		return adviseOnUnpushed(r.explain(err), r.file, r.to)
+	}
+	return ui.Exit(ui.ExitFailed, fmt.Errorf("%s was stopped: %w", args[0], r.explain(err)))
+}
+
+// options returns those of the flags, with callbacks that keep the log. The caller calls end.
+func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions, end func(), err error) {
+	e := r.env
+	options := &bucketdb.ReplicateOptions{Live: r.live, Open: e.Options(true), GCEvery: r.gcEvery, Collected: r.collected, Replayed: r.replayed}
+	options.Consistent, options.Keep = r.consistent, r.keep.Keep
+	if r.consistent {
+		options.Open.Logger = e.ServiceLogger() // it warns of workers whose reads are not consistent
+	}
+	if err := e.GiveKeys(ctx, options.Open); err != nil {
+		return nil, nil, err
+	}
+	place, err := r.to.Absolute()
+	if err != nil {
+		return nil, nil, err
+	}
+	sayLag := e.Warn
+	if r.live { // nothing waits for a push, and a poll that fails is logged as a problem
+		sayLag = func(string, ...any) {}
+	}
+	follow, stopWatching, err := r.pace.watch(ctx, e, r.to, sayLag)
+	if err != nil {
+		return nil, nil, err
+	}
+	options.Follow = follow
+	options.Follow.Place = place
+	options.GC = &bucketdb.GCOptions{Grace: graceOf(r.gcKeep), KeepTombstones: r.gcTombstones, Problem: e.Problem, Now: e.Now}
+	options.GC.Planned = func(plan bucketdb.GCReport) {
+		if plan.Repacked > 0 {
+			e.Notice("gc will %s", rewriteText(&plan))
+		}
+	}
+
+	var endProgress func()
+	options.Progress, endProgress = r.showRestore(ctx)
+	options.Ready = func(start bucketdb.Start) {
+		endProgress()
+		r.ready(start)
+	}
+	return options, func() {
+		endProgress()
+		stopWatching()
+	}, nil
+}
+
+// restoreLogEvery is the time between two lines about a restore that goes on.
+const restoreLogEvery = 10 * time.Second
+
+// showRestore returns a function that shows the progress of the start: as a bar on a terminal, and otherwise in the log.
+func (r *replicating) showRestore(ctx context.Context) (show func(bucketdb.Progress), end func()) {
+	var bar *ui.Bar // it appears with the first bytes, after any prompt for a passphrase
+	var latest atomic.Pointer[bucketdb.Progress]
+	latest.Store(new(bucketdb.Progress))
+	ctx, stop := context.WithCancel(ctx)
+	var logging sync.WaitGroup
+	logging.Go(func() {
+		for !r.env.ErrTerminal && clock.Sleep(ctx, restoreLogEvery) == nil {
+			if p := latest.Load(); p.TotalChunks > 0 {
+				r.env.Notice("still restoring %s: %d of at most %d chunks, %s", ui.Quote(r.file), p.Chunks, p.TotalChunks, ui.Size(p.Bytes))
+			} else {
+				r.env.Notice("still reading the log of %s", r.name())
+			}
+		}
+	})
+	show = func(p bucketdb.Progress) {
+		if bar == nil {
+			bar = r.env.NewBar("restore", 0)
+		}
+		latest.Store(&p)
+		showProgress(bar)(p)
+	}
+	return show, sync.OnceFunc(func() {
+		stop()
+		logging.Wait()
+		if bar != nil {
+			bar.Done(latest.Load().Bytes)
+		}
+	})
+}
+
+// connect implements bucketdb.ConnectFunc, with the checks of push and clone.
+func (r *replicating) connect(ctx context.Context, db *stardust.DB, patient bool) (objectstore.Store, func() error, error) {
+	store, end, err := r.to.Connect(ctx, &r.env.Opener, patient)
+	if ui.IsUsage(err) {
+		err = &settingError{err}
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	store, err = r.unlock(ctx, store, db)
+	if err != nil {
+		_ = end() // nothing was written
+		return nil, nil, err
+	}
+	return store, end, nil
+}
+
+func (r *replicating) unlock(ctx context.Context, store objectstore.Store, db *stardust.DB) (objectstore.Store, error) {
+	e := r.env
+	if err := checkNewBucket(ctx, e, r.to, store, db != nil && db.Encrypted(), "add --encrypt, or leave the key out"); err != nil {
+		return nil, &settingError{err}
+	}
+	var err error
+	if db == nil || !db.Encrypted() { // or else GuardPush takes the file's key
+		store, err = e.UnlockNew(ctx, store, db)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if db == nil {
+		if err := checkPlainClone(ctx, e, store, r.file, &bucketdb.PullOptions{}); err != nil {
+			return nil, err
+		}
+	}
+	return e.GuardPush(ctx, r.to, store, db, false)
+}
+
+// settingError is a mistake in the command line, which must not pass for an outage.
+type settingError struct{ error }
+
+func (s *settingError) Unwrap() error        { return s.error }
+func (s *settingError) Is(target error) bool { return target == objectstore.ErrInvalidOption }
+
+// explain says whether an error is about the file or about the bucket.
+func (r *replicating) explain(err error) error {
+	if errors.Is(err, bucketdb.ErrEncrypted) {
+		return fmt.Errorf("%s is encrypted, and the database in %s is not", ui.Quote(r.file), r.name())
+	}
+	_, own := errors.AsType[*stardust.Error](err)
+	if own {
+		return ui.About(ui.Quote(r.file), open.Failure(r.file, err))
+	}
+	return open.AboutStore(r.to.Text, err)
+}
+
+func (r *replicating) name() string { return r.env.Name(open.Redacted(r.to.Text)) }
+
+func (r *replicating) ready(start bucketdb.Start) {
+	switch {
+	case start.First:
+		r.env.Warn("first start: %s had no database, so %s begins empty", r.name(), ui.Quote(r.file))
+	case start.Cloned != nil:
+		r.env.Notice("restored %s from %s, up to revision %d", ui.Quote(r.file), r.name(), start.Cloned.Revision)
+	case start.Pulled != nil:
+		r.env.Notice("%s was behind, and has caught up with %s, to revision %d", ui.Quote(r.file), r.name(), start.Pulled.Revision)
+	case start.Offline != nil:
+		r.env.Warn("starting with %s as it is: %v", ui.Quote(r.file), open.AboutStore(r.to.Text, start.Offline))
+	}
+}
+
+func (r *replicating) replayed(report *bucketdb.ReplayReport) {
+	if report.Replayed == nil {
+		return
+	}
+	r.env.Warn("another machine has pushed to %s; replayed %s after its own", r.name(), ui.Plural(report.Replayed.Commits, "commit", "commits"))
+	if report.StillRead {
+		warnStillRead(r.env, r.file)
+	}
+	tellConflicts(r.env, r.env.Warn, report.Replayed.Conflicts)
+	if !report.Superseded {
+		r.env.Warn("only %s has what was left out", ui.Quote(report.Original))
+	}
+}
+
+func (r *replicating) collected(report *bucketdb.GCReport, err error) {
+	switch {
+	case err != nil:
+		r.env.Warn("gc failed, and runs again in %v: %v", r.gcEvery, open.AboutStore(r.to.Text, err))
+	case frees(report):
+		r.env.Notice("gc freed %s in %s", ui.Size(freed(report)), r.name())
+	}
+}
+
+// cannotRun returns the error of a program that does not start, with a shell's exit code.
+func cannotRun(err error) error {
+	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+		return ui.Exit(exitNotFound, err)
+	}
+	return ui.Exit(exitNotExecutable, err)
 }

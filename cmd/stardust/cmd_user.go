@@ -15,3 +15,25 @@ hash of each password (argon2id). A running server picks up changes within a sec
 	cmd.AddCommand(newUserAddCommand(e), newUserLsCommand(e), newUserRmCommand(e))
 	return cmd
 }
+
+// grantFlags say what a user or token may do.
+type grantFlags struct {
+	readOnly bool
+	root     string
+}
+
+func (f *grantFlags) add(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.readOnly, "read-only", false, "grant read-only access")
+	cmd.Flags().StringVar(&f.root, "root", "", "restrict access to this directory, such as /team")
+}
+
+func listGrant(e *env, name string, write bool, root, more string) {
+	e.Printf("%-20s %-10s /%s%s\n", name, rights(write), root, more)
+}
+
+func rights(write bool) string {
+	if write {
+		return "read-write"
+	}
+	return "read-only"
+}

@@ -3,12 +3,18 @@ package main
 import (
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/parse"
 )
 
@@ -118,4 +124,204 @@ func minutesReading(text string) string {
 		return fmt.Sprintf("%s is read as %s, not as %s", text, two.One, two.Other)
 	}
 	return ""
+}
+
+// arguments demands between low and high arguments; high < 0 means no upper
+// bound. The command's Use line names them.
+func arguments(low, high int) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(args) == 0 && cmd.Flags().Changed("human"): // -h alone
+			return pflag.ErrHelp
+		case len(args) < low:
+			return ui.Usagef("too few arguments; it takes %s", cmd.Use)
+		case high >= 0 && len(args) > high:
+			return ui.Usagef("too many arguments; it takes %s", cmd.Use)
+		}
+		return nil
+	}
+}
+
+// argument returns argument i, or empty when there are fewer.
+func argument(args []string, i int) string {
+	if i < len(args) {
+		return args[i]
+	}
+	return ""
+}
+
+// byteSize is a flag with a number of bytes, such as 10GiB.
+type byteSize int64
+
+// String implements pflag.Value.
+func (b *byteSize) String() string {
+	if *b == 0 {
+		return ""
+	}
+	return ui.Size(int64(*b))
+}
+
+// Set implements pflag.Value.
+func (b *byteSize) Set(text string) error {
+	n, err := parse.Size(text, parse.Decimal)
+	*b = byteSize(n)
+	return err
+}
+
+// Type implements pflag.Value.
+func (b *byteSize) Type() string { return "size" }
+
+// byteRate is a flag with a number of bytes a second, such as 50MiB or 50MiB/s.
+type byteRate struct{ *byteSize }
+
+// Set implements pflag.Value.
+func (b byteRate) Set(text string) error { return b.byteSize.Set(strings.TrimSuffix(text, "/s")) }
+
+// byteCount is a flag with a size that may also be negative or hexadecimal.
+type byteCount int64
+
+// String implements pflag.Value.
+func (b *byteCount) String() string { return strconv.FormatInt(int64(*b), 10) }
+
+// Set implements pflag.Value.
+func (b *byteCount) Set(text string) error {
+	n, err := parse.Integer(text)
+	if err != nil {
+		n, err = parse.Size(text, parse.Decimal)
+	}
+	*b = byteCount(n)
+	return err
+}
+
+// Type implements pflag.Value.
+func (b *byteCount) Type() string { return "size" }
+
+// sizes says how a listing prints numbers of bytes: for people on a terminal,
+// in full in a pipe, or as the flags say.
+type sizes struct{ bytes, human bool }
+
+func (s *sizes) addFlags(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&s.bytes, "bytes", false, "print sizes in bytes (the default in a pipe)")
+	short := ""
+	if cmd.GroupID == groupLook { // as in ls -lh; where a command changes things, -h must stay help
+		short = "h"
+		cmd.Flags().Bool("help", false, "help for "+cmd.Name())
+	}
+	cmd.Flags().BoolVarP(&s.human, "human", short, false, "print sizes as KiB, MiB and so on (the default on a terminal)")
+	cmd.MarkFlagsMutuallyExclusive("bytes", "human")
+}
+
+// format returns a size as the flags and the terminal want it.
+func (s *sizes) format(e *env, n int64) string {
+	if s.human || e.OutTerminal && !s.bytes {
+		return ui.Size(n)
+	}
+	return strconv.FormatInt(n, 10)
+}
+
+// phrase returns a size for a sentence, with its unit: in full only when the flags
+// ask for that.
+func (s *sizes) phrase(n int64) string {
+	if s.bytes {
+		return strconv.FormatInt(n, 10) + " B"
+	}
+	return ui.Size(n)
+}
+
+// keeping is the flag --keep.
+type keeping struct{ bucketdb.Keep }
+
+func (k *keeping) addFlag(cmd *cobra.Command) {
+	cmd.Flags().Var(k, "keep", "how much content the file holds: all, read (what was read), packs (and its whole packs), or a size such as 20GB")
+	_ = cmd.RegisterFlagCompletionFunc("keep", cobra.FixedCompletions([]string{"all", "read", "packs"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+}
+
+// String implements pflag.Value.
+func (k *keeping) String() string {
+	switch {
+	case k.Keep == bucketdb.KeepAll:
+		return "all"
+	case k.Keep == bucketdb.KeepRead:
+		return "read"
+	case k.Keep == bucketdb.KeepPacks:
+		return "packs"
+	case k.Keep > 0:
+		return ui.Size(int64(k.Keep))
+	}
+	return ""
+}
+
+// Set implements pflag.Value.
+func (k *keeping) Set(text string) error {
+	switch strings.ToLower(strings.TrimSpace(text)) {
+	case "all":
+		k.Keep = bucketdb.KeepAll
+	case "read":
+		k.Keep = bucketdb.KeepRead
+	case "packs":
+		k.Keep = bucketdb.KeepPacks
+	default:
+		var size byteSize
+		err := size.Set(text)
+		if _, ambiguous := errors.AsType[*parse.AmbiguousError](err); ambiguous {
+			return err
+		}
+		if err != nil || size <= 0 {
+			return errors.New("must be all, read, packs, or a size such as 20GB")
+		}
+		k.Keep = bucketdb.Keep(size)
+	}
+	return nil
+}
+
+// Type implements pflag.Value.
+func (k *keeping) Type() string { return "SIZE" }
+
+// addBandwidthFlags adds the limits that hold for every store that a command opens.
+func addBandwidthFlags(e *env, flags *pflag.FlagSet) {
+	e.Bandwidth.Up, e.Bandwidth.Down = 0, 0 // the demo runs several command lines
+	flags.Var(byteRate{(*byteSize)(&e.Bandwidth.Up)}, "limit-upload", "send at most this many bytes a second to a bucket, such as 2MB")
+	flags.Var(byteRate{(*byteSize)(&e.Bandwidth.Down)}, "limit-download", "receive at most this many bytes a second from a bucket")
+}
+
+const outageFlag = "outage-timeout"
+
+// outageOf returns how a command waits for its bucket. Without the flag only jobs do. Somebody waits
+// for the other commands, and those that follow or serve have their own ways.
+func outageOf(e *env, cmd *cobra.Command) (*open.Outage, error) {
+	timeout := e.outageTimeout
+	if timeout < 0 {
+		return nil, ui.Usagef("--%s: it cannot be negative", outageFlag)
+	}
+	jobs := strings.Fields("import export put get cat tar untar watch tag forget compact check backup push pull clone replicate fsck gc")
+	isJob := cmd.Parent() == cmd.Root() && slices.Contains(jobs, cmd.Name())
+	if cmd.Flags().Changed("follow") || !isJob && !cmd.Flags().Changed(outageFlag) {
+		return nil, nil
+	}
+	return open.NewOutage(cmd.Context(), &e.Terminal, timeout), nil
+}
+
+// takesBuckets reports whether a command opens the database at a URL that is given in place of FILE.
+// The others are about a file itself, or work on the bucket's objects.
+func takesBuckets(cmd *cobra.Command) bool {
+	others := strings.Fields("backup salvage heal compression fast-commits check compact push pull clone replicate fsck gc")
+	return cmd.Parent() == cmd.Root() && !slices.Contains(others, cmd.Name())
+}
+
+// bucketAt returns the bucket that check or compact was given, and whether it is one. A directory
+// counts even without its first object, which may be what is damaged.
+func bucketAt(text string) (at open.Place, found bool, err error) {
+	if info, err := os.Stat(text); !open.IsBucket(text) && (err != nil || !info.IsDir()) {
+		return open.Place{}, false, nil
+	}
+	at, err = open.FindPlace(text)
+	return at, true, err
+}
+
+// checkNotDirectory refuses a directory in place of FILE, which is what swapped arguments look like.
+func checkNotDirectory(e *env, file string) error {
+	if info, err := os.Stat(file); err == nil && info.IsDir() && !e.UsesBucket(file) {
+		return open.Failure(file, errIsDirectory)
+	}
+	return nil
 }

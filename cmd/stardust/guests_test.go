@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,8 +18,11 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
 // succeeds runs a command line of plain words, and returns its output.
@@ -228,5 +232,201 @@ func TestS3RequestsAreLoggedWithTheirKey(t *testing.T) {
 	w.stop = func() {}
 	if log := w.requests.String(); !strings.Contains(log, "service=s3 user=inbox") {
 		t.Errorf("the log has %q", log)
+	}
+}
+
+// holdingServer is an S3 endpoint over a memory store that never finishes the requests
+// it is told to hold: it sends part of a GET, and reads all of a PUT without
+// responding. They end when the client disconnects.
+type holdingServer struct {
+	store   *memory.Store
+	reached chan struct{} // gets a value when a request is held
+	url     string
+	handler http.Handler
+	hold    func(*http.Request) bool
+}
+
+// sentBeforeHold is how much of a held GET is sent.
+const sentBeforeHold = 64 << 10
+
+func newHoldingServer(t *testing.T, hold func(*http.Request) bool) *holdingServer {
+	t.Helper()
+	h := &holdingServer{store: memory.New(nil), reached: make(chan struct{}, 64), hold: hold}
+	handler, err := s3.NewHandler(h.store, s3.Options{Bucket: "bucket", Anonymous: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.handler = handler
+	server := httptest.NewServer(h)
+	t.Cleanup(func() {
+		server.Close()
+		if err := handler.Close(context.Background()); err != nil {
+			t.Error(err)
+		}
+	})
+	h.url = server.URL
+	return h
+}
+
+// ServeHTTP implements http.Handler.
+func (h *holdingServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch {
+	case !h.hold(r):
+		h.handler.ServeHTTP(w, r)
+	case r.Method == http.MethodGet:
+		h.handler.ServeHTTP(&heldWriter{ResponseWriter: w, held: h, left: sentBeforeHold, end: r.Context().Done()}, r)
+	default:
+		_, _ = io.Copy(io.Discard, r.Body) // unread data doesn't matter
+		h.reached <- struct{}{}
+		<-r.Context().Done()
+	}
+}
+
+// at returns the URL of an object of the server.
+func (h *holdingServer) at(key string) string {
+	return "s3://bucket/" + key + "?endpoint=" + h.url + "&path-style=true&anonymous=true"
+}
+
+// put stores an object without any request.
+func (h *holdingServer) put(t *testing.T, key string, size int) {
+	t.Helper()
+	data := strings.Repeat("0123456789abcdef", (size+15)/16)[:size]
+	if _, err := h.store.Put(t.Context(), objectstore.Path(key), objectstore.Bytes([]byte(data)), nil); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// remains returns the objects and the uploads that the store holds.
+func (h *holdingServer) remains(t *testing.T) (names []string) {
+	t.Helper()
+	for meta, err := range h.store.List(t.Context(), nil) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		names = append(names, meta.Path.String())
+	}
+	for upload, err := range h.store.ListMultiparts(t.Context(), "") {
+		if err != nil {
+			t.Fatal(err)
+		}
+		names = append(names, "upload of "+upload.Path.String())
+	}
+	return names
+}
+
+// heldWriter passes a few bytes through and then waits for the client to disconnect.
+type heldWriter struct {
+	http.ResponseWriter
+	held *holdingServer
+	left int
+	end  <-chan struct{}
+}
+
+func (w *heldWriter) Write(p []byte) (int, error) {
+	if len(p) <= w.left {
+		w.left -= len(p)
+		return w.ResponseWriter.Write(p)
+	}
+	n, err := w.ResponseWriter.Write(p[:w.left])
+	w.left -= n
+	if err != nil {
+		return n, err
+	}
+	if err := http.NewResponseController(w.ResponseWriter).Flush(); err != nil {
+		return n, err
+	}
+	w.held.reached <- struct{}{}
+	<-w.end
+	return n, io.ErrClosedPipe
+}
+
+// localFiles returns the files under a directory, except locks.
+func localFiles(t *testing.T, dir string) (names []string) {
+	t.Helper()
+	err := filepath.WalkDir(dir, func(name string, entry os.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || strings.Contains(name, "/locks/") {
+			return err
+		}
+		names = append(names, filepath.Base(name))
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return names
+}
+
+// waitForFile waits until another process has created a file.
+func waitForFile(t *testing.T, name string) {
+	t.Helper()
+	kit.Eventually(t, name+" exists", func() bool {
+		_, err := os.Stat(name)
+		return err == nil
+	})
+}
+
+// startWith starts a command and, if wanted is set, feeds file to its standard input.
+func startWith(t *testing.T, dir, file string, wanted bool, args ...string) *process {
+	t.Helper()
+	p := start(t, dir, args...)
+	if !wanted {
+		return p
+	}
+	f, err := os.Open(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if _, err := io.Copy(p.stdin, f); err != nil {
+		t.Fatal(err)
+	}
+	if err := p.stdin.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func openShared(t *testing.T, dir string) stardust.Tree {
+	t.Helper()
+	need.NotOnWindows(t, "it needs guests")
+	db, tree, err := stardust.OpenTree(filepath.Join(dir, "db"), &stardust.Options{Shared: true, LockTimeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = db.Close() })
+	return tree
+}
+
+func TestASharedProgramStartsBesideACommandAndOthersWait(t *testing.T) {
+	dir := need.FastDir(t)
+	succeeds(t, dir, "create db")
+	put := start(t, dir, "put", "db", "-", "/dump")
+	_, fed := put.stdin.Write(bytes.Repeat([]byte("x"), 1<<20)) // more than a pipe holds, so the command has the file
+	tree := openShared(t, dir)
+	_, beside := tree.WriteFile("/beside", nil, nil)
+	_, err := stardust.Open(filepath.Join(dir, "db"), &stardust.Options{Guest: true})
+	if !hasCode(err, stardust.CodeInUse) {
+		t.Errorf("a program without the option: %v", err)
+	}
+	ended := errors.Join(put.stdin.Close(), put.Wait())
+	_, after := tree.WriteFile("/after", nil, nil)
+	_, dump := tree.Stat("/dump")
+	if err := errors.Join(fed, beside, ended, after, dump); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestWatchStartsBesideASharedProgram(t *testing.T) {
+	dir := need.FastDir(t)
+	tree := openShared(t, dir)
+	saveFiles(t, dir, map[string]string{"source/f": "text"})
+	watch := start(t, dir, "watch", "db", "source", "/watched")
+	defer kill(watch)
+	kit.Eventually(t, "the file is imported", func() bool {
+		_, err := tree.Stat("/watched/f")
+		return err == nil
+	})
+	if err := errors.Join(watch.Process.Signal(os.Interrupt), watch.Wait()); err != nil {
+		t.Error(err)
 	}
 }

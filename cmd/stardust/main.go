@@ -11,7 +11,23 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
 	"os"
+	"os/signal"
+	"regexp"
+	"runtime"
+	"syscall"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/base/parse"
+	"github.com/stardustdb/stardust/internal/base/redact"
 )
 
 func main() {
@@ -19,4 +35,116 @@ func main() {
 	e := newEnv()
 	ctx, exit := e.StopOnBrokenPipe(context.Background())
 	exit(run(ctx, e, os.Args[1:]))
+}
+
+// run runs one command line and returns its exit code. The first SIGINT, SIGHUP or
+// SIGTERM asks the command to stop, which leaves every file whole; a second one
+// ends the process as usual.
+func run(ctx context.Context, e *env, args []string) int {
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+		signals = append(signals, syscall.SIGHUP)
+		// A terminal that closes sends two, and the second means no hurry.
+		again := make(chan os.Signal, 1)
+		signal.Notify(again, syscall.SIGHUP)
+		defer signal.Stop(again)
+	}
+	ctx, stop := stopOnSignal(ctx, signals...)
+	defer stop()
+	defer e.FlushErr()
+
+	root := newRootCommand(e)
+	root.SetArgs(args)
+	command, err := root.ExecuteContextC(ctx)
+	if flushed := e.Out.Flush(); err == nil && flushed != nil {
+		err = ui.About("standard output", flushed)
+	}
+	if err == nil {
+		return ui.ExitOK
+	}
+	code := ui.ExitCode(ctx, err)
+	if ui.PipeBroke(ctx) && !errors.Is(err, bucketdb.ErrNotPushed) || ui.IsSilent(err) {
+		return code
+	}
+	fmt.Fprintf(e.Err, "%s: %s\n", command.CommandPath(), ui.Printable(redact.Text(withoutSecretKeys(ui.Complaint(code, err)))))
+	if code == ui.ExitUsage {
+		fmt.Fprintf(e.Err, "Run '%s --help' to see how it is used.\n", command.CommandPath())
+	}
+	return code
+}
+
+// withoutSecretKeys hides age's secret keys in a message. One that was given in place of a
+// file or another value is repeated by whatever refuses it, and messages end up in logs.
+func withoutSecretKeys(message string) string {
+	return regexp.MustCompile(`(?i)(AGE-SECRET-KEY-)[-0-9A-Z]+`).ReplaceAllString(message, "${1}...")
+}
+
+// env is the world as a command sees it: its terminal, and how it opens databases and stores.
+// Only one goroutine may use it at a time.
+type env struct {
+	open.Opener
+	outageTimeout time.Duration
+	// indexes is where imports keep what they saw; empty means nowhere.
+	indexes string
+}
+
+// newEnv returns the process's own streams, clock and environment.
+func newEnv() *env {
+	return &env{Opener: open.New(ui.Standard()), indexes: indexDir()}
+}
+
+// hasCode reports whether an error is the database's, with a code.
+func hasCode(err error, code string) bool {
+	e, ok := errors.AsType[*stardust.Error](err)
+	return ok && e.Code == code
+}
+
+// isMissing reports whether an error says that a node or file does not exist.
+func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) }
+
+var errIsDirectory = errors.New("is a directory, not a file")
+
+// sameSignal is how long after a signal another is taken for its repetition: timeout(1) signals
+// a command and then its process group.
+const sameSignal = 250 * time.Millisecond
+
+// stopOnSignal returns a context that ends at the first of the signals. A later one has its usual
+// effect, unless it only repeats the first. The caller calls stop.
+func stopOnSignal(ctx context.Context, signals ...os.Signal) (_ context.Context, stop func()) {
+	ctx, restore := signal.NotifyContext(ctx, signals...)
+	return ctx, restoreLater(ctx, restore)
+}
+
+// restoreLater calls restore sameSignal after ctx ends, or at stop if that comes before ctx's end.
+func restoreLater(ctx context.Context, restore func()) (stop func()) {
+	disarm := context.AfterFunc(ctx, func() { time.AfterFunc(sameSignal, restore) })
+	return func() {
+		if disarm() {
+			restore()
+		}
+	}
+}
+
+// collectLessOften makes the garbage collector wait for 48 MiB more, until undo is called. A
+// transfer of small files keeps a few MiB and discards much, so it would collect all the time;
+// unlike a higher GOGC, this costs a large heap no more than a small one. Call it once the
+// database is open, or it adds to the memory that deriving a key takes.
+func collectLessOften() (undo func()) {
+	untouched := make([]byte, 48<<20) // counts as live
+	return func() { runtime.KeepAlive(untouched) }
+}
+
+// setLocalZone makes the variable TZ count where package time takes it for UTC. It must be
+// called before any other goroutine starts.
+func setLocalZone(warnings io.Writer) {
+	name := os.Getenv("TZ")
+	if name == "" || name == ":" {
+		return
+	}
+	zone, err := parse.Zone(name)
+	if err != nil {
+		fmt.Fprintf(warnings, "stardust: TZ=%s %v; times are in %s\n", ui.Quote(name), err, time.Local)
+		return
+	}
+	time.Local = zone
 }

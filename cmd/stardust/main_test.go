@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"flag"
@@ -8,10 +9,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"filippo.io/age"
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -115,4 +119,21 @@ func status(ts *testscript.TestScript, _ bool, args []string) {
 	if got != "exit status "+want {
 		ts.Fatalf("%v: %s, want exit status %s", args[1:], got, want)
 	}
+}
+
+// testEnv returns an environment for commands run in the test's process. Their output
+// goes to the builder; e.err is a separate builder.
+func testEnv() (*env, *strings.Builder) {
+	out := &strings.Builder{}
+	return &env{Opener: open.Opener{Terminal: ui.Terminal{In: strings.NewReader(""), Out: bufio.NewWriter(out), Err: &strings.Builder{}, Now: time.Now}}}, out
+}
+
+// saved returns a new file with the data.
+func saved(t *testing.T, data string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "saved")
+	if err := os.WriteFile(file, []byte(data), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
 }

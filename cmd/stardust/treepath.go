@@ -1,15 +1,22 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path"
+	"path/filepath"
+	"slices"
 	"strings"
+
+	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // cleanPath returns a path of the tree without leading, trailing and doubled
@@ -101,4 +108,247 @@ func suggestDeleted(err error) error {
 		removed.flag = ", as does --deleted"
 	}
 	return err
+}
+
+// Windows users type backslashes between names, also in a path of the database. But a name there may
+// have a backslash in it, as some from Linux do. So on Windows a backslash is a separator, unless the
+// database has, or had, the name as it is typed.
+
+// takeBackslashes rewrites the paths in the database that a command line names.
+func takeBackslashes(e *env, cmd *cobra.Command, args []string) error {
+	if !system.Windows {
+		return nil
+	}
+	name := strings.TrimPrefix(cmd.CommandPath(), "stardust ")
+	// An import has never stored anything beneath such a name, and accounts come without a database.
+	mayBeNames := !slices.Contains([]string{"import", "watch", "share", "user add", "token add"}, name)
+	paths := treeArguments(cmd, name, args)
+	flags := make(map[string]*string)
+	for _, flag := range treeFlags(name) {
+		if cmd.Flags().Changed(flag) {
+			flags[flag] = new(cmd.Flags().Lookup(flag).Value.String())
+			paths = append(paths, flags[flag])
+		}
+	}
+	paths = slices.DeleteFunc(paths, func(path *string) bool { return !strings.Contains(*path, `\`) })
+	if len(paths) > 0 && (!mayBeNames || !separateByTree(cmd.Context(), e, args[0], paths)) {
+		for _, path := range paths {
+			*path = filepath.ToSlash(*path)
+		}
+	}
+	for flag, path := range flags {
+		if err := cmd.Flags().Set(flag, *path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// treeArguments returns those of a command's arguments that are paths in the database.
+func treeArguments(cmd *cobra.Command, name string, args []string) (paths []*string) {
+	from, to := 0, len(args)
+	switch name {
+	case "cat", "du", "find", "log", "ls", "mkdir", "mv", "rm", "restore", "share", "stat", "tar", "tree", "untar":
+		from = 1
+	case "get", "patch":
+		from, to = 1, 2
+	case "export":
+		from, to = 1, len(args)-1
+	case "put":
+		from = len(args) - 1
+		if cmd.Flags().Changed("from-command") {
+			from, to = 1, 2
+		}
+	case "import", "watch":
+		from = 2
+		if cmd.Flags().Changed("into") {
+			return nil
+		}
+	case "diff":
+		from = 3
+		info, err := os.Stat(argument(args, 1))
+		if len(args) == 3 && err == nil && info.IsDir() {
+			from = 2
+		}
+	default:
+		return nil
+	}
+	for i := from; i < min(to, len(args)); i++ {
+		paths = append(paths, &args[i])
+	}
+	return paths
+}
+
+// treeFlags returns those of a command's flags that take a path in the database.
+func treeFlags(name string) []string {
+	return map[string][]string{"import": {"into"}, "forget": {"in"}, "restore": {"to"}, "user add": {"root"}, "token add": {"root"}}[name]
+}
+
+// separateByTree rewrites paths by the names in a database. It reports whether it could read that.
+func separateByTree(ctx context.Context, e *env, file string, paths []*string) bool {
+	quiet := e.Quiet
+	e.Quiet = true // the command opens it again, and says what there is to say
+	defer func() { e.Quiet = quiet }()
+	err := e.Read(ctx, file, nil, func(s *open.Session) error {
+		for _, path := range paths {
+			*path = separate(s.Tree, *path)
+		}
+		return nil
+	})
+	return err == nil
+}
+
+// separate turns the backslashes of a path into slashes, except in the names that a tree knows.
+func separate(tree stardust.Tree, path string) string {
+	names := strings.Split(path, "/")
+	for i, name := range names {
+		if strings.Contains(name, `\`) && !knowsName(tree, cleanPath(strings.Join(names[:i+1], "/"))) {
+			names[i] = filepath.ToSlash(name)
+		}
+	}
+	return strings.Join(names, "/")
+}
+
+// knowsName reports whether a path with a backslash in its last name means that very name.
+func knowsName(tree stardust.Tree, path string) bool {
+	r, err := tree.Resolve(path)
+	if err == nil && (!isDirectory(r) || hasChildren(tree, r.Entity)) {
+		return true
+	}
+	// What is gone, or is the empty directory of an import that failed, yields to the other reading.
+	directory, name := splitPath(path)
+	_, other := tree.Resolve(cleanPath(join(directory, filepath.ToSlash(name))))
+	if other == nil {
+		return false
+	}
+	past, failed := tree.PathHistory(0, path)
+	return err == nil || failed == nil && len(past.Versions()) > 0
+}
+
+func hasChildren(tree stardust.Tree, directory int64) bool {
+	for range tree.Children(directory) {
+		return true
+	}
+	return false
+}
+
+// addNoCreate adds --no-create to the commands that make a missing database on their way.
+func addNoCreate(e *env, root *cobra.Command) {
+	for _, cmd := range root.Commands() {
+		if slices.Contains([]string{"import", "put", "mkdir", "untar", "watch", "serve", "mount", "push", "replicate"}, cmd.Name()) {
+			cmd.Flags().BoolVar(&e.NoCreate, "no-create", false, "fail if the database is missing, as on a disk that is not mounted")
+		}
+	}
+}
+
+// checkNewPaths calls checkNewPath for what a command line may make, besides a database
+// that it opens.
+func checkNewPaths(cmd *cobra.Command, args []string) error {
+	var paths []string
+	switch strings.TrimPrefix(cmd.CommandPath(), "stardust ") {
+	case "demo", "man", "user add", "token add":
+		paths = append(paths, argument(args, 0))
+	case "backup", "salvage", "clone", "store get":
+		paths = append(paths, argument(args, 1))
+	case "get":
+		paths = append(paths, argument(args, 2))
+	case "export":
+		paths = append(paths, args[len(args)-1])
+	}
+	for _, name := range []string{"dir", "drafts"} {
+		if f := cmd.Flags().Lookup(name); f != nil {
+			paths = append(paths, f.Value.String())
+		}
+	}
+	for _, path := range paths {
+		if err := open.CheckNewPath(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// destination is where put and mv place things: into a directory, under the name that
+// each thing has already, or under name if that is set.
+type destination struct {
+	directory string // its path
+	entity    int64
+	name      string
+}
+
+// findDestination decides, as cp and mv do, what a path means: things go into a
+// directory that exists, and a path that ends in a slash or is for several must
+// be one; anything else is the new name.
+func findDestination(s *open.Session, raw string, several bool) (destination, error) {
+	p := cleanPath(raw)
+	mustHold := several || p == "" || strings.HasSuffix(raw, "/")
+	r, err := s.Tree.Resolve(p)
+	switch {
+	case err == nil && isDirectory(r):
+		return destination{directory: p, entity: r.Entity}, nil
+	case err == nil && mustHold:
+		return destination{}, ui.About(absolute(p), open.ErrNotDirectory)
+	case err == nil || isMissing(err) && !mustHold:
+		directory, name := splitPath(p)
+		parent, err := directoryAt(s, directory)
+		return destination{directory, parent.Entity, name}, err
+	case isMissing(err):
+		return destination{}, fmt.Errorf("the directory %s does not exist; stardust mkdir -p makes it", absolute(p))
+	}
+	return destination{}, err
+}
+
+// at returns the path that a thing called name gets.
+func (d destination) at(name string) string {
+	if d.name != "" {
+		name = d.name
+	}
+	return join(d.directory, name)
+}
+
+// filled has the source that one command has last placed at each path.
+type filled map[string]string
+
+// add records that a source is now at a path, and warns if it has replaced another of the same command.
+func (f filled) add(e *env, path, source string) {
+	earlier, taken := f[path]
+	if taken && earlier != source {
+		e.Warn("warning: %s has replaced %s at %s, since they have the same name", ui.Quote(source), ui.Quote(earlier), absolute(path))
+	}
+	f[path] = source
+}
+
+// existing returns the record that has that name already, if any.
+func (d destination) existing(s *open.Session, name string) (r stardust.Record, found bool, err error) {
+	if d.name != "" {
+		name = d.name
+	}
+	r, err = s.Tree.Lookup(d.entity, name)
+	if isMissing(err) {
+		return r, false, nil
+	}
+	return r, err == nil, err
+}
+
+// makeDirectories makes a directory and any missing parents, and returns its entity.
+func makeDirectories(s *open.Session, p string) (int64, error) {
+	r, _, err := s.Tree.MakeDirectories(p)
+	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Code == stardust.CodeOtherKind {
+		err = open.ErrNotDirectory // more can be said where a directory and a file swap
+	}
+	return r.Entity, ui.About(absolute(p), err)
+}
+
+// inRun calls fn with a session whose commits are one run.
+func inRun(ctx context.Context, s *open.Session, options *stardust.RunOptions, fn func(context.Context, *open.Session) error) error {
+	return s.DB.Run(ctx, options, func(ctx context.Context) error {
+		return fn(ctx, &open.Session{DB: s.DB, Tree: s.Tree.WithContext(ctx), File: s.File})
+	})
+}
+
+// writeAsOneRun is Write for a command whose commits, however many its arguments make, count as
+// one run.
+func writeAsOneRun(ctx context.Context, e *env, file string, create bool, run stardust.RunOptions, fn func(context.Context, *open.Session) error) error {
+	run.Stepwise = true
+	return e.Write(ctx, file, create, func(s *open.Session) error { return inRun(ctx, s, &run, fn) })
 }

@@ -1,6 +1,14 @@
 package main
 
-import "testing"
+import (
+	"fmt"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+)
 
 func TestCleanPathStaysInTheRoot(t *testing.T) {
 	for path, want := range map[string]string{
@@ -25,5 +33,26 @@ func TestSplitPathAndJoinAreInverse(t *testing.T) {
 		if got := join(directory, name); got != path {
 			t.Errorf("join(%q, %q) = %q", directory, name, got)
 		}
+	}
+}
+
+// Another machine may make the same directories in a shared bucket at the same time.
+func TestDirectoriesMayBeMadeByAnotherMeanwhile(t *testing.T) {
+	db, err := stardust.Open(filepath.Join(t.TempDir(), "db"), &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	s := &open.Session{DB: db, Tree: db.Tree()}
+	for i := range 50 {
+		var all sync.WaitGroup
+		for j := range 4 {
+			all.Go(func() {
+				if _, err := makeDirectories(s, fmt.Sprintf("%d/photos/%d", i, j)); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
 	}
 }

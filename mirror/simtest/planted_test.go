@@ -11,7 +11,7 @@ func TestTheSimulationCatchesPlantedBugs(t *testing.T) {
 	need.Long(t)
 	for name, bug := range map[string]plant.Bug{
 		"a stale copy is never dropped": {
-			File: "../discard.go", Right: "!= why.of ||", Wrong: "!= why.of || why.cause == overwrittenByOthers ||",
+			File: "../evict.go", Right: "!= why.of ||", Wrong: "!= why.of || why.cause == overwrittenByOthers ||",
 		},
 		"every answer drops the copy": {
 			File: "../stale.go", Right: " && source.Differs(e.Meta(path), result.Meta)", Wrong: "",

@@ -155,3 +155,82 @@ func (e *Engine) Close() error {
 	e.Heap.Close() // it may be reading the tables
 	return errors.Join(e.Catalog.Close(), e.close())
 }
+
+// OpenError says which file could not be opened.
+type OpenError struct {
+	Path string
+	Err  error
+}
+
+// Error implements error.
+func (e *OpenError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *OpenError) Unwrap() error { return e.Err }
+
+// ExistsError reports that an existing file has the name that a new one needs. That
+// file was left as it is.
+type ExistsError struct{ Message string }
+
+// Error implements error.
+func (e *ExistsError) Error() string { return e.Message }
+
+var (
+	// ErrNothingLeft says that a salvage found no trace of a database.
+	ErrNothingLeft = errors.New("nothing of a Stardust database is left in it")
+	// ErrPartial says that a repair would drop the content that a file left to its bucket.
+	ErrPartial = errors.New("has only a part of its content, and a repair would drop the rest")
+	// ErrOvertaken says that a forget removed a chunk before a backup could copy it.
+	ErrOvertaken = errors.New("was forgotten before it was copied; make the backup again")
+)
+
+// The values of catalog.SettingCompression.
+const (
+	compressionNone    = "none"
+	compressionZstd    = "zstd"
+	defaultCompression = compressionZstd // of new files
+)
+
+// Compression returns the compression used for a file's new chunks. Files that predate
+// the setting use none.
+func Compression(v *catalog.View) (string, error) {
+	value, err := v.Setting(catalog.SettingCompression)
+	if err != nil || value == "" {
+		return compressionNone, err
+	}
+	return value, nil
+}
+
+func setCompression(value string) func(*catalog.Tx) error {
+	return func(tx *catalog.Tx) error { return tx.SetSetting(catalog.SettingCompression, value) }
+}
+
+// compress turns compression on if the options ask for it, or else the file's setting
+// does. What the options say becomes the setting.
+func (e *Engine) compress(ctx context.Context, setting string) error {
+	if want := e.options.Compression; want != "" && want != setting {
+		if err := e.Catalog.Write(ctx, setCompression(want)); err != nil {
+			return err
+		}
+		setting = want
+	}
+	if setting != compressionZstd {
+		return nil // none, or one that a newer version knows
+	}
+	return e.Payloads.Compress()
+}
+
+// ChunkProgress reports the progress of a pass over all chunks.
+type ChunkProgress struct {
+	Chunks, TotalChunks int64
+	Bytes, TotalBytes   int64
+}
+
+// step counts a chunk of a size and tells report, which may be nil.
+func (p *ChunkProgress) step(size int64, report func(ChunkProgress)) {
+	p.Chunks++
+	p.Bytes += size
+	if report != nil {
+		report(*p)
+	}
+}

@@ -3,12 +3,14 @@ package engine
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"io"
 	"io/fs"
 	"iter"
 	"slices"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/db/commit"
@@ -23,7 +25,7 @@ import (
 // ImportTarget is the destination of an import.
 type ImportTarget struct {
 	// Announces says that what the tree has would pass for the import's result, if that were
-	// killed before its first commit. See announce.go.
+	// killed before its first commit. See import.go.
 	Announces bool
 	announcement
 
@@ -418,3 +420,83 @@ func outcome(o commit.Outcome) transfer.Outcome {
 		return transfer.Unchanged
 	}
 }
+
+// The first commit of an import may be hours away. If it is killed before that, nothing would tell an
+// export that deletes of the files that never arrived. So an import that has found announceBytes of new
+// content marks its run in a commit of its own. A smaller one stays one commit, and an unchanged one none.
+const announceBytes = 1 << 20
+
+// announcement is what the workers of an import share for that.
+type announcement struct {
+	newBytes  atomic.Int64
+	announced atomic.Int64 // commits: none or one
+}
+
+// newContentMeter reads a file for an upload, and counts the new content that it has.
+type newContentMeter struct {
+	target  *ImportTarget
+	ctx     context.Context //nolint:containedctx // that of the upload
+	from    io.Reader
+	upload  *payload.Upload
+	counted int64
+	err     error // of the commit
+}
+
+// Read implements io.Reader.
+func (m *newContentMeter) Read(p []byte) (int, error) {
+	m.err = m.count(m.upload.NewBytes())
+	if m.err != nil {
+		return 0, m.err
+	}
+	return m.from.Read(p)
+}
+
+// count takes the file's new bytes so far, and announces the run if they make it large enough.
+func (m *newContentMeter) count(bytes int64) error {
+	t := m.target
+	more := bytes - m.counted
+	m.counted = bytes
+	total := t.newBytes.Add(more)
+	if !t.Announces || total < announceBytes || total-more >= announceBytes {
+		return nil
+	}
+	if err := t.run.Announce(m.ctx); err != nil {
+		return err
+	}
+	t.announced.Add(1)
+	return nil
+}
+
+// digested is content whose digest is known.
+type digested interface{ Digest() digest.Digest }
+
+// storedContent is content of a file that nothing names yet.
+type storedContent struct {
+	*payload.Draft
+	settled bool // it was published, or given up
+}
+
+// dryContent is content that was not stored: a dry run only looked at it, or it
+// is published already.
+type dryContent struct {
+	digest digest.Digest
+	size   int64
+}
+
+func hashContent(from io.Reader) (*dryContent, error) {
+	h := sha256.New()
+	size, err := io.Copy(h, from)
+	if err != nil {
+		return nil, &transfer.SourceError{Err: err}
+	}
+	return &dryContent{digest.Digest(h.Sum(nil)), size}, nil
+}
+
+// Digest returns the content's SHA-256.
+func (c *dryContent) Digest() digest.Digest { return c.digest }
+
+// Size returns the number of bytes.
+func (c *dryContent) Size() int64 { return c.size }
+
+// Abandon frees nothing.
+func (c *dryContent) Abandon() {}

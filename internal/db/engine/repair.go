@@ -1,13 +1,21 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
+	"runtime"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/db/salvage"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/storage/digest"
+	"github.com/stardustdb/stardust/internal/storage/heap"
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
@@ -65,4 +73,201 @@ func asideError(err error) error {
 		return &ExistsError{taken.Path + " already exists, and that name is needed for the damaged database: move it away"}
 	}
 	return err
+}
+
+// SalvageOptions are the options of [Salvage].
+type SalvageOptions struct {
+	Credentials *seal.Credentials  // of an encrypted file
+	Sealing     *container.Sealing // of the new one; nil means the old one's
+	Logger      *slog.Logger
+	Progress    func(SalvageProgress) // may be nil
+}
+
+// SalvageProgress counts the bytes read of the damaged file, then those saved.
+type SalvageProgress struct {
+	Read, Size   int64
+	Saved, Total int64
+}
+
+// Salvage writes everything verifiable in a damaged file to a new one. It returns what
+// it found and the plan built from that.
+func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.Found, *salvage.Plan, error) {
+	if err := checkNew(to, "a salvage"); err != nil {
+		return nil, nil, err
+	}
+	wreck, err := container.ReadWreck(from, o.Credentials)
+	if err != nil {
+		return nil, nil, &OpenError{from, err}
+	}
+	defer wreck.Close()
+	b, err := planRebuild(ctx, from, wreck, nil, o.Progress)
+	if err != nil {
+		return nil, nil, err
+	}
+	err = writeDraft(to, o.Logger, cmp.Or(o.Sealing, wreck.Sealing()), func(target *File) error {
+		err := b.fill(ctx, target)
+		return cmp.Or(wreck.Overtaken(), err)
+	})
+	return b.found, b.plan, err
+}
+
+// planRebuild reads a wreck, and works out what a new file will have.
+func planRebuild(ctx context.Context, path string, wreck *container.Wreck, copies salvage.OpenFunc, progress func(SalvageProgress)) (b *rebuild, err error) {
+	b = &rebuild{report: progress}
+	b.found, err = salvage.Read(ctx, wreck, func(done, total int64) {
+		b.progress.Read, b.progress.Size = done, total
+		b.step()
+	})
+	if errors.Is(err, catalog.ErrNewer) {
+		err = &OpenError{path, err}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if f := b.found; len(f.Log)+len(f.Nodes)+len(f.Payloads)+len(f.Stored) == 0 && f.Doubt != nil {
+		return nil, fmt.Errorf("%s: %w", path, ErrNothingLeft)
+	}
+	b.old = salvage.NewContent(b.found, heap.New(wreck), copies)
+	if b.plan, err = salvage.NewPlan(ctx, b.found, b.old); err != nil {
+		return nil, err
+	}
+	if b.plan.Rows.Kept {
+		b.pushes = wreck.Pushes()
+	}
+	for _, p := range b.plan.Payloads {
+		b.progress.Total += p.Size
+	}
+	return b, nil
+}
+
+// How much of a new file becomes durable together.
+const (
+	rebuildPayloads     = 1024
+	rebuildBytes        = 64 << 20
+	rebuildTransactions = 256
+)
+
+// rebuild writes a plan to a new file.
+type rebuild struct {
+	found *salvage.Found
+	plan  *salvage.Plan
+	old   *salvage.Content
+	// pushes are the places of the old file, if the new one continues it there.
+	pushes []string
+
+	copied map[digest.Digest]bool // chunks that are in the new file
+	buffer []byte
+
+	progress SalvageProgress
+	report   func(SalvageProgress) // may be nil
+}
+
+func (b *rebuild) step() {
+	if b.report != nil {
+		b.report(b.progress)
+	}
+}
+
+// fill makes the tables of a new file, and writes the plan to it.
+func (b *rebuild) fill(ctx context.Context, target *File) error {
+	if err := target.Container.SetPushes(b.pushes); err != nil {
+		return err
+	}
+	c, err := catalog.Open(target.Container.DSN(), catalog.Options{Pragmas: container.Pragmas(), Made: setCompression(defaultCompression)})
+	if err != nil {
+		return err
+	}
+	if err = target.Heap.Compress(runtime.GOMAXPROCS(0), chunk.Max); err == nil {
+		err = b.write(ctx, target, c)
+	}
+	if err == nil && b.found.FastCommits {
+		err = c.Write(ctx, func(tx *catalog.Tx) error { return c.SetFastCommits(tx, true) })
+	}
+	return errors.Join(err, c.Close())
+}
+
+func (b *rebuild) write(ctx context.Context, target *File, to *catalog.Catalog) error {
+	b.copied = make(map[digest.Digest]bool)
+	for rest := b.plan.Payloads; len(rest) > 0; {
+		n, bytes := 0, int64(0)
+		for n < len(rest) && n < rebuildPayloads && bytes < rebuildBytes {
+			bytes += rest[n].Size
+			n++
+		}
+		if err := b.payloads(ctx, target, to, rest[:n]); err != nil {
+			return err
+		}
+		rest = rest[n:]
+		b.progress.Saved += bytes
+		b.step()
+	}
+	if err := to.Write(ctx, func(tx *catalog.Tx) error { return tx.AllowEqualNames(true) }); err != nil {
+		return err
+	}
+	for batch := range slices.Chunk(b.plan.Transactions, rebuildTransactions) {
+		err := to.Write(ctx, func(tx *catalog.Tx) error {
+			for _, t := range batch {
+				if err := tx.Apply(t); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return to.Write(ctx, func(tx *catalog.Tx) error {
+		if err := tx.AllowEqualNames(false); err != nil || len(b.plan.Gaps) == 0 {
+			return err
+		}
+		return tx.SetGaps(b.plan.Gaps)
+	})
+}
+
+// payloads copies payloads, then publishes them.
+func (b *rebuild) payloads(ctx context.Context, target *File, to *catalog.Catalog, list []*salvage.Payload) error {
+	var fresh []catalog.Chunk
+	for _, p := range list {
+		for _, d := range p.Chunks {
+			if b.copied[d] {
+				continue
+			}
+			c, err := b.copy(ctx, target, d)
+			if err != nil {
+				return err
+			}
+			b.copied[d] = true
+			fresh = append(fresh, c)
+		}
+	}
+	if err := target.Heap.Sync(); err != nil {
+		return err
+	}
+	manifests := make([]catalog.Manifest, len(list))
+	for i, p := range list {
+		entries := make([]catalog.ChunkRef, len(p.Chunks))
+		for j, d := range p.Chunks {
+			entries[j] = catalog.ChunkRef{Chunk: b.plan.Rows.Chunks[d], Size: b.found.Stored[d].Size}
+		}
+		manifests[i] = catalog.Manifest{Row: b.plan.Rows.Payloads[p.Digest], Digest: p.Digest, Size: p.Size, Entries: entries}
+	}
+	return to.Write(ctx, func(tx *catalog.Tx) error { return tx.Replay(fresh, manifests) })
+}
+
+// copy copies a chunk, which is verified once more.
+func (b *rebuild) copy(ctx context.Context, target *File, d digest.Digest) (c catalog.Chunk, err error) {
+	if err := ctx.Err(); err != nil {
+		return c, err
+	}
+	loc := b.found.Stored[d]
+	if int64(cap(b.buffer)) < loc.Size {
+		b.buffer = make([]byte, loc.Size)
+	}
+	data := b.buffer[:loc.Size]
+	if err := b.old.Read(loc, d, data); err != nil {
+		return c, err
+	}
+	at, err := target.Heap.Append(d, data)
+	return catalog.Chunk{ID: b.plan.Rows.Chunks[d], Digest: d, Offset: at.Offset, Size: at.Size, Stored: at.Stored}, err
 }

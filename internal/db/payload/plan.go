@@ -3,10 +3,15 @@ package payload
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"io"
+	"maps"
 	"slices"
 	"sync"
 
 	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/chunk"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
 // # Reading many payloads from far away
@@ -261,4 +266,267 @@ func (p *Plan) send() {
 func (p *Plan) closeRead() {
 	p.open = slices.DeleteFunc(p.open, func(w *window) bool { return w.unread == 0 && w != p.filling })
 	p.changed.Broadcast()
+}
+
+// PlannedRead is one read of a whole payload in a [Plan]. One goroutine uses it at a time.
+type PlannedRead struct {
+	plan   *Plan
+	digest digest.Digest
+	only   *catalog.Chunk
+	to     Destination
+
+	// The plan's mu guards these.
+	pieces   []plannedPiece // that were not written yet
+	listed   bool           // no further piece follows
+	released bool
+}
+
+// NewRead returns the read of a payload, for [Plan.Add]. only is its one chunk if the caller knows that, or nil.
+func (p *Plan) NewRead(payload digest.Digest, only *catalog.Chunk, to Destination) *PlannedRead {
+	return &PlannedRead{plan: p, digest: payload, only: only, to: to}
+}
+
+// chunks yields the payload's chunks in their order, as far as the tables can be read.
+func (r *PlannedRead) chunks(yield func(*catalog.Chunk) bool) {
+	for offset := int64(0); ; {
+		chunks, more := r.segment(offset)
+		for i := range chunks {
+			if CheckSize(&chunks[i]) != nil || !yield(&chunks[i]) {
+				return
+			}
+			offset += chunks[i].Size
+		}
+		if !more {
+			return
+		}
+	}
+}
+
+// segment returns some chunks from an offset on, and whether others follow.
+func (r *PlannedRead) segment(offset int64) (chunks []catalog.Chunk, more bool) {
+	if r.only != nil {
+		return []catalog.Chunk{*r.only}, false
+	}
+	// The ordinary read of the rest comes across the error.
+	_ = r.plan.store.catalog.Read(r.plan.ctx, catalog.Live, func(v *catalog.View) error {
+		chunks = nil
+		payload, found, err := v.Payload(r.digest)
+		if err != nil || !found {
+			return err
+		}
+		segment, err := v.Segment(&payload, offset)
+		if err != nil || segment.Start != offset {
+			return err
+		}
+		for _, entry := range segment.Entries {
+			c, err := v.Chunk(entry.Chunk)
+			if err != nil || c.Size != entry.Size {
+				return err
+			}
+			chunks = append(chunks, c)
+		}
+		more = segment.End() < payload.Size
+		return nil
+	})
+	return chunks, more
+}
+
+// WriteTo writes the payload's verified bytes, and releases the read. It may stop early without an
+// error, and writes nothing a second time. The caller then reads the rest with a [Reader].
+func (r *PlannedRead) WriteTo(to io.Writer) (total int64, _ error) {
+	defer r.Release()
+	var buffer []byte
+	for next := r.advance(0); next != nil; next = r.advance(1) {
+		<-next.done
+		data := next.data
+		if next.err != nil {
+			return total, next.err
+		}
+		if data == nil {
+			buffer = slices.Grow(buffer[:0], int(next.Chunk.Size))
+			data = buffer[:next.Chunk.Size]
+			if r.plan.readLocal(next, data) != nil {
+				break
+			}
+		}
+		n, err := to.Write(data)
+		total += int64(n)
+		if err != nil {
+			return total, err
+		}
+		r.plan.mu.Lock()
+		r.noteWritten(&next.Chunk, total-int64(n))
+		r.plan.mu.Unlock()
+	}
+	return total, nil
+}
+
+// advance gives up some pieces, and waits for the next. It returns nil if there is none.
+func (r *PlannedRead) advance(written int) *Wanted {
+	r.plan.mu.Lock()
+	defer r.plan.mu.Unlock()
+	r.drop(written)
+	known := func() bool { return len(r.pieces) > 0 || r.listed || r.released }
+	if !r.plan.await(known) || len(r.pieces) == 0 {
+		return nil
+	}
+	return r.pieces[0].Wanted
+}
+
+// Release gives up what was not read. It may be called again.
+func (r *PlannedRead) Release() {
+	r.plan.mu.Lock()
+	defer r.plan.mu.Unlock()
+	r.drop(len(r.pieces))
+	r.released = true
+}
+
+// drop gives up the first n pieces. The plan's mu is held.
+func (r *PlannedRead) drop(n int) {
+	for _, done := range r.pieces[:n] {
+		done.window.unread--
+		if done.window.unread == 0 {
+			r.plan.closeRead()
+		}
+	}
+	clear(r.pieces[:n])
+	r.pieces = r.pieces[n:]
+}
+
+// A plan fetches no chunk that lies in a local file: in one that an earlier read has written, or in the
+// one that a read replaces. Anybody may change those files, so each chunk is verified when it is read back.
+
+// maxSmallWritten bounds the memory for finding small chunks again. Large ones are always remembered.
+const maxSmallWritten = 1 << 19
+
+// Destination is the local file that a planned read goes to. Its readers may fail, and are used concurrently.
+type Destination struct {
+	// Old reads the file that the read will replace, or is nil.
+	Old io.ReaderAt
+	// New reads what the read has written, or is nil.
+	New io.ReaderAt
+	// Present says that New has the payload already. The read then writes nothing, and need not be released.
+	Present bool
+}
+
+// localCopy is where a local file has a chunk. The zero value is nowhere.
+type localCopy struct {
+	file   io.ReaderAt
+	offset int64
+}
+
+// read fills data with the chunk, and reports whether the file has it.
+func (l localCopy) read(c *catalog.Chunk, data []byte) bool {
+	if l.file == nil {
+		return false
+	}
+	n, _ := l.file.ReadAt(data, l.offset)
+	clear(data[n:]) // a file that is being written may end before a hole
+	return sha256.Sum256(data) == c.Digest
+}
+
+// noteWritten remembers that a read's file has a chunk. The plan's mu is held.
+func (r *PlannedRead) noteWritten(c *catalog.Chunk, offset int64) {
+	written := r.plan.written
+	if r.to.New != nil && (c.Size >= chunk.Min || len(written) < maxSmallWritten) {
+		written[c.ID] = localCopy{r.to.New, offset}
+	}
+}
+
+// oldFile finds chunks in the file that a read replaces.
+type oldFile struct {
+	file    io.ReaderAt
+	offsets map[digest.Digest]int64 // of its own chunks; nil until one is looked for
+	buffer  []byte
+}
+
+// find returns where the file has the chunk that the payload has at an offset. o may be nil.
+func (o *oldFile) find(c *catalog.Chunk, offset int64) localCopy {
+	if o == nil || c.Local() {
+		return localCopy{}
+	}
+	if o.offsets == nil {
+		o.cut()
+	}
+	at, found := o.offsets[c.Digest]
+	if found {
+		return localCopy{o.file, at}
+	}
+	// A payload that was joined from parts is cut in other places than the file.
+	same := localCopy{o.file, offset}
+	if same.read(c, o.buffer[:c.Size]) {
+		return same
+	}
+	return localCopy{}
+}
+
+// cut cuts the file as an upload would, as far as it can be read.
+func (o *oldFile) cut() {
+	o.offsets = make(map[digest.Digest]int64)
+	o.buffer = make([]byte, 2*chunk.Max)
+	var window []byte
+	offset, ended := int64(0), false
+	for !ended || len(window) > 0 {
+		if !ended && len(window) < chunk.Max {
+			kept := copy(o.buffer, window)
+			n, err := o.file.ReadAt(o.buffer[kept:], offset+int64(kept))
+			window = o.buffer[:kept+n]
+			ended = err != nil
+			continue
+		}
+		size := chunk.Cut(window, ended)
+		o.offsets[sha256.Sum256(window[:size])] = offset
+		window = window[size:]
+		offset += int64(size)
+	}
+}
+
+// readLocal fills data with a chunk that was not fetched, from a local file or else in the ordinary way.
+func (p *Plan) readLocal(w *Wanted, data []byte) error {
+	if w.local.read(&w.Chunk, data) {
+		return nil
+	}
+	// If that was an old file, the new one may have taken its place since.
+	p.mu.Lock()
+	written := p.written[w.Chunk.ID]
+	p.mu.Unlock()
+	if !w.Chunk.Local() && written != w.local && written.read(&w.Chunk, data) {
+		return nil
+	}
+	return p.store.ReadChunk(p.ctx, w.Chunk.ID, data)
+}
+
+// Prefetch brings what the file lacks of some payloads into the cache, with few requests, up to the share
+// of downloads. Unlike a [Plan] it holds no memory afterwards, so it suits a reader that may stall.
+// It only saves time, and leaves errors to the reads. It returns how many payloads it has begun.
+func (s *Store) Prefetch(ctx context.Context, payloads []digest.Digest) (begun int) {
+	plan := s.NewPlan(ctx)
+	if plan == nil {
+		return len(payloads)
+	}
+	defer plan.Close()
+	missing, bytes := make(map[int64]*Wanted), int64(0)
+	for isFull := false; !isFull && begun < len(payloads); begun++ {
+		for c := range plan.NewRead(payloads[begun], nil, Destination{}).chunks {
+			isFull = bytes+c.Size > s.memory.limit/downloadShare
+			if isFull {
+				break
+			}
+			if !c.Local() && !s.cache.has(c.ID) && missing[c.ID] == nil {
+				missing[c.ID] = &Wanted{Chunk: *c, done: make(chan struct{})}
+			}
+			bytes += c.Size
+		}
+	}
+	if s.loads.bytes.Acquire(ctx, bytes) != nil {
+		return begun
+	}
+	defer s.loads.bytes.Release(bytes)
+	plan.upstream.ReadAll(ctx, slices.Collect(maps.Values(missing)))
+	for row, w := range missing {
+		if w.data != nil {
+			s.Offer(row, w.data)
+		}
+	}
+	return begun
 }

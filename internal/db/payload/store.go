@@ -1,8 +1,13 @@
 package payload
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -10,6 +15,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/chunk"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/storage/heap"
 )
 
@@ -157,4 +163,188 @@ func (s *Store) drop(b *buffer) {
 	if b.refs.Add(-1) == 0 {
 		s.memory.put(b)
 	}
+}
+
+// The kinds of errors in this package. Error messages say what happened to what.
+var (
+	// ErrDamaged: stored bytes are not what they must be. See [IsDamage].
+	ErrDamaged = errors.New("stored payload is damaged")
+	// ErrNoMemory: the memory budget has no room.
+	ErrNoMemory = errors.New("the memory budget has no room")
+	// ErrClosed: the upload has finished or was closed, or the reader was closed.
+	ErrClosed = errors.New("the stream is closed")
+	// ErrGone: a chunk that an upload relied on is no longer stored.
+	ErrGone = errors.New("a stored chunk is gone")
+	// ErrForgotten: the payload was forgotten after it was opened.
+	ErrForgotten = errors.New("the payload was forgotten")
+	// ErrNotLocal: the file lacks the chunk, which is in a bucket.
+	ErrNotLocal = errors.New("the content is not in the file")
+	// ErrArgument: a position or whence makes no sense.
+	ErrArgument = errors.New("invalid argument")
+)
+
+// IsDamage reports whether an error says that stored bytes or rows are damaged.
+func IsDamage(err error) bool {
+	return errors.Is(err, ErrDamaged) || errors.Is(err, heap.ErrCorrupt) || errors.Is(err, catalog.ErrCorrupt)
+}
+
+// problemError is an error that wraps its kind but prints only its own text.
+type problemError struct {
+	kind error
+	text string
+}
+
+func (p *problemError) Error() string { return p.text }
+func (p *problemError) Unwrap() error { return p.kind }
+
+func fail(kind error, format string, args ...any) error {
+	return &problemError{kind, fmt.Sprintf(format, args...)}
+}
+
+// compressShare is the fraction of the memory budget that compression may take
+// permanently.
+const compressShare = 8
+
+// Compress makes the store compress chunks, as many in parallel as there are processors
+// and an eighth of the memory budget allows: that much of it is taken. Where the eighth
+// is too little for a large chunk, large ones are stored as they are; below 2 MiB all
+// are. Call it before the first upload.
+func (s *Store) Compress() error {
+	share := s.memory.limit / compressShare
+	if share < 2*heap.PackerMemory {
+		return nil
+	}
+	packers := max(1, min(int64(runtime.GOMAXPROCS(0)), share/(heap.PackerMemory+chunk.Max)))
+	scratch := min(share/packers-heap.PackerMemory, chunk.Max)
+	if err := s.heap.Compress(int(packers), scratch); err != nil {
+		return err
+	}
+	s.memory.takeForGood(packers * (heap.PackerMemory + scratch))
+	return nil
+}
+
+// stored says whether a chunk is in the file already.
+type stored struct {
+	row   catalog.Chunk // unless absent
+	state storedState
+}
+
+type storedState int
+
+const (
+	absent  storedState = iota
+	intact              // the bytes were compared
+	damaged             // or not in the file: a new record must heal the row
+)
+
+// lookUp finds a chunk's row and compares the stored bytes, which costs less than
+// a hash. It tells rely of a record before that can be reused.
+func (s *Store) lookUp(ctx context.Context, d digest.Digest, data []byte, rely func(*catalog.Chunk)) (out stored, err error) {
+	if s.catalog.Lacks(d) {
+		return stored{}, nil
+	}
+	found := false
+	s.relied.finding.RLock()
+	err = s.catalog.ReadFew(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		out.row, found, err = v.ChunkByDigest(d)
+		return err
+	})
+	if err == nil && found && out.row.Local() {
+		rely(&out.row)
+	}
+	s.relied.finding.RUnlock()
+	if err != nil || !found {
+		return stored{}, err
+	}
+	if !out.row.Local() {
+		out.state = damaged // the bytes are at hand, and cost no request
+		return out, nil
+	}
+	same, err := s.heap.Equal(Place(&out.row), data)
+	if err != nil && !IsDamage(err) {
+		return stored{}, err
+	}
+	out.state = intact
+	if !same {
+		out.state = damaged
+		s.log.Warn("stored chunk is damaged; replacing it with the uploaded copy",
+			"chunk", d.String(), "offset", out.row.Offset)
+	}
+	return out, nil
+}
+
+// Run returns the chunks of the run of a payload's manifest that begins at an
+// offset, and where it ends in the payload.
+func Run(v *catalog.View, p *catalog.Payload, offset int64) (chunks []catalog.Chunk, end int64, err error) {
+	segment, err := v.Segment(p, offset)
+	if err != nil {
+		return nil, 0, err
+	}
+	if segment.Start != offset {
+		return nil, 0, fail(ErrDamaged, "manifest of payload %v: runs overlap at byte %d", p.Digest, offset)
+	}
+	chunks = make([]catalog.Chunk, len(segment.Entries))
+	for i, e := range segment.Entries {
+		if chunks[i], err = v.Chunk(e.Chunk); err != nil {
+			return nil, 0, err
+		}
+		if chunks[i].Size != e.Size {
+			return nil, 0, span{row: e.Chunk, size: e.Size}.wrongSize(chunks[i].Size)
+		}
+	}
+	return chunks, segment.End(), nil
+}
+
+// eachChunk calls fn with the chunks of a payload in order, and where each begins. It holds
+// no transaction meanwhile.
+func (s *Store) eachChunk(ctx context.Context, p *catalog.Payload, fn func(c *catalog.Chunk, start int64) error) error {
+	for at := int64(0); at < p.Size; {
+		var chunks []catalog.Chunk
+		err := s.catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
+			chunks, _, err = Run(v, p, at)
+			return err
+		})
+		for i := 0; i < len(chunks) && err == nil; i++ {
+			if err = CheckSize(&chunks[i]); err == nil {
+				err = fn(&chunks[i], at)
+			}
+			at += chunks[i].Size
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// SetPins has count called with a payload's row and 1 when a reader opens it, and with -1 when that
+// reader closes. Call it before the first reader is opened.
+func (s *Store) SetPins(count func(payload int64, change int)) { s.countPin = count }
+
+// findSegment is View.Segment that also finds those of a payload that was forgotten.
+func findSegment(v *catalog.View, p *catalog.Payload, offset int64) (*catalog.Segment, error) {
+	segment, missing := v.Segment(p, offset)
+	if !IsDamage(missing) {
+		return segment, missing
+	}
+	departed, err := v.DepartedManifest(p.ID)
+	for i := range departed {
+		if departed[i].Start <= offset && offset < departed[i].End() {
+			return &departed[i], nil
+		}
+	}
+	return nil, cmp.Or(err, missing)
+}
+
+// findChunk is View.Chunk that also finds a chunk that was forgotten.
+func findChunk(v *catalog.View, row int64) (catalog.Chunk, error) {
+	c, missing := v.Chunk(row)
+	if !IsDamage(missing) {
+		return c, missing
+	}
+	c, found, err := v.DepartedChunk(row)
+	if !found {
+		return c, cmp.Or(err, missing)
+	}
+	return c, nil
 }

@@ -17,7 +17,7 @@ type span struct {
 	size       int64
 	next       []catalog.ChunkRef // some of those that follow it in the payload
 	hint       *catalog.Chunk     // its row as it was some time ago, or nil
-	byChecksum bool               // readChunk need not hash it; see checksum.go
+	byChecksum bool               // readChunk need not hash it; see reader.go
 }
 
 // Place returns the location of a chunk's record.

@@ -1,8 +1,10 @@
 package catalog
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
+	"strconv"
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
@@ -183,4 +185,145 @@ func (v *View) AttributeRows(entity int64, prefix string, fn func(*AttributeRow)
 			a, err := scanAttribute(s, entity)
 			return err == nil && fn(&a), err
 		}, entity, []byte(prefix), []byte(prefix+"\xff"))
+}
+
+// File metadata with an owner has two more short forms in tables of ownerVersion. Both begin as
+// modeAndTime does. The names are spelled out in each row, so that salvage needs no other.
+const (
+	withOwner    = 2 // then come the user's number, the group's, the length of the user's name, and both names
+	withOwnGroup = 3 // the group has the user's number and name, which come once
+
+	beforeUID   = `,"owner":{"uid":`
+	beforeGID   = `,"gid":`
+	beforeUser  = `,"user":"`
+	beforeGroup = `,"group":"`
+	afterOwner  = `}}`
+)
+
+// shortOwned returns the short form of a value with an owner, or the value when it has none.
+func shortOwned(value []byte) []byte {
+	basic, owner, found := bytes.Cut(value, []byte(beforeUID))
+	if !found {
+		return value
+	}
+	short := shortValue(append(bytes.Clone(basic), '}'))
+	if len(short) != modeAndTimeSize || short[0] != modeAndTime {
+		return value
+	}
+	owner, group := cutName(bytes.TrimSuffix(owner, []byte(afterOwner)), beforeGroup)
+	owner, user := cutName(owner, beforeUser)
+	uidText, gidText, _ := bytes.Cut(owner, []byte(beforeGID))
+	uid, _ := strconv.ParseUint(string(uidText), 10, 32) // the comparison below notices a failure
+	gid, _ := strconv.ParseUint(string(gidText), 10, 32)
+
+	short = binary.AppendUvarint(short, uid)
+	if uid == gid && bytes.Equal(user, group) {
+		short[0] = withOwnGroup
+	} else {
+		short[0] = withOwner
+		short = binary.AppendUvarint(short, gid)
+		short = binary.AppendUvarint(short, uint64(len(user)))
+		short = append(short, user...)
+	}
+	short = append(short, group...)
+	var again [160]byte
+	if long, _ := appendOwned(again[:0], short); !bytes.Equal(long, value) {
+		return value // it only looks like one
+	}
+	return short
+}
+
+// cutName takes the last member off text, if it is that one. A missing name is empty.
+func cutName(text []byte, member string) (rest, name []byte) {
+	rest, name, _ = bytes.Cut(text, []byte(member))
+	name, _, _ = bytes.Cut(name, []byte(`"`))
+	return rest, name
+}
+
+// appendOwned appends the value that a column stands for, if it is a short form with an owner.
+func appendOwned(b, column []byte) (long []byte, ok bool) {
+	if len(column) <= modeAndTimeSize || column[0] != withOwner && column[0] != withOwnGroup {
+		return nil, false
+	}
+	d := recordDecoder{b: column[modeAndTimeSize:]}
+	uid := d.uvarint()
+	gid, user, group := uid, d.b, d.b
+	if column[0] == withOwner {
+		gid = d.uvarint()
+		user = d.bytes()
+		group = d.b
+	}
+	if d.bad {
+		return nil, false
+	}
+	b = append(appendModeAndTime(b, column), beforeUID...)
+	b = strconv.AppendUint(b, uid, 10)
+	b = strconv.AppendUint(append(b, beforeGID...), gid, 10)
+	b = appendName(b, beforeUser, user)
+	b = appendName(b, beforeGroup, group)
+	return append(b, afterOwner...), true
+}
+
+func appendName(b []byte, member string, name []byte) []byte {
+	if len(name) == 0 {
+		return b
+	}
+	b = append(b, member...)
+	b = append(b, name...)
+	return append(b, '"')
+}
+
+// longPast is after how many values that a view does not show it is cheaper to seek those that it does.
+const longPast = 8
+
+const attributesOfEntity = `SELECT ` + attributeColumns + ` FROM attribute WHERE entity = ? `
+
+// shownAttributes calls fn with the rows of an entity's attributes that the view shows, in the order of
+// their stored names, until fn returns false. It takes no longer if they have had many values.
+func (v *View) shownAttributes(entity int64, fn func(*sqlite3.Stmt) (bool, error)) error {
+	passed := 0
+	return v.conn.query(attributesOfEntity+`ORDER BY name, revision`, func(s *sqlite3.Stmt) (bool, error) {
+		if v.showsAttribute(s) {
+			return fn(s)
+		}
+		passed++
+		if passed < longPast {
+			return true, nil
+		}
+		from := string(s.ColumnRawBlob(0))
+		if s.ColumnInt64(1) > v.at { // the value of this name has come already
+			from += "\x00"
+		}
+		return false, v.seekAttributes(entity, from, fn) // within this query, and so in its snapshot
+	}, entity)
+}
+
+// seekAttributes is shownAttributes from a stored name on, with two seeks for each name.
+func (v *View) seekAttributes(entity int64, name string, fn func(*sqlite3.Stmt) (bool, error)) error {
+	for more := true; more; name += "\x00" {
+		more = false
+		err := v.conn.query(attributesOfEntity+`AND name >= ? ORDER BY name LIMIT 1`, func(s *sqlite3.Stmt) (bool, error) {
+			name = string(s.ColumnRawBlob(0))
+			more = true
+			return false, nil
+		}, entity, []byte(name))
+		if err != nil || !more {
+			return err
+		}
+		err = v.conn.query(attributesOfEntity+`AND name = ? AND revision <= ? ORDER BY revision DESC LIMIT 1`, func(s *sqlite3.Stmt) (_ bool, err error) {
+			if v.showsAttribute(s) {
+				more, err = fn(s)
+			}
+			return false, err
+		}, entity, []byte(name), v.at)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v *View) showsAttribute(row *sqlite3.Stmt) bool {
+	at := min(v.at, forever-1)
+	return row.ColumnInt64(1) <= at && at < longUntil(row.ColumnInt64(2))
 }

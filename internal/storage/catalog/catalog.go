@@ -11,6 +11,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/storage/addressspace"
 )
 
@@ -61,10 +62,10 @@ type Catalog struct {
 	written endings
 	logged  endings
 	sharers *sharers    // nil if it is read-only
-	live    atomic.Bool // see live.go
+	live    atomic.Bool // see replica.go
 	oldest  bool        // the tables were of version 1 when they were opened
 
-	warmLeft atomic.Int64 // see warm.go
+	warmLeft atomic.Int64 // see readers.go
 	fast     atomic.Bool  // see fast_commits.go
 	carried  int64        // the bytes of the copies; only the writer uses it
 }
@@ -175,7 +176,7 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_QPSG, true); err != nil {
 		return nil, errors.Join(translate(err), sq.Close())
 	}
-	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_TRIGGER, false); err != nil { // see live.go
+	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_TRIGGER, false); err != nil { // see replica.go
 		return nil, errors.Join(translate(err), sq.Close())
 	}
 	made := &conn{sq: sq, stmts: make(map[string]*sqlite3.Stmt), packer: c.packer, damage: c.options.Damage, placed: c.options.Placed}
@@ -347,4 +348,34 @@ func (c *Catalog) Close() error {
 		errs = append(errs, got.close())
 	}
 	return errors.Join(errs...)
+}
+
+// ErrCorrupt is wrapped by every error that means stored metadata is damaged.
+var ErrCorrupt = errors.New("stored metadata is damaged")
+
+// ErrNewer is wrapped by the error of tables that a newer version made.
+var ErrNewer = errors.New("the tables have a newer format")
+
+// ErrFull is wrapped by errors that mean the disk is full.
+var ErrFull = errors.New("disk is full")
+
+func corrupt(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...))
+}
+
+// translate marks SQLite's errors that mean damage or a full disk.
+func translate(err error) error {
+	switch {
+	case err == nil, errors.Is(err, ErrCorrupt), errors.Is(err, ErrFull):
+		return err
+	case errors.Is(err, sqlite3.CORRUPT), errors.Is(err, sqlite3.NOTADB),
+		errors.Is(err, sqlite3.IOERR_DATA), errors.Is(err, sqlite3.IOERR_CORRUPTFS),
+		errors.Is(err, sqlite3.IOERR_SHORT_READ):
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	case errors.Is(err, sqlite3.FULL), errors.Is(err, sqlite3.IOERR_SHMSIZE): // no room for its shared memory
+		return fmt.Errorf("%w: %w", ErrFull, err)
+	case errors.Is(err, sqlite3.PROTOCOL), errors.Is(err, sqlite3.BUSY_RECOVERY):
+		return &status.Error{Status: status.Conflict, Code: status.CodeInUse, Message: "another process has not finished opening the file, and may be stopped", Err: err}
+	}
+	return err
 }

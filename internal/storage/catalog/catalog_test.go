@@ -2,15 +2,18 @@ package catalog
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust/internal/storage/digest"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 func openTest(t *testing.T) *Catalog {
@@ -342,6 +345,149 @@ func TestTablesOfAnotherVersionAreRefused(t *testing.T) {
 	for _, readOnly := range []bool{false, true} {
 		if _, err := Open(c.dsn, Options{ReadOnly: readOnly}); !errors.Is(err, ErrNewer) || errors.Is(err, ErrCorrupt) {
 			t.Errorf("read-only %v: %v", readOnly, err)
+		}
+	}
+}
+
+func TestSoftwareThatRunsTriggersCannotWriteToALiveFile(t *testing.T) {
+	path := "file:" + filepath.ToSlash(filepath.Join(t.TempDir(), "db"))
+	c, err := Open(path, Options{})
+	kit.Must(t, err)
+	defer c.Close()
+	earlier, err := sqlite3.Open(path)
+	kit.Must(t, err)
+	defer earlier.Close()
+	const insert = `INSERT INTO log(record, crc) VALUES(x'', 0)`
+	kit.Must(t, c.Write(t.Context(), func(tx *Tx) error { return tx.MakePartial("read") }), c.Write(t.Context(), (*Tx).MakeLive))
+	if err := earlier.Exec(insert); err == nil || !strings.Contains(err.Error(), "replicate --live") || !c.IsLive() {
+		t.Errorf("live: %v; the insert: %v", c.IsLive(), err)
+	}
+	kit.Must(t, c.Write(t.Context(), (*Tx).MakeWhole))
+	if err := earlier.Exec(insert); err != nil || c.IsLive() {
+		t.Errorf("live: %v; the insert: %v", c.IsLive(), err)
+	}
+}
+
+// A stream or cache may still refer to a removed row's id when a new row is added.
+func TestIDsOfRemovedRowsAreNotUsedAgain(t *testing.T) {
+	c := openTest(t)
+	put := func(name string) (chunk Chunk, payload Payload) {
+		t.Helper()
+		err := c.Write(context.Background(), func(tx *Tx) error {
+			chunk = Chunk{Digest: sha256.Sum256([]byte(name)), Offset: 64, Size: 5, Stored: 5}
+			if err := tx.PutChunk(&chunk); err != nil {
+				return err
+			}
+			payload = Payload{Digest: chunk.Digest, Size: 5}
+			return tx.PutPayload(&payload, func(yield func(ChunkRef) bool) { yield(ChunkRef{chunk.ID, 5}) })
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return chunk, payload
+	}
+	drop := func(chunk, payload int64) {
+		t.Helper()
+		err := c.Write(context.Background(), func(tx *Tx) error {
+			return errors.Join(tx.DropPayload(payload), tx.DropChunk(chunk))
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	first, _ := put("first")
+	second, pair := put("second")
+	drop(second.ID, pair.ID)
+	third, threes := put("third")
+	if third.ID <= second.ID || threes.ID <= pair.ID {
+		t.Errorf("chunk %d and payload %d after %d and %d were removed", third.ID, threes.ID, second.ID, pair.ID)
+	}
+	drop(third.ID, threes.ID)
+	drop(first.ID, 1)
+	fourth, fours := put("fourth")
+	if fourth.ID <= third.ID || fours.ID <= threes.ID {
+		t.Errorf("chunk %d and payload %d after all were removed, the last %d and %d", fourth.ID, fours.ID, third.ID, threes.ID)
+	}
+}
+
+func TestTablesOfVersion1AreUpgraded(t *testing.T) {
+	dsn := "file:" + filepath.Join(t.TempDir(), "c.db")
+	c := openDSN(t, dsn, Options{})
+	err := c.Write(context.Background(), func(tx *Tx) error {
+		return tx.conn.sq.Exec(`DROP TABLE removed; PRAGMA user_version = 1`)
+	})
+	if err := errors.Join(err, c.Close()); err != nil {
+		t.Fatal(err)
+	}
+	c = openDSN(t, dsn, Options{ReadOnly: true})
+	if err := c.Close(); err != nil {
+		t.Fatal(err)
+	}
+	c = openDSN(t, dsn, Options{})
+	err = c.Write(context.Background(), func(tx *Tx) error {
+		return tx.PutChunk(&Chunk{Digest: sha256.Sum256([]byte("x")), Offset: 64, Size: 1, Stored: 1})
+	})
+	if err := errors.Join(err, c.Close()); err != nil {
+		t.Error(err)
+	}
+}
+
+func openDSN(t *testing.T, dsn string, o Options) *Catalog {
+	t.Helper()
+	c, err := Open(dsn, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func totalsOf(t *testing.T, c *Catalog) (totals Totals) {
+	t.Helper()
+	read(t, c, Live, func(v *View) (err error) {
+		totals, err = v.Totals()
+		return err
+	})
+	return totals
+}
+
+// Each test that checks its tables also compares the totals with the rows.
+func TestTheTotalsFollowCommitsOnly(t *testing.T) {
+	c := openTest(t)
+	d := publish(t, c, 1)
+	publish(t, c, 2)
+	apply(t, c, 3, append(append(node(1, 0, "d"), node(2, 1, "f")...), Digest(2, AttributeDigest, d))...)
+	write(t, c, func(tx *Tx) error { return tx.MoveChunk(2, 0, 10) })
+	want := Totals{1, 1, 2, 20, ChunkTotals{Chunks: 2, Bytes: 20, Stored: 10, Missing: 1, MissingBytes: 10}}
+	_ = c.Write(t.Context(), func(tx *Tx) error {
+		err := tx.DropPayload(2)
+		if got, _ := tx.Totals(); err != nil || got.Payloads != 1 {
+			t.Errorf("within the Tx: %v, %v", got, err)
+		}
+		return errors.New("rolled back")
+	})
+	apply(t, c, 4, String(2, AttributeName, "g"))
+	if got := totalsOf(t, c); got != want {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestWrongTotalsAreReportedAndStopNoCommit(t *testing.T) {
+	for name, harm := range map[string]func(*Tx) error{
+		"damaged":     func(tx *Tx) error { return tx.conn.exec(`UPDATE setting SET crc = crc + 1`) },
+		"out of date": func(tx *Tx) error { return tx.SetSetting(settingTotals, new(Totals).text()) },
+	} {
+		c := openTest(t)
+		publish(t, c, 1)
+		write(t, c, harm)
+		publish(t, c, 2)
+		if err := c.Sound(t.Context()); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("%s: the check says %v", name, err)
+		}
+		if got := totalsOf(t, c); name == "damaged" && got.Payloads != 2 {
+			t.Errorf("%s: got %v", name, got)
+		}
+		if err := errors.Join(c.Recount(t.Context()), c.Sound(t.Context())); err != nil {
+			t.Errorf("%s, and counted again: %v", name, err)
 		}
 	}
 }

@@ -1,9 +1,16 @@
 package catalog
 
 import (
+	"context"
+	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/base/clock"
 )
 
 // SQLite's planner may look at the values that are bound, and then compiles the statement
@@ -48,5 +55,148 @@ func TestAReadWaitsForAnIndexThatItCannotWrite(t *testing.T) {
 			t.Errorf("got %d", got)
 		}
 		return err
+	})
+}
+
+// endsLater is a context that ends once it has been asked so many times.
+type endsLater struct {
+	context.Context //nolint:containedctx // it is one
+	left            int
+}
+
+func (c *endsLater) Err() error {
+	c.left--
+	if c.left < 0 {
+		return context.Canceled
+	}
+	return nil
+}
+
+// atEveryInterruption reads with contexts that end later and later, until one lasts.
+func atEveryInterruption(t *testing.T, c *Catalog, read func(context.Context, *View) error) {
+	t.Helper()
+	for moment := 0; ; moment++ {
+		ctx := &endsLater{t.Context(), moment}
+		err := c.Read(t.Context(), Live, func(v *View) error { return read(ctx, v) })
+		if ctx.left >= 0 {
+			if err != nil {
+				t.Error(err)
+			}
+			return
+		}
+	}
+}
+
+// withPayloads returns tables with so many payloads of one chunk each.
+func withPayloads(t *testing.T, count int) *Catalog {
+	t.Helper()
+	c := openTest(t)
+	err := c.Write(t.Context(), func(tx *Tx) error {
+		for i := range int64(count) {
+			chunk := Chunk{Digest: [32]byte{byte(i)}, Offset: 4096 * (i + 1), Size: 10, Stored: 10}
+			err := tx.PutSingle(&chunk)
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func TestAnInterruptedCheckFindsNoDamage(t *testing.T) {
+	atEveryInterruption(t, withPayloads(t, 5), func(ctx context.Context, v *View) error {
+		_, err := v.Chunk(1) // a statement that is not yet prepared would notice the interruption
+		if err != nil {
+			t.Fatal(err)
+		}
+		counts, err := v.Check(ctx, func(problem error) { t.Error(problem) })
+		if err == nil && counts.Payloads != 5 {
+			t.Errorf("%d of 5 payloads, and no error", counts.Payloads)
+		}
+		return err
+	})
+}
+
+// The caller takes the space of the chunks that it is not told of for free.
+func TestAnInterruptedListOfChunksIsAnError(t *testing.T) {
+	const chunks = 5
+	c := withPayloads(t, chunks)
+	atEveryInterruption(t, c, func(ctx context.Context, v *View) error {
+		listed := 0
+		err := v.EveryChunk(ctx, func(*Chunk) bool {
+			listed++
+			return true
+		})
+		if err == nil && listed != chunks {
+			t.Errorf("%d of %d chunks, and no error", listed, chunks)
+		}
+		return err
+	})
+}
+
+// writeBeside makes a commit of ten pages each millisecond, beside two readers whose reads overlap and
+// last a while. It returns the most frames that the log had, and how many commits had to wait.
+func writeBeside(t *testing.T, lasting time.Duration) (longest, waits int) {
+	t.Helper()
+	c := openTest(t)
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	done := make(chan struct{})
+	defer close(done)
+	for range 2 {
+		readers.Go(func() {
+			for more := true; more; {
+				err := c.Read(t.Context(), Live, func(v *View) error {
+					_, err := v.LastRevision()
+					select {
+					case <-done:
+						more = false
+					case <-time.After(lasting):
+					}
+					return err
+				})
+				if err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+		_ = clock.Sleep(t.Context(), min(lasting/2, time.Second))
+	}
+	for i := range 500 {
+		_ = clock.Sleep(t.Context(), time.Millisecond)
+		began := time.Now() // of the bubble, in which only waits take time
+		write(t, c, func(tx *Tx) error { return tx.SetSetting("filler", strings.Repeat(string(rune('a'+i%2)), 40_000+i)) })
+		if time.Since(began) > 0 {
+			waits++
+		}
+		frames, _, err := c.writer.idle[0].sq.WALCheckpoint("main", sqlite3.CHECKPOINT_NOOP)
+		if err != nil {
+			t.Fatal(err)
+		}
+		longest = max(longest, frames)
+	}
+	return longest, waits
+}
+
+func TestOverlappingReadsLeaveTheLogShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		longest, waits := writeBeside(t, 30*time.Millisecond)
+		if longest > 2*usualFrames || waits > 5 {
+			t.Errorf("the log had %d frames, and %d commits waited", longest, waits)
+		}
+	})
+}
+
+func TestNoCommitWaitsForALongRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		longest, waits := writeBeside(t, time.Hour)
+		if longest < 4*usualFrames || waits > 0 {
+			t.Errorf("the log had %d frames, and %d commits waited", longest, waits)
+		}
 	})
 }

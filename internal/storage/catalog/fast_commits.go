@@ -18,7 +18,7 @@ import (
 //   - Each record that a row names is durable, or has a copy in the same state of the tables.
 //   - A copy is deleted only after it has been written to the record's place, and flushed. So it does not matter
 //     what a power cut or a failed flush has left there. Until then, a read that finds the record damaged uses the copy.
-//   - A commit that is not plain (follow.go) drops all copies. So none outlasts a forget, a move or an eviction.
+//   - A commit that is not plain (cache.go) drops all copies. So none outlasts a forget, a move or an eviction.
 //
 // Copies are also dropped when they are many, and when a writer opens or closes the file.
 

@@ -1,9 +1,17 @@
 package catalog
 
 import (
+	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io"
+	"slices"
+	"time"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/storage/digest"
+	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
 // LastRevision returns the id of the newest transaction, zero when there is
@@ -156,3 +164,229 @@ func (c *conn) scanLog(s *sqlite3.Stmt) (id int64, record []byte, err error) {
 }
 
 func logSum(id int64, record []byte) *rowsum { return newRowsum('l').ints(id).bytes(record) }
+
+// RecordDigest returns the SHA-256 of the beginning of a transaction's record,
+// its id and time, and whether there is such a transaction. It distinguishes
+// histories that diverged after a copy. The facts are left out, since some may
+// be forgotten.
+func (v *View) RecordDigest(id int64) (d digest.Digest, found bool, err error) {
+	err = v.conn.query(`SELECT record FROM log WHERE id = ?1 AND id <= ?2`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			found = true
+			head, _ := splitRecord(s.ColumnRawBlob(0))
+			d = sha256.Sum256(head[min(1, len(head)):]) // without the version
+			return false, nil
+		}, id, v.at)
+	return d, found, err
+}
+
+// TransactionsAfter returns how many transactions are later than a revision.
+func (v *View) TransactionsAfter(revision int64) (int64, error) {
+	return v.conn.number(`SELECT count(*) FROM log WHERE id > ?1 AND id <= ?2`, revision, v.at)
+}
+
+// Times calls fn with the transactions' ids and times, the last one first, until
+// fn returns false.
+func (v *View) Times(fn func(id int64, at time.Time) bool) error {
+	return v.heads(func(h *recordHead) bool { return fn(h.id, h.at) })
+}
+
+// Time returns when a transaction was committed, and whether there is one of that id.
+func (v *View) Time(id int64) (at time.Time, found bool, err error) {
+	past := View{v.conn, min(id, v.at)}
+	err = past.heads(func(h *recordHead) bool {
+		at, found = h.at, h.id == id
+		return false
+	})
+	return at, found, err
+}
+
+// recordHead is what the beginning of a transaction's record says.
+type recordHead struct {
+	id int64
+	at time.Time
+	// about is false if the first fact is known to be about a node.
+	about bool
+}
+
+// heads calls fn with the heads of the log's records, the last one first, until fn
+// returns false.
+func (v *View) heads(fn func(*recordHead) bool) error { return v.headsBetween(0, v.at, fn) }
+
+// headsBetween is heads for the transactions from first to last.
+func (v *View) headsBetween(first, last int64, fn func(*recordHead) bool) error {
+	return v.conn.query(`SELECT id, iif(length(record) < ?1, substr(record, 1, ?2), NULL) FROM log WHERE id BETWEEN ?3 AND ?4 ORDER BY id DESC`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			d := recordDecoder{b: append([]byte(nil), s.ColumnRawBlob(1)...)}
+			if s.ColumnType(1) == sqlite3.NULL {
+				var err error
+				if d.b, err = v.conn.headOfLong(s.ColumnInt64(0)); err != nil {
+					return false, err
+				}
+			}
+			version, id := d.byte(), int64(d.uvarint())
+			at := d.varint()
+			if d.bad || version != recordVersion && !isPacked(version) || id != s.ColumnInt64(0) {
+				return false, corrupt("transaction %d: its record is malformed", s.ColumnInt64(0))
+			}
+			about := isPacked(version) || d.uvarint() == 0 || d.uvarint() == uint64(Root)
+			return fn(&recordHead{id, time.Unix(0, at), about}), nil
+		}, int64(leastPacked), int64(headSize), first, last)
+}
+
+// headSize is more than what comes before the first fact's attribute in a record, in bytes.
+const headSize = 48
+
+// headOfLong returns the beginning of a record that overflows its page. A query would read all of it.
+func (c *conn) headOfLong(id int64) ([]byte, error) {
+	blob, err := c.sq.OpenBlob("main", "log", "record", id, false)
+	if err != nil {
+		return nil, c.translate(err)
+	}
+	head := make([]byte, headSize)
+	_, err = io.ReadFull(blob, head)
+	return head, c.translate(errors.Join(err, blob.Close()))
+}
+
+// TouchedAfter reports whether a transaction after a revision is about a node,
+// not only about the database. A forgotten one may have been.
+func (v *View) TouchedAfter(revision int64) (touched bool, err error) {
+	if gaps, err := v.Gaps(); err != nil || gaps.After(revision-1) {
+		return true, err
+	}
+	err = v.Transactions(revision+1, func(t *Transaction) bool {
+		touched = t.ofNodes()
+		return !touched
+	})
+	return touched, err
+}
+
+// ofNodes reports whether a transaction is about a node, not only about the
+// database.
+func (t *Transaction) ofNodes() bool {
+	return slices.ContainsFunc(t.Facts, func(f Fact) bool { return f.Entity != Root || f.Attribute == AttributePurge })
+}
+
+// Revision is a transaction whose tree can be read.
+type Revision struct {
+	ID   int64
+	Time time.Time
+	// Before is the readable revision before this one, or zero.
+	Before int64
+	// Same says that the tree is as in that revision: the
+	// transactions since only said something about the database, such as a name of a
+	// revision. It is false for the oldest.
+	Same bool
+	// Emptied says that besides, nothing is left of what the transaction did, as after a purge.
+	Emptied bool
+}
+
+// Skim lets [View.Revisions] leave out those between two revisions whose times are in [From, Until], and
+// at most Step apart. It leaves out none before the last forgotten one, or before a listed one that is older
+// than From. The zero value leaves out nothing.
+type Skim struct {
+	From, Until time.Time
+	Step        time.Duration
+	// Newest is how many of the last revisions are listed in any case.
+	Newest int
+}
+
+// passes reports whether the revisions between two may be left out.
+func (s *Skim) passes(earlier, later time.Time) bool {
+	return s.Step > 0 && !earlier.Before(s.From) && !later.After(s.Until) && later.Sub(earlier).Abs() <= s.Step
+}
+
+// Revisions returns the transactions whose trees can be read, the last one first. It leaves out what skim
+// allows, but none of the wanted ones, which ascend.
+func (v *View) Revisions(skim Skim, wanted []int64) ([]Revision, error) {
+	gaps, err := v.Gaps()
+	if err != nil {
+		return nil, err
+	}
+	list, err := v.skimmed(&skim, gaps, wanted)
+	if err != nil {
+		return nil, err
+	}
+	rest := v
+	if len(list) > 0 {
+		rest = v.At(list[len(list)-1].ID - 1)
+	}
+	err = rest.readableHeads(gaps, func(h *recordHead) { list = appendHead(list, h) })
+	for i := 0; i < len(list) && err == nil; i++ {
+		err = v.findSame(&list[i])
+	}
+	return list, err
+}
+
+// appendHead adds the revision before the others. Its Same only says that its first fact does not rule that out.
+func appendHead(list []Revision, h *recordHead) []Revision {
+	if len(list) > 0 && list[len(list)-1].Before == 0 {
+		list[len(list)-1].Before = h.id
+	}
+	return append(list, Revision{ID: h.id, Time: h.at, Same: h.about})
+}
+
+// skimmed begins the list of Revisions with those after the last gap. It doubles its stride while the skim
+// passes, and halves it where it does not.
+func (v *View) skimmed(skim *Skim, gaps Gaps, wanted []int64) (list []Revision, err error) {
+	floor := int64(0)
+	if len(gaps) > 0 {
+		floor = gaps[len(gaps)-1].last + 1
+	}
+	for next, stride := v.at, int64(0); skim.Step > 0 && next >= floor; {
+		target := max(next-stride, floor)
+		if later, _ := slices.BinarySearch(wanted, min(next, forever)+1); later > 0 {
+			target = max(target, wanted[later-1])
+		}
+		var head *recordHead
+		err = v.headsBetween(floor, target, func(h *recordHead) bool {
+			head = h
+			return false
+		})
+		if err != nil || head == nil && target == next {
+			return list, err
+		}
+		if target < next {
+			last := &list[len(list)-1]
+			if head == nil || !skim.passes(head.at, last.Time) {
+				stride /= 2
+				continue
+			}
+			last.Before, err = v.KeptBefore(last.ID)
+			if err != nil {
+				return nil, err
+			}
+		}
+		list, next = appendHead(list, head), head.id-1
+		if head.at.Before(skim.From) {
+			break
+		}
+		if len(list) >= skim.Newest && skim.passes(head.at, head.at) {
+			stride = min(2*stride+1, next)
+		}
+	}
+	return list, nil
+}
+
+// findSame settles a revision's Same and Emptied.
+func (v *View) findSame(r *Revision) error {
+	r.Same = r.Same && r.Before != 0
+	if !r.Same {
+		return nil
+	}
+	// A transaction takes its id after those of its new nodes. That spares reading the records of an import.
+	made, _, err := v.At(r.ID).Node(r.ID - 1)
+	if err != nil || made.Revision == r.ID {
+		r.Same = false
+		return err
+	}
+	// Its own facts do not tell: a forget may have left none, while forgotten
+	// transactions before it hold the changes that only this revision shows.
+	return v.Transactions(r.Before+1, func(t *Transaction) bool {
+		r.Same = !t.ofNodes()
+		r.Emptied = !slices.ContainsFunc(t.Facts, func(f Fact) bool {
+			return f.Entity != Root || f.Attribute != AttributeAuthor && f.Attribute != readset.NodesNote && f.Attribute != readset.Note
+		})
+		return r.Same && t.ID < r.ID
+	})
+}

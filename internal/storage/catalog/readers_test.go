@@ -3,6 +3,7 @@ package catalog
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/ncruces/go-sqlite3"
@@ -110,5 +111,81 @@ func TestCachedPagesStayWithinTheirLoan(t *testing.T) {
 	})
 	if budget.lent != 0 || c.express.conn != nil {
 		t.Errorf("it keeps %d bytes, and the connection %p", budget.lent, c.express.conn)
+	}
+}
+
+func TestAWriterFetchesNoPageThatItHasJustWritten(t *testing.T) {
+	c := openTest(t)
+	apply(t, c, 2, node(1, Root, "a")...)
+	find := func(v *View) error {
+		_, _, _ = v.conn.sq.Status(sqlite3.DBSTATUS_CACHE_MISS, true)
+		_, found, err := v.Child(Root, "a")
+		misses, _, _ := v.conn.sq.Status(sqlite3.DBSTATUS_CACHE_MISS, false)
+		if !found || misses > 0 {
+			t.Errorf("found: %v, with %d pages fetched", found, misses)
+		}
+		return err
+	}
+	if err := c.ReadFew(t.Context(), 2, find); err != nil {
+		t.Fatal(err)
+	}
+	err := c.Look(t.Context(), Live, func(l *Lookup) error {
+		v, err := l.View()
+		if err != nil {
+			return err
+		}
+		return find(v)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestAShortReadNeitherAwaitsNorSeesAWriteUnderWay(t *testing.T) {
+	c := openTest(t)
+	write(t, c, func(tx *Tx) error {
+		if err := tx.Apply(&Transaction{ID: 2, Facts: node(1, Root, "a")}); err != nil {
+			return err
+		}
+		return c.ReadFew(t.Context(), Live, func(v *View) error {
+			_, found, err := v.Child(Root, "a")
+			if found {
+				t.Error("it sees what is not committed")
+			}
+			return err
+		})
+	})
+}
+
+func TestJobsThatReadTogetherRunAtOnce(t *testing.T) {
+	c := openTest(t)
+	apply(t, c, 2, node(1, 0, "a")...)
+	var began sync.WaitGroup
+	began.Add(3)
+	committed := make(chan struct{})
+	job := func(v *View) {
+		began.Done()
+		<-committed
+		if last, err := v.LastRevision(); last != 2 || err != nil {
+			t.Errorf("a job sees revision %d, %v", last, err)
+		}
+	}
+	ended := make(chan error)
+	go func() { ended <- c.ReadTogether(t.Context(), job, job, job) }()
+	began.Wait()
+	apply(t, c, 4, node(3, 0, "b")...)
+	close(committed)
+	if err := <-ended; err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestAFollowerDoesNotJoinAfterACommit(t *testing.T) {
+	c := openTest(t)
+	f := c.follow(1)[0]
+	defer f.conn.close()
+	apply(t, c, 2, node(1, 0, "a")...)
+	if f.join() {
+		t.Error("it takes a later snapshot for the same")
 	}
 }

@@ -1,9 +1,118 @@
 package catalog
 
 import (
+	"bytes"
+	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
+	"slices"
+	"sync"
 	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/stardustdb/stardust/internal/storage/digest"
 )
+
+// The attributes that the objects plugin keeps on the entities of the tree.
+const (
+	AttributeParent = "stardust/object/parent"
+	AttributeName   = "stardust/object/name"
+	AttributeDigest = "stardust/object/digest"
+)
+
+// ValueKind says what a fact's value is.
+type ValueKind byte
+
+const (
+	// Retracted is no value: the entity no longer has the attribute.
+	Retracted ValueKind = iota
+	// Int is an int64, such as a parent's entity.
+	Int
+	// Text is UTF-8, such as a name.
+	Text
+	// DigestValue is a SHA-256.
+	DigestValue
+	// JSON is any JSON value in its compact form.
+	JSON
+)
+
+// Value is the value of a fact.
+type Value struct {
+	Kind   ValueKind
+	Int    int64
+	Bytes  []byte // Text and JSON
+	Digest digest.Digest
+}
+
+// Equal reports whether two values are the same.
+func (v *Value) Equal(other *Value) bool {
+	return v.Kind == other.Kind && v.Int == other.Int && v.Digest == other.Digest && bytes.Equal(v.Bytes, other.Bytes)
+}
+
+// Fact says that an entity has a value of an attribute from its transaction on.
+type Fact struct {
+	Entity    int64
+	Attribute string
+	Value     Value
+}
+
+// Transaction is what one commit writes. Facts of one entity are adjacent.
+type Transaction struct {
+	ID    int64
+	Time  time.Time // retention goes by it; the log is ordered by ID
+	Facts []Fact
+}
+
+// Int64 makes a fact with an integer value.
+func Int64(entity int64, attribute string, v int64) Fact {
+	return Fact{entity, attribute, Value{Kind: Int, Int: v}}
+}
+
+// String makes a fact with a text value.
+func String(entity int64, attribute, v string) Fact {
+	return Fact{entity, attribute, Value{Kind: Text, Bytes: []byte(v)}}
+}
+
+// Digest makes a fact with a digest value.
+func Digest(entity int64, attribute string, v digest.Digest) Fact {
+	return Fact{entity, attribute, Value{Kind: DigestValue, Digest: v}}
+}
+
+// Raw makes a fact whose value is compact JSON.
+func Raw(entity int64, attribute string, json []byte) Fact {
+	return Fact{entity, attribute, Value{Kind: JSON, Bytes: json}}
+}
+
+// Retract makes a fact that removes an attribute.
+func Retract(entity int64, attribute string) Fact {
+	return Fact{entity, attribute, Value{}}
+}
+
+// AppendNodeChange appends the facts that turn one version of a node into the next; a
+// version that does not exist has no entity.
+func AppendNodeChange(facts []Fact, before, now *Node) []Fact {
+	fresh := before.Entity == 0
+	if fresh || before.Parent != now.Parent {
+		facts = append(facts, Int64(now.Entity, AttributeParent, now.Parent))
+	}
+	if fresh || before.Name != now.Name {
+		facts = append(facts, String(now.Entity, AttributeName, now.Name))
+	}
+	if now.File && (fresh || before.Digest != now.Digest) {
+		facts = append(facts, Digest(now.Entity, AttributeDigest, now.Digest))
+	}
+	return facts
+}
+
+// NodeRemoval returns the facts that end a node, without those of its other attributes.
+func NodeRemoval(n *Node) []Fact {
+	facts := []Fact{Retract(n.Entity, AttributeParent), Retract(n.Entity, AttributeName)}
+	if n.File {
+		facts = append(facts, Retract(n.Entity, AttributeDigest))
+	}
+	return facts
+}
 
 const (
 	recordVersion = 1
@@ -196,4 +305,158 @@ func (d *recordDecoder) fact() Fact {
 		d.bad = true
 	}
 	return f
+}
+
+const (
+	// packedVersion begins a record in the log that is compressed.
+	packedVersion = 2
+	// separatedVersion begins one whose digests were separated from its facts before that.
+	separatedVersion = 3
+	// leastPacked is the size from which a record is compressed: shorter ones do not
+	// overflow their page.
+	leastPacked = 4 << 10
+	// maxUnpacked bounds what is allocated for a record. The largest of ours, a commit
+	// of 4096 nodes with names of 4096 bytes, has about 17 MB, and attributes.
+	maxUnpacked = 256 << 20
+)
+
+// packer compresses records for the log, and restores them. It may be used
+// concurrently; encoder and decoder are made when they are first needed.
+type packer struct {
+	encoder func() (*zstd.Encoder, error)
+	decoder func() (*zstd.Decoder, error)
+}
+
+func newPacker() *packer {
+	return &packer{
+		encoder: sync.OnceValues(func() (*zstd.Encoder, error) {
+			return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
+				zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false))
+		}),
+		decoder: sync.OnceValues(func() (*zstd.Decoder, error) {
+			return zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(maxUnpacked), zstd.WithDecoderLowmem(true))
+		}),
+	}
+}
+
+// packed returns a record in the form stored in the log: compressed, except the id and
+// time at its beginning, when that is shorter.
+func (p *packer) packed(record []byte, separated bool) ([]byte, error) {
+	encoder, err := p.encoder()
+	if err != nil {
+		return nil, fmt.Errorf("compress a record: %w", err)
+	}
+	head, rest := splitRecord(record)
+	out := append([]byte{packedVersion}, head[1:]...)
+	var digests []byte
+	if separated {
+		out[0] = separatedVersion
+		rest, digests = separate(rest)
+	}
+	out = encoder.EncodeAll(rest, binary.AppendUvarint(out, uint64(len(rest)+len(digests))))
+	if len(digests) > 0 {
+		out = encoder.EncodeAll(digests, out)
+	}
+	if len(out) >= len(record) {
+		return record, nil
+	}
+	return out, nil
+}
+
+// record unpacks a record stored in the log. The result may share memory with kept.
+func (p *packer) record(kept []byte) ([]byte, error) {
+	if len(kept) == 0 || !isPacked(kept[0]) {
+		return kept, nil
+	}
+	head, rest := splitRecord(kept)
+	size, n := binary.Uvarint(rest)
+	if n <= 0 || size > maxUnpacked {
+		return nil, corrupt("malformed compressed transaction record")
+	}
+	decoder, err := p.decoder()
+	if err != nil {
+		return nil, fmt.Errorf("restore a record: %w", err)
+	}
+	out := append(make([]byte, 0, len(head)+min(int(size), 64*len(rest))), head...)
+	out[0] = recordVersion
+	out, err = decoder.DecodeAll(rest[n:], out)
+	if err != nil || len(out)-len(head) != int(size) {
+		return nil, corrupt("compressed transaction record: %d bytes of %d, %v", len(out)-len(head), size, err)
+	}
+	if kept[0] == separatedVersion {
+		return appendJoined(slices.Clip(out[:len(head)]), out[len(head):])
+	}
+	return out, nil
+}
+
+func isPacked(version byte) bool { return version == packedVersion || version == separatedVersion }
+
+// splitRecord returns a record's version, id and time, and the rest. The rest is empty
+// for a malformed record.
+func splitRecord(record []byte) (head, rest []byte) {
+	d := recordDecoder{b: record}
+	d.byte()
+	d.uvarint()
+	d.varint()
+	if d.bad {
+		return record, nil
+	}
+	return record[:len(record)-len(d.b)], d.b
+}
+
+// separate prepares the count and facts of a well-formed record for compression. It takes
+// the digests out, whose random bytes would spoil the statistics of the rest, and replaces
+// each entity by its difference from the one before.
+func separate(rest []byte) (facts, digests []byte) {
+	d := recordDecoder{b: rest}
+	facts = binary.AppendUvarint(make([]byte, 0, len(rest)), d.uvarint())
+	for last := int64(0); len(d.b) > 0 && !d.bad; {
+		entity := int64(d.uvarint())
+		fact, digestSize := d.upToDigest()
+		facts = append(binary.AppendVarint(facts, entity-last), fact...)
+		digests, last = append(digests, d.take(digestSize)...), entity
+	}
+	return facts, digests
+}
+
+// appendJoined is the reverse of separate, given its facts followed by its digests.
+func appendJoined(out, separated []byte) ([]byte, error) {
+	facts := recordDecoder{b: separated}
+	count := facts.uvarint()
+	digests := facts
+	for i := uint64(0); i < count && !digests.bad; i++ {
+		digests.varint()
+		digests.upToDigest()
+	}
+	digests.bad = digests.bad || count > maxFacts
+	out = binary.AppendUvarint(slices.Grow(out, len(separated)*9/8), count)
+	for entity := int64(0); count > 0 && !digests.bad; count-- {
+		entity += facts.varint()
+		fact, digestSize := facts.upToDigest()
+		out = append(binary.AppendUvarint(out, uint64(entity)), fact...)
+		out = append(out, digests.take(digestSize)...)
+	}
+	if digests.bad || len(digests.b) > 0 {
+		return nil, corrupt("malformed compressed transaction record")
+	}
+	return out, nil
+}
+
+// upToDigest takes a fact's attribute, kind and value, unless that is a digest. It returns
+// their bytes, and how many it left out.
+func (d *recordDecoder) upToDigest() (taken []byte, digestSize uint64) {
+	begin := d.b
+	if d.byte() == 0 {
+		d.take(d.uvarint())
+	}
+	switch ValueKind(d.byte()) {
+	case Retracted:
+	case Int:
+		d.varint()
+	case Text, JSON:
+		d.take(d.uvarint())
+	case DigestValue:
+		digestSize = sha256.Size
+	}
+	return begin[:len(begin)-len(d.b)], digestSize
 }

@@ -1,12 +1,16 @@
 package container
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -27,7 +31,7 @@ import (
 //     that, since a machine may be asleep. Otherwise a person lifts it, by removing it, or has
 //     promised by system.MachineVariable that only one machine of a name runs at a time.
 //   - On a local disk no claim is made, but one that is there counts: the disk may be a share's.
-//   - Some readers go on without the claim: see bystander.go.
+//   - Some readers go on without the claim: see claim.go.
 
 const claimSuffix = "-stardust-claim"
 
@@ -308,4 +312,132 @@ func (c *Container) checkClaimedSince() error {
 		return nil
 	}
 	return &LockedError{Path: c.path, Holder: other.Holder, Claim: c.path + claimSuffix}
+}
+
+// claimant is what a claim's file holds, as JSON.
+type claimant struct {
+	system.Site
+	Holder Holder `json:"holder"` // who made the claim, for messages
+	Path   string `json:"path"`   // of the database, as that process has it
+	Writes bool   `json:"writes"` // that process is a writer
+}
+
+// claimSize is the length of every claim, so that a size that a machine has cached cuts none short.
+const claimSize = 8 << 10
+
+// unwrittenTimeout is how long a claim must stay unreadable for its maker to count as dead.
+const unwrittenTimeout = 5 * time.Second
+
+func (c *claimant) writeTo(w io.Writer) error {
+	text, err := json.Marshal(c)
+	if err != nil {
+		return err
+	}
+	padded := bytes.Repeat([]byte{' '}, claimSize)
+	copy(padded, text)
+	_, err = w.Write(padded)
+	return err
+}
+
+// readClaimant reads a claim. It returns the zero value for one that is not written yet.
+func readClaimant(path string) (c claimant, err error) {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return c, err
+	}
+	if !system.IsRegular(info) || info.Size() > claimSize {
+		return c, fmt.Errorf("%w: %s is an unrelated file; move it away", ErrOccupied, path)
+	}
+	f, err := system.Open(path)
+	if err != nil {
+		return c, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, claimSize))
+	if err != nil || json.Unmarshal(text, &c) != nil {
+		return claimant{}, err
+	}
+	return c, nil
+}
+
+// awaitClaimant is readClaimant, and gives a claim's maker the time to write it.
+func awaitClaimant(path string) (c claimant, err error) {
+	_ = retry(unwrittenTimeout, nil, func() error {
+		c, err = readClaimant(path)
+		if err == nil && c == (claimant{}) {
+			return errLockTaken
+		}
+		return nil
+	})
+	return c, err
+}
+
+// A bystander is a reader without the claim. It reads the file and its log as they lie, changes
+// nothing beside them, and fails once it sees that somebody wrote. So it can harm nobody, and the
+// only reason to refuse it is that it would probably fail.
+//
+// A claim is copied with its database, and the copy's then names a writer that will never come. A
+// reader stands by:
+//
+//   - at once, if the claim is that of readers, or if no claim can be made on this medium;
+//   - at once, if the file is known to be a copy;
+//   - after its timeout, if nothing was written meanwhile, and the file may well be a copy: it is on a
+//     local disk, or in a directory where the claim could not be lifted, as in a snapshot.
+
+// readWithout decides whether a reader goes on at once that did not get the claim.
+func (k *claim) readWithout(cause error) error {
+	refused := errors.Is(cause, ErrLocked)
+	if !refused && !system.IsReadOnly(cause) && !system.IsFull(cause) {
+		return cause
+	}
+	n := k.note()
+	if !k.looked {
+		k.looked = true
+		k.sequence = n.sequence
+	}
+	other, err := readClaimant(k.path())
+	known := err == nil && other != claimant{}
+	ofReaders := known && !other.Writes && n.holder.PID == 0
+	if refused && !ofReaders && (!known || !k.isCopy(other)) && !k.restsAfterWait(n) {
+		return cause
+	}
+	k.bystander = true
+	k.byWriter = refused && !ofReaders
+	k.sequence = n.sequence
+	return nil
+}
+
+// restsAfterWait reports whether the last rule above holds, given the file's note as it is now.
+func (k *claim) restsAfterWait(n note) bool {
+	return k.waited && n.sequence == k.sequence && (!k.onShare || !writableDir(filepath.Dir(k.own.Path)))
+}
+
+// isCopy reports whether a claim was made for another file than this one: one of another name, or
+// one that lies elsewhere on the same disk or mount.
+func (k *claim) isCopy(other claimant) bool {
+	if !strings.EqualFold(other.Path[strings.LastIndexAny(other.Path, `/\`)+1:], filepath.Base(k.own.Path)) {
+		return true
+	}
+	theirs, err := system.FileID(other.Path)
+	if err != nil {
+		return false
+	}
+	ours, err := system.FileID(k.own.Path)
+	return err == nil && theirs[0] == ours[0] && theirs[1] != ours[1]
+}
+
+func (k *claim) standsBy() bool { return k != nil && k.bystander }
+
+func (k *claim) standsByWriter() bool { return k != nil && k.byWriter }
+
+// overtaken returns an error once a bystander sees that the file was written.
+func (k *claim) overtaken() error {
+	if !k.standsBy() || peekNote(k.locks.File()).sequence == k.sequence {
+		return nil
+	}
+	return errOvertaken(k.own.Path)
+}
+
+func errOvertaken(path string) error {
+	return fmt.Errorf("%w: another machine wrote %s while this one read it; open it again", ErrLocked, path)
 }

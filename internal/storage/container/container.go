@@ -225,3 +225,18 @@ func (c *Container) removeLog(remove func(path string) error) error {
 }
 
 func (c *Container) dir() string { return filepath.Dir(c.path) }
+
+// Holder says which process has a file open for writing. It is informational and may be
+// out of date; the lock is authoritative.
+type Holder struct {
+	PID  int64
+	Host string
+}
+
+func thisProcess() Holder {
+	host, err := os.Hostname()
+	if err != nil {
+		host = "unknown"
+	}
+	return Holder{PID: int64(os.Getpid()), Host: host}
+}

@@ -1,13 +1,17 @@
 package container
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/base/newfile"
 	"github.com/stardustdb/stardust/internal/base/system"
@@ -111,4 +115,164 @@ func randomHex() string {
 	var p [8]byte
 	_, _ = rand.Read(p[:]) // it never fails
 	return hex.EncodeToString(p[:])
+}
+
+const (
+	unfinishedSuffix = ".tmp"
+	// longestBase leaves room in a name of 255 bytes for what is added to it.
+	longestBase = 200
+	// unfinishedAge is how long a file must be unmodified to count as left by a killed
+	// process: creating one takes milliseconds.
+	unfinishedAge = time.Hour
+)
+
+// unfinishedPrefix begins the path of a file that is still being made.
+func unfinishedPrefix(path string) string {
+	base := filepath.Base(path)
+	if len(base) > longestBase {
+		base = strings.ToValidUTF8(base[:longestBase], "")
+	}
+	return filepath.Join(filepath.Dir(path), "."+base+".")
+}
+
+// removeUnfinished removes the leftovers of processes killed while creating this file.
+// Failing to remove them is harmless.
+func removeUnfinished(path string) {
+	prefix := unfinishedPrefix(path)
+	entries, err := os.ReadDir(filepath.Dir(path))
+	if err != nil {
+		return
+	}
+	for _, entry := range entries {
+		name, ours := strings.CutPrefix(entry.Name(), filepath.Base(prefix))
+		random, complete := strings.CutSuffix(name, unfinishedSuffix)
+		if !ours || !complete || len(random) != 16 || !system.IsRegularEntry(entry) {
+			continue
+		}
+		if full := filepath.Join(filepath.Dir(path), entry.Name()); isUnfinished(full) {
+			_ = system.Remove(full)
+		}
+	}
+}
+
+// isUnfinished reports whether a file is one that was begun long ago: of zeros,
+// pages and the magic, and no larger than a new file.
+func isUnfinished(path string) bool {
+	f, err := system.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil || info.Size() > headSize+minExtent+trailerSize || time.Since(info.ModTime()) < unfinishedAge {
+		return false
+	}
+	head := make([]byte, len(magic))
+	if _, err := io.ReadFull(f, head); err != nil {
+		return errors.Is(err, io.EOF)
+	}
+	return string(head) == magic || len(bytes.Trim(head, "\x00")) == 0
+}
+
+// ErrNotDraft means that the file is in use, not an abandoned draft.
+var ErrNotDraft = errors.New("it is not an abandoned draft")
+
+// CloseAs closes a draft that is complete, and gives it a name in its directory. The error
+// is fs.ErrExist when that is taken; after any error, the file does not have the name.
+//
+// The file ends being a draft only once it has the name, and stays locked until then: so
+// whatever a kill leaves under the old name is a draft, which RemoveDraft removes.
+func (c *Container) CloseAs(path string) error {
+	return c.closeDraft(func() error { return c.finish(path) })
+}
+
+// closeDraft is Close, and calls name when the draft is at rest and still locked.
+func (c *Container) closeDraft(name func() error) error {
+	err := ErrClosed
+	c.closing.Do(func() { err = c.close(name) })
+	return err
+}
+
+// endDraft notes that the file is complete.
+func (c *Container) endDraft() error {
+	c.notes.Lock()
+	defer c.notes.Unlock()
+	c.log0.draft = false
+	return c.writeBothNotes(SyncFinished)
+}
+
+// finish names a draft that is at rest.
+func (c *Container) finish(path string) error {
+	if err := c.disk.sync(SyncNew); err != nil {
+		return err
+	}
+	if err := c.hook.run(Op{Kind: OpCreate}, func() error { return newfile.Name(c.path, path) }); err != nil {
+		return err
+	}
+	err := syncDir(c.dir(), c.hook)
+	if err == nil {
+		err = c.endDraft()
+	}
+	if err != nil {
+		return errors.Join(err, system.Remove(path))
+	}
+	return nil
+}
+
+// RemoveDraft removes a draft left by a killed process, and its side files. A missing
+// draft is not an error. The error is a *LockedError when somebody is still filling it,
+// and wraps ErrNotDraft, or says what the file is, when it is not a draft.
+func RemoveDraft(path string) error {
+	info, err := os.Lstat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case !system.IsRegular(info):
+		return fmt.Errorf("%s: %w", path, ErrNotDraft)
+	}
+	claim, err := takeClaim(path, Options{})
+	if err != nil {
+		return &atOnceError{err}
+	}
+	return errors.Join(removeClaimedDraft(path), claim.release())
+}
+
+func removeClaimedDraft(path string) error {
+	f, _, err := openFile(path, false)
+	if err != nil {
+		return err
+	}
+	c := &Container{path: path, disk: &disk{file: f}}
+	defer f.Close()
+	if _, _, err := c.load(); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	if c.locks, err = openLocks(path); err != nil {
+		return err
+	}
+	defer c.locks.Close()
+	if err := c.locks.Set(writerByte, true); err != nil {
+		return &atOnceError{c.lockError(err)}
+	}
+	n, kind, err := c.readNote(holderOff)
+	switch {
+	case err != nil:
+		return err
+	case c.super.version == oldestVersion && kind == noteOld:
+		// That version did not mark drafts, but one that it left was never closed.
+	case kind != noteWhole || !n.draft:
+		return fmt.Errorf("%s: %w", path, ErrNotDraft)
+	}
+	c.side.names = n.names
+	return errors.Join(removeAny(path), removeAny(c.logPath()), removeAny(c.memoryPath()))
+}
+
+// removeAny removes a file that may be missing.
+func removeAny(path string) error {
+	if err := system.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }

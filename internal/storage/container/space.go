@@ -2,8 +2,16 @@ package container
 
 import (
 	"cmp"
+	"crypto/rand"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // Dense reports whether the file's records are dense: they have no padding, and those of small
@@ -306,6 +314,158 @@ func (c *Container) reloadPages() error {
 	if s.generation > c.super.generation {
 		c.super, c.slot = *s, slot
 		c.pages.Store(&s.extents)
+	}
+	return nil
+}
+
+// Extent is a range of the file, in bytes.
+type Extent struct{ Offset, Size int64 }
+
+// End returns the offset of the first byte after the extent.
+func (e Extent) End() int64 { return e.Offset + e.Size }
+
+// extents are the ranges that hold SQLite's main database, in its order. The
+// list only grows, and a list that others read is never changed.
+type extents []Extent
+
+// capacity returns how many bytes of SQLite's database there is room for.
+func (x extents) capacity() (n int64) {
+	for _, e := range x {
+		n += e.Size
+	}
+	return n
+}
+
+// locate returns where in the file a page of SQLite's database is stored, given its
+// offset there. It reports false when the offset lies beyond the extents.
+func (x extents) locate(off int64) (int64, bool) {
+	if off < 0 {
+		return 0, false
+	}
+	for _, e := range x {
+		if off < e.Size {
+			return e.Offset + off, true
+		}
+		off -= e.Size
+	}
+	return 0, false
+}
+
+// with returns a list that has e at its end, joined to the last when they touch.
+func (x extents) with(e Extent) extents {
+	longer := slices.Clone(x)
+	if last := len(longer) - 1; last >= 0 && longer[last].End() == e.Offset {
+		longer[last].Size += e.Size
+		return longer
+	}
+	return append(longer, e)
+}
+
+// check reports whether the list can be right for a file with the given tail.
+func (x extents) check(tail int64) error {
+	if tail < headSize {
+		return fmt.Errorf("the tail %d lies within the head", tail)
+	}
+	sorted := slices.SortedFunc(slices.Values(x), func(a, b Extent) int {
+		return cmp.Compare(a.Offset, b.Offset)
+	})
+	free := int64(headSize)
+	for _, e := range sorted {
+		switch {
+		case e.Offset%PageSize != 0 || e.Size%PageSize != 0 || e.Size <= 0:
+			return fmt.Errorf("the extent %d+%d is not made of pages", e.Offset, e.Size)
+		case e.Offset < free:
+			return fmt.Errorf("the extent %d+%d overlaps what lies before it", e.Offset, e.Size)
+		case e.Size > tail || e.Offset > tail-e.Size:
+			return fmt.Errorf("the extent %d+%d lies beyond the tail %d", e.Offset, e.Size, tail)
+		}
+		free = e.End()
+	}
+	return nil
+}
+
+// Removing files and forgetting them are commits, and so need room before they make any. A server
+// whose clients have filled its volume has nobody to free that room. So it keeps a reserve: a file
+// without a name beside the database, which it gives up for the length of such a commit.
+
+// reserveBytes is the size of the reserve. It holds the log of some hundred removals.
+const reserveBytes = 4 << 20
+
+// reserve is the room that a holder keeps.
+type reserve struct {
+	mu    sync.Mutex
+	file  *os.File // nil while none is kept
+	size  int64
+	users int // of its room, which the file lacks meanwhile
+	// lent says that there are users. Records are refused then, or uploads would take the room.
+	lent atomic.Bool
+}
+
+// KeepReserve keeps a reserve until DropReserve or Close, and takes what that lacks as far as the volume
+// has room. If its file cannot be made, there is none.
+func (c *Container) KeepReserve() {
+	r := &c.reserve
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.file == nil {
+		r.file, _ = system.CreateNameless(filepath.Dir(c.path), ".stardust-reserve-")
+	}
+	r.fill()
+}
+
+// DropReserve gives up the reserve, if there is one.
+func (c *Container) DropReserve() {
+	r := &c.reserve
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.file != nil {
+		_, _ = r.file.Truncate(0), r.file.Close() // nothing in it matters
+	}
+	r.file, r.size = nil, 0
+}
+
+func (r *reserve) fill() {
+	if r.file == nil || r.users > 0 || r.size >= reserveBytes {
+		return
+	}
+	piece := make([]byte, 64<<10)
+	for r.size < reserveBytes {
+		_, _ = rand.Read(piece) // zeros might take no room
+		n, err := r.file.WriteAt(piece, r.size)
+		r.size += int64(n)
+		if err != nil {
+			return
+		}
+	}
+}
+
+// LendReserve frees the reserve's room until takeBack is called, and reports whether there is a
+// reserve. Meanwhile no record can be written.
+func (c *Container) LendReserve() (takeBack func(), ok bool) {
+	r := &c.reserve
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.file == nil {
+		return nil, false
+	}
+	r.users++
+	r.lent.Store(true)
+	if r.file.Truncate(0) == nil {
+		r.size = 0
+	}
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.users--
+		r.fill()
+		r.lent.Store(r.users > 0)
+	}, true
+}
+
+// check refuses a record while the reserve is lent.
+func (r *reserve) check() error {
+	if r.lent.Load() {
+		return fmt.Errorf("the last room is being used to free space: %w", syscall.ENOSPC)
 	}
 	return nil
 }
