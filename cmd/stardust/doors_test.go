@@ -115,7 +115,7 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "internal/db/engine/forget.go", Right: "f.also = r.Purge.Also()", Wrong: "f.also = r.Purge.Also(); clear(f.also.Notes)",
 		},
 		"expiry is silent": {
-			File: root + "maintain.go", Right: "	m.report(&x)\n", Wrong: "",
+			File: root + "internal/db/engine/maintain.go", Right: "	m.report(&x)\n", Wrong: "",
 		},
 		"new content keeps the old metadata": {
 			File: root + "internal/db/commit/put.go", Right: "if attributes.WrittenOverS3(etag) {", Wrong: "if len(etag) < 0 {",
