@@ -276,7 +276,7 @@ func (db *DB) noteRemoval(number int) error {
 	}
 	if s := db.Sealing(); s != nil && len(s.Slots) > 1 {
 		if i := slices.IndexFunc(s.Slots, func(slot seal.Slot) bool { return int(slot.Number) == number }); i >= 0 {
-			return db.Replica().NoteRemovedKeys(context.Background(), s.Slots[i].Fingerprint())
+			return db.Replica().RecordRemovedKeys(context.Background(), s.Slots[i].Fingerprint())
 		}
 	}
 	return nil

@@ -269,7 +269,7 @@ func (db *DB) PurgeExcept(ctx context.Context, patterns []string, spared []int64
 		}
 	}
 	matches := func(path string, directory bool) bool { return rules.Match(localname.Unescape(path), directory) }
-	selection := &tree.Selection{Match: matches, Pattern: !rules.OnlyPaths(), Spared: spared}
+	selection := &tree.Selection{Match: matches, Pattern: !rules.OnlyPaths(), Exempt: spared}
 	report, err := db.forget(ctx, op, orZero(options), engine.ForgetOptions{Purge: selection})
 	if err != nil {
 		return nil, err
@@ -304,7 +304,7 @@ func (t *Transaction) Purged() (nodes int64) {
 // removed. It returns StatusClosed after Close.
 func (db *DB) LastPurge() (revision int64, err error) {
 	err = db.view(context.Background(), catalog.Live, false, func(v *catalog.View) error {
-		note, err := v.Note(catalog.AttributePurge)
+		note, err := v.Annotation(catalog.AttributePurge)
 		revision = note.Revision
 		return err
 	})

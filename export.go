@@ -123,7 +123,7 @@ func (v Tree) export(entity int64, to string, o ExportOptions) (*TransferReport,
 	defer source.Close()
 	report, err := exporter.Export(v.context(), source, entity, to, exporter.Options{
 		Options: common, Replace: o.Replace, ReplaceMetadata: o.ReplaceMetadata, Delete: o.Delete, Sparse: o.Sparse,
-		Exclude: rules, DeleteExcluded: o.DeleteExcluded, Spare: slices.Concat(o.KeyFiles, ownDirs), Guard: guard,
+		Exclude: rules, DeleteExcluded: o.DeleteExcluded, Protected: slices.Concat(o.KeyFiles, ownDirs), Guard: guard,
 		Preserve: transfer.Preserve(o.Preserve), NumericOwners: o.NumericOwners, Expect: source.Expect(),
 	})
 	report.Revision = v.at

@@ -383,7 +383,7 @@ func (db *DB) joinRun(ctx context.Context, o RunOptions) (_ context.Context, run
 			return ctx, nil, false, invalid("Series: %v", err)
 		}
 	}
-	mark := tree.RunMark{Command: o.Command, Host: o.Host, Series: o.Series, Stepwise: o.Stepwise}
+	mark := tree.RunInfo{Command: o.Command, Host: o.Host, Series: o.Series, Stepwise: o.Stepwise}
 	if mark.Host == "" {
 		mark.Host, _ = os.Hostname() // a run without one belongs to every host's series
 	}
@@ -447,7 +447,7 @@ func (t *Transaction) Run() *Run {
 			continue
 		}
 		text, err := d.JSON()
-		m, bad := tree.ParseRunMark(text)
+		m, bad := tree.ParseRunInfo(text)
 		if cmp.Or(err, bad) == nil {
 			return &Run{m.ID, m.Finished, m.Command, m.Host, m.Sources, m.Destinations, m.Commits, m.Nodes, m.Bytes, m.Failed, m.Stepwise, m.Series, m.Files}
 		}
@@ -582,7 +582,7 @@ type VersionMark struct {
 
 func (m VersionMark) noteName() string {
 	version := catalog.VersionID{Entity: m.Entity, Revision: m.Revision}
-	return version.NoteName(fmt.Sprintf("%.8x", sha256.Sum256([]byte(m.Key))))
+	return version.AnnotationName(fmt.Sprintf("%.8x", sha256.Sum256([]byte(m.Key))))
 }
 
 // MarkVersions sets marks in one commit, which has a message unless that is empty. It passes over
@@ -604,7 +604,7 @@ func (db *DB) MarkVersions(ctx context.Context, marks []VersionMark, message str
 				return err
 			}
 			if found && n.Revision == mark.Revision && !marked[mark] {
-				p.Note(mark.noteName(), []byte("true"))
+				p.Annotate(mark.noteName(), []byte("true"))
 				marked[mark] = true
 			}
 		}
@@ -612,7 +612,7 @@ func (db *DB) MarkVersions(ctx context.Context, marks []VersionMark, message str
 			return nil
 		}
 		text, err := json.Marshal(message)
-		p.Note(tree.AttributeMessage, text)
+		p.Annotate(tree.AttributeMessage, text)
 		return err
 	}})
 	return withOp(op, err)
@@ -621,7 +621,7 @@ func (db *DB) MarkVersions(ctx context.Context, marks []VersionMark, message str
 // MarkedAt returns the revision that last set a mark, up to the tree's own, or zero if none has.
 func (v Tree) MarkedAt(mark VersionMark) (revision int64, err error) {
 	err = v.readOne(func(view *catalog.View) error {
-		note, err := view.Note(mark.noteName())
+		note, err := view.Annotation(mark.noteName())
 		revision = note.Revision
 		return err
 	})
@@ -631,7 +631,7 @@ func (v Tree) MarkedAt(mark VersionMark) (revision int64, err error) {
 // MarkedVersions returns the marks that the commit set, without their keys.
 func (t *Transaction) MarkedVersions() (marks []VersionMark) {
 	for _, f := range t.Facts {
-		version, isMark := catalog.VersionOfNote(f.Attribute)
+		version, isMark := catalog.VersionOfAnnotation(f.Attribute)
 		if isMark && f.Entity == catalog.Root {
 			marks = append(marks, VersionMark{Entity: version.Entity, Revision: version.Revision})
 		}

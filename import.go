@@ -343,7 +343,7 @@ func (v Tree) ImportSources(ctx context.Context, sources []ImportSource, options
 	if err != nil {
 		return new(TransferReport), withOp(opImport, err)
 	}
-	layout := importer.PlaceDrives(given, past)
+	layout := importer.LayOutDrives(given, past)
 	from, err := importer.OpenSources(given, layout, o.Exclude, o.Guards.OwnDirs)
 	if err != nil {
 		return new(TransferReport), withOp(opImport, err)
@@ -352,7 +352,7 @@ func (v Tree) ImportSources(ctx context.Context, sources []ImportSource, options
 	o.Source = cmp.Or(o.Source, from.IndexName())
 	run := RunOptions{Command: "import", Host: o.Host, Series: o.Series, Time: o.Time}
 	report, err := v.runImport(ctx, catalog.Root, &o, func(v Tree, inner *importer.Options, guard *importer.Guard) (*transfer.Report, error) {
-		inner.Spared = append(inner.Spared, layout.Spared...)
+		inner.Protected = append(inner.Protected, layout.Protected...)
 		if guard != nil {
 			if err := guard.CheckSources(from); err != nil {
 				return nil, err

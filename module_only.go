@@ -35,7 +35,7 @@ func (db *DB) Replica() *replica.DB {
 	return replica.New(replica.Parts{
 		Catalog: e.Catalog, Heap: e.Heap, Payloads: e.Payloads, Queue: e.Queue,
 		Depart: e.DepartForOthers, Purge: e.Purge, PinAll: e.PinAll, Path: e.Container.Path(),
-		Placed: e.Container.Placed, Pushes: e.Container, Consistent: &e.Consistent, BeforeUpdate: e.BeforeUpdate,
+		CheckAtPath: e.Container.CheckAtPath, Pushes: e.Container, Consistent: &e.Consistent, BeforeUpdate: e.BeforeUpdate,
 		BeforeDecision: db.beforeDecision, Reopen: db.reopen, Fence: e.Fence, WarnStale: &e.WarnStale,
 		Listen: func() (func(context.Context), error) { return db.listen(container.RankAny) },
 		Begin: func(ctx context.Context) (context.Context, func(error) error, error) {

@@ -567,7 +567,7 @@ func (v Tree) Compare(other Tree, path string) iter.Seq2[EntryPair, error] {
 }
 
 func (v Tree) compare(other Tree, path string, yield func(tree.Pair) bool) error {
-	var sides [2]tree.Side
+	var sides [2]tree.Operand
 	var absent error
 	for i, t := range []Tree{other, v} {
 		pinned, unpin, err := t.Pin()
@@ -575,7 +575,7 @@ func (v Tree) compare(other Tree, path string, yield func(tree.Pair) bool) error
 			return err
 		}
 		defer unpin()
-		sides[i] = tree.Side{Read: pinned.read, At: pinned.at}
+		sides[i] = tree.Operand{Read: pinned.read, At: pinned.at}
 		top, err := pinned.find(path)
 		e, _ := errors.AsType[*Error](err)
 		switch {

@@ -288,7 +288,7 @@ func (db *DB) storeRules(ctx context.Context, change func(*catalog.View) (retain
 	_, err := db.commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
 		value, differs, err := changedRules(&p.Tx().View, change)
 		if err == nil && differs {
-			p.Note(tree.AttributePolicy, value)
+			p.Annotate(tree.AttributePolicy, value)
 		}
 		return err
 	}})
@@ -307,7 +307,7 @@ func changedRules(v *catalog.View, change func(*catalog.View) (retain.Rules, err
 	if err != nil {
 		return nil, false, err
 	}
-	old, err := v.Note(tree.AttributePolicy)
+	old, err := v.Annotation(tree.AttributePolicy)
 	return value, !bytes.Equal(old.Value, value), err
 }
 
@@ -461,7 +461,7 @@ type Place struct {
 // use. It returns StatusCanceled and StatusClosed.
 func (db *DB) Places(ctx context.Context) (list []Place, err error) {
 	err = db.view(ctx, catalog.Live, true, func(v *catalog.View) error {
-		places, err := db.engine().Places(v)
+		places, err := db.engine().Remotes(v)
 		for _, p := range places {
 			list = append(list, Place{Name: p.Name, Origin: p.Origin, Revision: p.Bookmark.Revision})
 		}

@@ -169,7 +169,7 @@ func (db *DB) SetTag(ctx context.Context, name string, revision int64) error {
 			err = p.Tx().Readable(revision)
 		}
 		if err == nil {
-			p.Note(tree.TagPrefix+name, value)
+			p.Annotate(tree.TagPrefix+name, value)
 		}
 		return err
 	}})
@@ -186,7 +186,7 @@ func (db *DB) RemoveTag(ctx context.Context, name string) error {
 	_, err := db.commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
 		_, err := tree.FindTag(&p.Tx().View, name)
 		if err == nil {
-			p.Note(tree.TagPrefix+name, nil)
+			p.Annotate(tree.TagPrefix+name, nil)
 		}
 		return err
 	}})
@@ -355,9 +355,9 @@ func (db *DB) ReadHistory(ctx context.Context, read func() error) error {
 	}
 }
 
-func (db *DB) forgetMark(ctx context.Context) (mark catalog.ForgetMark, err error) {
+func (db *DB) forgetMark(ctx context.Context) (mark catalog.ForgetGeneration, err error) {
 	err = db.view(ctx, catalog.Live, true, func(v *catalog.View) (err error) {
-		mark, err = v.ForgetMark()
+		mark, err = v.ForgetGeneration()
 		return err
 	})
 	return mark, err

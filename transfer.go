@@ -245,7 +245,7 @@ func (v Tree) importGuard(o *ImportOptions, inner *importer.Options, warnings *[
 	e, ctx := v.db.engine(), v.context()
 	host, series := e.ImportIdentity(ctx, o.Host, o.Series)
 	g := &importer.Guard{
-		Guards: guards, Options: inner, SpareOthers: o.Guards.SpareOtherHosts,
+		Guards: guards, Options: inner, ProtectOthers: o.Guards.SpareOtherHosts,
 		Host: host, Stored: v.directoryFS, Owns: v.db.Owns,
 		Written: func(path string, after, upTo int64) bool { return e.HasFileWritten(ctx, path, after, upTo) },
 	}
@@ -268,7 +268,7 @@ func (v Tree) exportGuard(entity int64, o *ExportOptions, ownDirs []string, warn
 		return nil, err
 	}
 	g := &exporter.Guard{
-		Guards: guards, Database: cmp.Or(o.Source, v.db.engine().Container.Path()), Place: place,
+		Guards: guards, Database: cmp.Or(o.Source, v.db.engine().Container.Path()), Path: place,
 		Stored: stored, OwnDirs: ownDirs, Owns: v.db.Owns, Imported: v.db.engine().ImportTimes(v.context()),
 	}
 	runs, _ := v.db.UnfinishedRuns(v.at) // damage is the export's to find

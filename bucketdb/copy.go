@@ -137,11 +137,11 @@ func (c *copier) relate(ctx context.Context, at replica.Position) (reload bool, 
 	if err := cmp.Or(errTarget, errSource); err != nil {
 		return false, err
 	}
-	pushed, err := lineage.Relate(ctx, c.from, target, replica.PlaceOfFile(c.path))
+	pushed, err := lineage.Relate(ctx, c.from, target, replica.RemoteIDOfFile(c.path))
 	if err != nil || pushed.Order == lineage.Ahead && !pushed.Unfinished {
 		return false, err
 	}
-	pulled, err := lineage.Relate(ctx, c.db, source, replica.PlaceOfFile(c.from.Path()))
+	pulled, err := lineage.Relate(ctx, c.db, source, replica.RemoteIDOfFile(c.from.Path()))
 	switch {
 	case err != nil:
 		return false, err
@@ -150,7 +150,7 @@ func (c *copier) relate(ctx context.Context, at replica.Position) (reload bool, 
 	case pulled.Order == lineage.Ahead, pushed.Order == lineage.Behind:
 		return false, behind("the other file", at, c.local)
 	}
-	err = lineage.BaseOfFiles(ctx, pulled, c.db, c.from, lineage.BookmarkOf(c.db, replica.PlaceOfFile(c.from.Path())), lineage.BookmarkOf(c.from, replica.PlaceOfFile(c.path)))
+	err = lineage.BaseOfFiles(ctx, pulled, c.db, c.from, lineage.BookmarkOf(c.db, replica.RemoteIDOfFile(c.from.Path())), lineage.BookmarkOf(c.from, replica.RemoteIDOfFile(c.path)))
 	return false, cmp.Or(err, divergence(pulled))
 }
 
@@ -227,11 +227,11 @@ func (c *copier) bookmark(ctx context.Context) {
 	}
 	of := func(path string) replica.Bookmark {
 		head := target.Head()
-		return replica.Bookmark{Place: replica.PlaceOfFile(path), State: head.Summary().Fingerprint, Revision: head.After.Transaction}
+		return replica.Bookmark{Remote: replica.RemoteIDOfFile(path), State: head.Summary().Fingerprint, Revision: head.After.Transaction}
 	}
 	_ = c.db.SetBookmark(of(c.from.Path()))
 	places, _ := c.from.Pushes().Pushes()
-	if slices.ContainsFunc(places, func(place string) bool { return replica.PlaceOfFile(place) == replica.PlaceOfFile(c.path) }) {
+	if slices.ContainsFunc(places, func(place string) bool { return replica.RemoteIDOfFile(place) == replica.RemoteIDOfFile(c.path) }) {
 		_ = c.from.SetBookmark(of(c.path))
 	}
 }

@@ -34,7 +34,7 @@ type database interface {
 // draft is rows on their way into a database, like [replica.Draft].
 type draft interface {
 	Add(ctx context.Context, c replica.Chunk, data []byte) error
-	Leave(places []replica.Places)
+	Leave(places []replica.PackLocations)
 	LeaveAll(locate replica.Locator)
 	Apply(ctx context.Context, after, to replica.Position, rows *replica.Pages) error
 	Close()

@@ -213,7 +213,7 @@ func (f *pushLoop) look(ctx context.Context) error {
 	}
 	keys := keysOfFile(f.db)
 	if f.began && local == f.pushed && keys == f.keys {
-		if err := f.db.Replica().Placed(); err != nil {
+		if err := f.db.Replica().CheckAtPath(); err != nil {
 			f.current.Again = false
 			return fmt.Errorf("%w, or follow the file that is there now", err)
 		}

@@ -391,7 +391,7 @@ func TestAWriterCannotHaveGCDestroyAtOnce(t *testing.T) {
 			next.Retired = append(next.Retired, p.Name)
 		}
 		for c := range s.AllChunks() {
-			next.Moves = append(next.Moves, bucketformat.Move{Row: c.Row, Place: bucketformat.Place{Offset: 4, Stored: c.Size}})
+			next.Moves = append(next.Moves, bucketformat.Move{Row: c.Row, Location: bucketformat.Location{Offset: 4, Stored: c.Size}})
 		}
 	})
 	before := objectsOf(t, store, bucket.PackPrefix)

@@ -452,7 +452,7 @@ func (a *attempt) Append(tx *catalog.Tx, group commit.Group) (appended bool, err
 		ctx.Reset()
 	}
 	p.put = func(ctx context.Context, b *bucketformat.Batch) error {
-		a.lease.Mark(b, group.TurnGoesOn || b.After != group.After)
+		a.lease.NameNextWriter(b, group.TurnGoesOn || b.After != group.After)
 		isWhole := b.Before == group.Before && b.After == group.After && !b.Removes()
 		return a.log.append(ctx, p.log, b, isWhole)
 	}
@@ -502,7 +502,7 @@ func (a *attempt) saveUnconfirmed(p *pusher, cause error) (apply func(context.Co
 	return func(ctx context.Context) error {
 		defer saved.Close()
 		if a.follower.partial {
-			saved.Leave(lazy.PlacesIn(b))
+			saved.Leave(lazy.LocationsIn(b))
 		}
 		if err == nil {
 			err = saved.Apply(ctx, b.Before, b.After, b.Rows.Pages())

@@ -261,7 +261,7 @@ func (t *memoryDraft) Apply(ctx context.Context, after, to replica.Position, pag
 	return t.db.gate(ctx, "applied")
 }
 
-func (t *memoryDraft) Leave([]replica.Places) { panic("rows in memory have all content") }
+func (t *memoryDraft) Leave([]replica.PackLocations) { panic("rows in memory have all content") }
 
 func (t *memoryDraft) LeaveAll(replica.Locator) { panic("rows in memory have all content") }
 

@@ -145,7 +145,7 @@ func (p *puller) attempt(ctx context.Context) (err error) {
 		return err
 	}
 	if p.partial && p.head != nil && !r.Reload {
-		if err := lazy.LearnPlaces(ctx, p.db.file(), p.bucket, p.head, min(r.Local.Chunk, r.End.Chunk)); err != nil {
+		if err := lazy.LearnLocations(ctx, p.db.file(), p.bucket, p.head, min(r.Local.Chunk, r.End.Chunk)); err != nil {
 			return err
 		}
 	}
@@ -387,7 +387,7 @@ func (p *puller) applyGroup(ctx context.Context, g *group) error {
 	defer draft.Close()
 	wanted := g.requests
 	if p.partial {
-		draft.Leave(lazy.PlacesOf(g.requests))
+		draft.Leave(lazy.LocationsOf(g.requests))
 		wanted = p.worthCaching(g.requests)
 	}
 	if err := p.fetch(ctx, wanted, draft); err != nil {

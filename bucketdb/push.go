@@ -331,7 +331,7 @@ func (k *packer) reuse(c replica.Chunk) bool {
 }
 
 func (k *packer) place(c replica.Chunk, in *uploadedPack) {
-	k.batch.Places = append(k.batch.Places, in.places[c.Digest])
+	k.batch.Locations = append(k.batch.Locations, in.places[c.Digest])
 	k.packOf = append(k.packOf, in)
 }
 
@@ -350,7 +350,7 @@ func (k *packer) add(_ context.Context, c replica.Chunk, data []byte) (err error
 }
 
 func (k *packer) full() bool {
-	return len(k.batch.Places) >= k.options.batchChunks || len(k.sent) >= k.options.Workers
+	return len(k.batch.Locations) >= k.options.batchChunks || len(k.sent) >= k.options.Workers
 }
 
 // upload begins to send the pack, unless it is empty.
@@ -389,7 +389,7 @@ func (k *packer) listPacks(first []*uploadedPack) (packs []*uploadedPack) {
 		}
 	}
 	for i, pack := range k.packOf {
-		k.batch.Places[i].Pack = index[pack]
+		k.batch.Locations[i].Pack = index[pack]
 	}
 	return packs
 }

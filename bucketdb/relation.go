@@ -53,7 +53,7 @@ func divergence(r *lineage.Relation) error {
 	return &DivergedError{Revision: r.Common, What: r.What, inexact: !r.Exact, mayBeBehind: r.MayBeBehind, own: &r.Own}
 }
 
-func placeOf(b *bucket.Bucket) uint64 { return replica.PlaceOf(b.Identity[:]) }
+func placeOf(b *bucket.Bucket) uint64 { return replica.RemoteID(b.Identity[:]) }
 
 // setBookmark notes that a file has been in the state after a batch, which may be nil. A file that
 // cannot be written does not forget either, so a failure does not matter. An empty name leaves the
@@ -62,12 +62,12 @@ func setBookmark(db database, b *bucket.Bucket, l *batchlog.Batch, seen check.In
 	if l == nil {
 		return
 	}
-	mark := replica.Bookmark{Place: placeOf(b), State: l.Summary().Fingerprint, Batch: l.Number, PackTime: seen.Time, PackSum: seen.Sum}
+	mark := replica.Bookmark{Remote: placeOf(b), State: l.Summary().Fingerprint, Batch: l.Number, PackTime: seen.Time, PackSum: seen.Sum}
 	mark.Revision = l.After.Transaction // a forget keeps it, as the base of a replay
-	old := lineage.BookmarkOf(db, mark.Place)
+	old := lineage.BookmarkOf(db, mark.Remote)
 	mark.Name = old.Name
 	if name != "" {
-		mark.Name = replica.PlaceOf([]byte(name))
+		mark.Name = replica.RemoteID([]byte(name))
 	}
 	if seen != (check.Inventory{}) || old.Name != mark.Name || old.State != mark.State || old.Batch != mark.Batch || old.Revision != mark.Revision {
 		_ = db.SetBookmark(mark)

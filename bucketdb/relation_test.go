@@ -264,7 +264,7 @@ func TestTheLastCommonBatchIsFoundAfterForgottenOnes(t *testing.T) {
 	forget(t, behind, 1)
 	marks, err := behind.Replica().Bookmarks()
 	if err == nil {
-		err = behind.Replica().SetBookmark(replica.Bookmark{Place: marks[0].Place})
+		err = behind.Replica().SetBookmark(replica.Bookmark{Remote: marks[0].Remote})
 	}
 	if err != nil {
 		t.Fatal(err)

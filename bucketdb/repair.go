@@ -187,7 +187,7 @@ func (r *repairer) resend(ctx context.Context, s *bucketformat.State, from datab
 			continue
 		}
 		err = readKept(ctx, from, c.Chunk, func(data []byte) error {
-			moves = append(moves, bucketformat.Move{Row: c.Row, Place: pack.Add(c.Digest, data, compressor)})
+			moves = append(moves, bucketformat.Move{Row: c.Row, Location: pack.Add(c.Digest, data, compressor)})
 			return nil
 		})
 		switch {
@@ -336,7 +336,7 @@ func (r *repairer) pushFile(ctx context.Context) (s *bucketformat.State, err err
 		return nil, err
 	}
 	known := r.check.State.State
-	r.wrote = func(l *batchlog.Batch) { _ = known.ApplyPlaces(l.Batch) } // they are our own
+	r.wrote = func(l *batchlog.Batch) { _ = known.ApplyLocations(l.Batch) } // they are our own
 	err = r.send(ctx, r.log.End(), r.beginBatch)
 	r.wrote = nil
 	if err != nil {

@@ -285,7 +285,7 @@ func inherit(ctx context.Context, from, to *replica.DB) error {
 	if err != nil {
 		return err
 	}
-	return to.NoteRemovedKeys(ctx, removed...)
+	return to.RecordRemovedKeys(ctx, removed...)
 }
 
 // inheritBookmarks lets the new file keep the last revision that it shares with each other place of
@@ -295,22 +295,22 @@ func inheritBookmarks(from, to *replica.DB, common int64) error {
 	if err != nil {
 		return err
 	}
-	itself := replica.PlaceOfFile(from.Path())
+	itself := replica.RemoteIDOfFile(from.Path())
 	copied := lineage.BookmarkOf(to, itself)
 	for _, b := range bookmarks {
-		pulled := lineage.BookmarkOf(to, b.Place)
+		pulled := lineage.BookmarkOf(to, b.Remote)
 		if pulled != (replica.Bookmark{}) {
 			pulled.Name = b.Name
 			b = pulled
 		} else if b.State != copied.State {
 			// The new file may never have been in that state, so its bookmark must be no proof of it.
-			b = replica.Bookmark{Place: b.Place, Name: b.Name, Revision: min(b.Revision, common)}
+			b = replica.Bookmark{Remote: b.Remote, Name: b.Name, Revision: min(b.Revision, common)}
 		}
 		if err := to.SetBookmark(b); err != nil {
 			return err
 		}
 	}
-	return to.Pushes().RemovePlace("", itself)
+	return to.Pushes().RemoveRemote("", itself)
 }
 
 // swap puts the new file in the place of the old one, and returns where that is now.

@@ -111,7 +111,7 @@ func TestAReaderOfAReplacedFileDoesNoHarm(t *testing.T) {
 	}
 	db := openDB(t, path)
 	put(t, db, "f", []byte("later"))
-	if reader.Replica().Placed() == nil {
+	if reader.Replica().CheckAtPath() == nil {
 		t.Error("the reader does not notice that its file was replaced")
 	}
 	mustBeWhole(t, db)

@@ -482,7 +482,7 @@ func (h *liveHolder) watch(ctx context.Context) error {
 	follow := &h.options.Follow
 	answered, polls := follow.Now(), int64(0)
 	return h.poller().run(ctx, func(ctx context.Context) (pollResult, error) {
-		if err := h.file.Replica().Placed(); err != nil {
+		if err := h.file.Replica().CheckAtPath(); err != nil {
 			return pollFailed, err
 		}
 		at, _ := h.file.Replica().Position(ctx) // the polls report that error

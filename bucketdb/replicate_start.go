@@ -345,7 +345,7 @@ func (r *replication) replaceBlank(ctx context.Context, unusable error, start *S
 // discardBlank removes the file. It moves it first, since no write succeeds after that, and keeps it
 // if a process may have written since it was found blank.
 func (r *replication) discardBlank(ctx context.Context) error {
-	aside, sides := r.path+".early-"+rand.Text()[:8], append([]string{""}, container.AllSideSuffixes()...)
+	aside, sides := r.path+".early-"+rand.Text()[:8], append([]string{""}, container.AuxiliarySuffixes()...)
 	held := container.HasWriter(r.path)
 	for _, side := range sides {
 		err := os.Rename(r.path+side, aside+side)

@@ -481,7 +481,7 @@ func (w *rescueWorld) untraceable(host int) map[int64]bool {
 		s, err := standingOf(w.Context(), w.store, dir)
 		must(w, err, withContent(w.Context(), w.store, replicaIn(dir), func(db *stardust.DB) error {
 			for t, err := range db.Transactions(s.common + 1) {
-				note, errNote := db.Replica().Note(w.Context(), tree.AttributeRescuing, t.ID)
+				note, errNote := db.Replica().Annotation(w.Context(), tree.AttributeRescuing, t.ID)
 				must(w, err, errNote)
 				if note.Revision == t.ID || s.inexact && gaps.Has(t.ID) {
 					jobs[int64(t.Time.Sub(rescueEpoch)/time.Minute)] = true

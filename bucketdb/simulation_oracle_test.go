@@ -154,7 +154,7 @@ func (w *world) places(b *bucketformat.Batch, horizon int64) {
 			w.fail("needed: batch %d names %s of %d bytes, and there are %d", b.Number, path, ref.Size, len(packs[i]))
 		}
 	}
-	place := func(c *loggedChunk, at bucketformat.Place) {
+	place := func(c *loggedChunk, at bucketformat.Location) {
 		data, err := w.compressor.Open(nil, packs[at.Pack][at.Offset:at.Offset+at.Stored], at.Codec, c.Size)
 		if err != nil || digest.Of(data) != c.Digest {
 			w.fail("needed: batch %d: chunk %d is not where it says: %v", b.Number, c.Row, err)
@@ -167,13 +167,13 @@ func (w *world) places(b *bucketformat.Batch, horizon int64) {
 		}
 		o.rows[c.Row] = &loggedChunk{Chunk: c}
 		o.chunks = append(o.chunks, o.rows[c.Row])
-		place(o.rows[c.Row], b.Places[i])
+		place(o.rows[c.Row], b.Locations[i])
 	}
 	for _, m := range b.Moves {
 		if o.rows[m.Row] == nil {
 			w.fail("rule: batch %d moves chunk %d, which is not there", b.Number, m.Row)
 		}
-		place(o.rows[m.Row], m.Place)
+		place(o.rows[m.Row], m.Location)
 	}
 	w.count("chunks moved", len(b.Moves))
 	w.count("packs retired", len(b.Retired))

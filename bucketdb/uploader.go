@@ -162,13 +162,13 @@ func (u *uploader) enclose(bytes int64) bool {
 // uploadedPack is a pack that no batch names yet.
 type uploadedPack struct {
 	bucketformat.PackRef
-	places   map[digest.Digest]bucketformat.Place
+	places   map[digest.Digest]bucketformat.Location
 	enclosed int64 // its size, if it was left to the batch
 }
 
-func (p *uploadedPack) add(chunk digest.Digest, place bucketformat.Place) {
+func (p *uploadedPack) add(chunk digest.Digest, place bucketformat.Location) {
 	if p.places == nil {
-		p.places = make(map[digest.Digest]bucketformat.Place)
+		p.places = make(map[digest.Digest]bucketformat.Location)
 	}
 	p.places[chunk] = place
 }

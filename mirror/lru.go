@@ -276,7 +276,7 @@ func (r *reservation) Release() {
 // noteOutcome records how the making of a copy of size bytes has ended. If it did not fit, the path
 // backs off and the policy may make space.
 func (m *Mirror) noteOutcome(path objectstore.Path, size int64, err error) {
-	m.local.Room.Note(path, err)
+	m.local.Unfit.Record(path, err)
 	maker, ok := m.policy.(SpaceMaker)
 	if ok && local.IsFailure(err) && errors.Is(err, objectstore.ErrNoSpace) {
 		maker.MakeSpace(max(size, 0), Handle{m})

@@ -431,9 +431,9 @@ func (m *Mirror) newDrafts() *draft.Table {
 	return draft.NewTable(draft.Config{
 		Inspector: m.options.Inspector, PartSize: partSize, Vouch: m.vouch,
 		Dir: m.local, Lines: m.ordering, Remote: m.witness, Clock: m.options.Clock,
-		Stage:     m.stageDraft,
-		NewRoom:   func() draft.Room { return &reservation{m: m} },
-		ReadError: func(path objectstore.Path, err error) error { return m.fail("read", path, err) },
+		Stage:          m.stageDraft,
+		NewReservation: func() draft.Reservation { return &reservation{m: m} },
+		ReadError:      func(path objectstore.Path, err error) error { return m.fail("read", path, err) },
 		Download: func(path objectstore.Path) <-chan struct{} {
 			// It goes before the downloads that nobody waits for, and gives way to writes as they do.
 			f := m.downloads.Launch(path, download.Demand{Detached: true})
@@ -609,7 +609,7 @@ func (m *Mirror) saveIndex() error {
 func (m *Mirror) keepIndex(ctx context.Context) {
 	for m.options.Clock.Sleep(ctx, m.options.IndexInterval) == nil {
 		m.sweep()
-		m.local.Index.Settle(m.options.Clock.Now())
+		m.local.Index.EndSuspicions(m.options.Clock.Now())
 		if err := m.saveIndex(); err != nil {
 			m.logger.Warn("cannot write startup index", "error", err)
 		}

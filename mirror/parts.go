@@ -71,7 +71,7 @@ func (m *Mirror) newParts(ctx context.Context, path objectstore.Path, attributes
 	s, err := d.Stage(ctx, path)
 	if err != nil {
 		if keep && local.IsFailure(err) {
-			d.Room.Note(path, err)
+			d.Unfit.Record(path, err)
 			return nil, nil
 		}
 		return nil, err
@@ -200,7 +200,7 @@ func (p *parts) end(to *part, sent, written error) error {
 // fail takes note that the local disk has failed, and returns the error for the
 // caller, nil when the upload goes on without a local side. p.mu is held.
 func (p *parts) fail(err error) error {
-	p.d.Room.Note(p.path, err)
+	p.d.Unfit.Record(p.path, err)
 	if !p.keep {
 		p.failed = err
 		return err
@@ -418,7 +418,7 @@ func (p *parts) reader(ctx context.Context) (file vfs.File, err error) {
 	if !p.shared.Closed {
 		return unclosed{p.shared.W}, nil
 	}
-	err = p.d.Files.Spare(ctx, func() (err error) {
+	err = p.d.Files.OpenEvicting(ctx, func() (err error) {
 		file, err = p.d.FS.Open(p.shared.Temp)
 		return err
 	})

@@ -409,7 +409,7 @@ func (x *miss) fromRemote(ctx context.Context) (*objectstore.GetResult, error) {
 // canShare reports whether reads of a version may write into a draft. Whether an object that did not
 // fit fits now is for a download to find out.
 func (m *Mirror) canShare(path objectstore.Path, object objectstore.ObjectMeta) bool {
-	return source.IsStrong(object.ETag) && !m.local.Room.Lacked(path)
+	return source.IsStrong(object.ETag) && !m.local.Unfit.Lacked(path)
 }
 
 // passOn makes the remote's body that of the miss, which closes get. counts says that its bytes count

@@ -402,7 +402,7 @@ func (m *Mirror) isUnsettled(path objectstore.Path, err error) bool {
 // noteUnsettled follows every write or delete of path that may have failed.
 func (m *Mirror) noteUnsettled(path objectstore.Path, err error) {
 	if m.isUnsettled(path, err) {
-		m.local.Index.Unsettle(path, m.options.Clock.Now().Add(settleTime))
+		m.local.Index.SuspectUntil(path, m.options.Clock.Now().Add(settleTime))
 	}
 }
 
@@ -511,7 +511,7 @@ func (m *Mirror) mayHaveCopy(path objectstore.Path) bool {
 
 // hasNothingOf reports whether a path has neither a copy nor an operation.
 func (m *Mirror) hasNothingOf(path objectstore.Path) bool {
-	return m.ordering.Settled(path, func() bool { return !m.local.Contains(path) })
+	return m.ordering.IsIdle(path, func() bool { return !m.local.Contains(path) })
 }
 
 // remoteUpload is an upload to the remote only.

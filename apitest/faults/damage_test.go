@@ -302,7 +302,7 @@ func flip(t *testing.T, path string, c catalog.Chunk) {
 		t.Fatal(err)
 	}
 	// The record's header precedes its data, so this is a data byte.
-	at := payload.Place(&c).End() - 1
+	at := payload.RecordLocation(&c).End() - 1
 	if _, err := f.WriteAt([]byte{data[at] ^ 1}, at); err != nil {
 		t.Fatal(err)
 	}

@@ -483,7 +483,7 @@ func forgetAfterLostWrite(t *testing.T, page int64, asGuest bool) (report *stard
 	u.must(nil, err)
 	defer u.Close()
 	settle := func() []byte {
-		u.must(access.Engine(u.DB).Catalog.Settle(t.Context(), func() error { return nil }))
+		u.must(access.Engine(u.DB).Catalog.WithEmptyLog(t.Context(), func() error { return nil }))
 		return u.read(u.path)
 	}
 	large, shared := noise.Bytes(1, 1000), noise.Bytes(2, 100)

@@ -106,7 +106,7 @@ func newArchive(t *testing.T, count int) *archive {
 				t.Fatal(err)
 			}
 			row := chunkRow(t, db, c.Digest)
-			a.spans[d] = append(a.spans[d], payload.Place(&row))
+			a.spans[d] = append(a.spans[d], payload.RecordLocation(&row))
 		}
 	}
 	for _, e := range access.Engine(db).Container.Reserved() {

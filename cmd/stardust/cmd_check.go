@@ -94,7 +94,7 @@ programs do not, so check their buckets regularly.`,
 	return cmd
 }
 
-func (c *checking) bucket(ctx context.Context, e *env, at open.Place, other string) error {
+func (c *checking) bucket(ctx context.Context, e *env, at open.Remote, other string) error {
 	f := fsck{read: c.read, json: c.json}
 	if info, err := os.Stat(other); err == nil && info.IsDir() {
 		return ui.Usagef("a bucket is mended from a database file; run stardust import originals.stardust %s, and name that file", ui.ShellWord(other))
@@ -328,7 +328,7 @@ func refetch(ctx context.Context, e *env, file, bucket string) (whole bool, err 
 	if e.Read(ctx, file, nil, check) != nil || report == nil || len(report.DamagedPayloads) == 0 {
 		return false, ctx.Err() // what cannot be read is left to salvage
 	}
-	if from, err := open.FindPlace(url); err == nil && from.File == "" {
+	if from, err := open.FindRemote(url); err == nil && from.File == "" {
 		if err := from.InStore(ctx, &e.Opener, false, func(store objectstore.Store) error { return open.CheckDatabase(ctx, store) }); err != nil {
 			return false, fmt.Errorf("the bucket may have intact copies, so nothing was changed (stardust salvage works without it): %s", ui.Explain(err))
 		}
@@ -342,7 +342,7 @@ func refetch(ctx context.Context, e *env, file, bucket string) (whole bool, err 
 		return false, ctx.Err()
 	}
 	if open.IsBucket(url) {
-		err = open.Place{Text: url}.InBucket(ctx, &e.Opener, db.DB, func(store objectstore.Store) error {
+		err = open.Remote{Text: url}.InBucket(ctx, &e.Opener, db.DB, func(store objectstore.Store) error {
 			return bucketdb.Refetch(ctx, db.DB, store, report)
 		})
 	}

@@ -44,7 +44,7 @@ is then 1. FILE is then a new database, which cannot push to that bucket or pull
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			from, err := open.FindPlace(args[0])
+			from, err := open.FindRemote(args[0])
 			if err != nil {
 				return err
 			}
@@ -86,7 +86,7 @@ is then 1. FILE is then a new database, which cannot push to that bucket or pull
 	return cmd
 }
 
-func runClone(ctx context.Context, e *env, from open.Place, file string, asJSON bool, options *bucketdb.PullOptions) error {
+func runClone(ctx context.Context, e *env, from open.Remote, file string, asJSON bool, options *bucketdb.PullOptions) error {
 	likeSource := options.Encryption == nil && !options.Plain
 	if from.File != "" {
 		return from.InFile(ctx, &e.Opener, false, func(other *stardust.DB) error {
@@ -122,7 +122,7 @@ func checkPlainClone(ctx context.Context, e *env, store objectstore.Store, file 
 }
 
 // salvageClone is clone --salvage.
-func salvageClone(ctx context.Context, e *env, from open.Place, file string, asJSON bool, options *bucketdb.PullOptions) (err error) {
+func salvageClone(ctx context.Context, e *env, from open.Remote, file string, asJSON bool, options *bucketdb.PullOptions) (err error) {
 	if from.File != "" {
 		return ui.Usagef("--salvage is for a bucket; stardust salvage reads a damaged file")
 	}

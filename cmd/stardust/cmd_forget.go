@@ -505,7 +505,7 @@ func (f *forget) readPlaces(ctx context.Context, db *stardust.DB) (err error) {
 // that text. The place need not exist any more.
 func recordedName(places []stardust.Place, text string) string {
 	spellings := []string{text}
-	typed, err := open.FindPlace(text)
+	typed, err := open.FindRemote(text)
 	if err == nil {
 		name, _ := typed.Absolute() // or it matches none
 		spellings = append(spellings, name)

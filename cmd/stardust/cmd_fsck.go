@@ -74,7 +74,7 @@ content is sent again. A damaged log is replaced by a snapshot of the file's tab
 		Args:    arguments(1, 1),
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			from, err := open.FindPlace(args[0])
+			from, err := open.FindRemote(args[0])
 			if err != nil {
 				return err
 			}
@@ -92,7 +92,7 @@ content is sent again. A damaged log is replaced by a snapshot of the file's tab
 }
 
 // check checks a bucket. A repair takes what it needs from the file that the flags name, or else from the cache.
-func (f *fsck) check(ctx context.Context, e *env, at open.Place) error {
+func (f *fsck) check(ctx context.Context, e *env, at open.Remote) error {
 	f.mends = f.mends || f.repair != ""
 	var cache *bucketdb.Cache
 	// The check says why the bucket does not open.
@@ -114,7 +114,7 @@ func (f *fsck) check(ctx context.Context, e *env, at open.Place) error {
 }
 
 // next returns the command to run for the damage that is left.
-func (f *fsck) next(at open.Place, left *bucketdb.CheckReport) string {
+func (f *fsck) next(at open.Remote, left *bucketdb.CheckReport) string {
 	url := ui.ShellWord(open.Redacted(at.Text))
 	if f.mends && onlyLost(left) {
 		return " still; run this again, or give up those commits with stardust check --accept-missing-log " + url
@@ -138,7 +138,7 @@ func onlyLost(r *bucketdb.CheckReport) bool {
 }
 
 // run checks, or repairs. db may be nil.
-func (f *fsck) run(ctx context.Context, e *env, at open.Place, db *stardust.DB) error {
+func (f *fsck) run(ctx context.Context, e *env, at open.Remote, db *stardust.DB) error {
 	return at.InBucket(ctx, &e.Opener, db, func(store objectstore.Store) (err error) {
 		b := e.NewBar("fsck", 0)
 		options := checkOptions(b, f.read)
@@ -176,7 +176,7 @@ func checkOptions(b *ui.Bar, read bool) *bucketdb.CheckOptions {
 	}
 }
 
-func (f *fsck) report(e *env, at open.Place, done *bucketdb.RepairReport) (err error) {
+func (f *fsck) report(e *env, at open.Remote, done *bucketdb.RepairReport) (err error) {
 	r := done.Left
 	if done.Forgot {
 		e.Warn("warning: only the file could stand for the missing commits, so the bucket has also forgotten the revisions that the file had forgotten")
@@ -282,7 +282,7 @@ func (f *fsck) resentCommits() (n int64) {
 }
 
 // notRepeated returns a command for each forget, purge and policy that a repair has left out.
-func (f *fsck) notRepeated(at open.Place) (commands []string) {
+func (f *fsck) notRepeated(at open.Remote) (commands []string) {
 	forget := "stardust forget " + ui.ShellWord(open.Redacted(at.Text))
 	for _, report := range f.resent {
 		for _, path := range report.Purged {
@@ -324,7 +324,7 @@ func flagsOfPolicy(o *stardust.ForgetOptions) string {
 }
 
 // printResent says what came back from the cache, and what did not.
-func (f *fsck) printResent(e *env, at open.Place) {
+func (f *fsck) printResent(e *env, at open.Remote) {
 	if f.resentCommits() > 0 {
 		e.Printf("Sent %s from this machine's cache again.\n", ui.Plural(f.resentCommits(), "lost commit", "lost commits"))
 	}

@@ -72,7 +72,7 @@ func (g *collecting) addFlags(cmd *cobra.Command, scope string) {
 }
 
 // run collects the garbage of a bucket.
-func (g *collecting) run(ctx context.Context, e *env, at open.Place) error {
+func (g *collecting) run(ctx context.Context, e *env, at open.Remote) error {
 	if g.keep < 0 {
 		return ui.Usagef("--keep %v: it cannot be negative", g.keep)
 	}
@@ -123,7 +123,7 @@ the bucket has locked against deletion stay until a later gc.`,
 		Args:    arguments(1, 1),
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			from, err := open.FindPlace(args[0])
+			from, err := open.FindRemote(args[0])
 			if err != nil {
 				return err
 			}

@@ -120,7 +120,7 @@ func localPaths(stores ...string) (paths []string) {
 		if store == "" {
 			continue
 		}
-		text, _ := open.Place{Text: store}.Absolute() // opening it has said what is wrong
+		text, _ := open.Remote{Text: store}.Absolute() // opening it has said what is wrong
 		if filepath.IsAbs(text) {
 			paths = append(paths, text)
 		} else if u, err := url.Parse(text); err == nil && u.Scheme == "file" {

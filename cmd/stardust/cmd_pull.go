@@ -90,7 +90,7 @@ FILE could. It says so; forget again then.
 	return cmd
 }
 
-func runPull(ctx context.Context, e *env, db *stardust.DB, from open.Place, asJSON bool, options *bucketdb.PullOptions) error {
+func runPull(ctx context.Context, e *env, db *stardust.DB, from open.Remote, asJSON bool, options *bucketdb.PullOptions) error {
 	if from.File != "" {
 		return from.InFile(ctx, &e.Opener, false, func(other *stardust.DB) error {
 			return carry(e, "pull", "Pulled", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
@@ -125,7 +125,7 @@ func divergedByRuns(db *stardust.DB, err error) bool {
 // runReplay is pull --replay. Without keepOld, the file as it was is removed, if the new one has all of it.
 func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOptions, asJSON, keepOld bool) error {
 	file := args[0]
-	var from open.Place
+	var from open.Remote
 	var keys *stardust.DB // closed, but its key may open the bucket
 	err := e.ReadBeside(ctx, file, func(db *stardust.DB) (err error) {
 		keys = db
@@ -169,7 +169,7 @@ func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOpt
 	return printReplayed(e, from, report, asJSON)
 }
 
-func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON bool) error {
+func printReplayed(e *env, from open.Remote, r *bucketdb.ReplayReport, asJSON bool) error {
 	out := replayed{carried: carriedReport(&r.Report), Conflicts: []replay.Conflict{}, Original: r.Original}
 	if r.Replayed != nil {
 		out.Replayed, out.Conflicts = r.Replayed.Commits, append(out.Conflicts, r.Replayed.Conflicts...)

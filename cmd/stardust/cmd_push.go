@@ -75,18 +75,18 @@ more. If that does not succeed within --stop-timeout, the exit code is 1.`,
 
 // otherPlace returns the place that the second argument names, or that the
 // database came from, or was pushed to.
-func otherPlace(ctx context.Context, db *stardust.DB, args []string) (open.Place, error) {
+func otherPlace(ctx context.Context, db *stardust.DB, args []string) (open.Remote, error) {
 	if len(args) < 2 {
 		origin, err := bucketdb.Origin(ctx, db)
 		if err != nil {
-			return open.Place{}, err
+			return open.Remote{}, err
 		}
 		if origin == "" {
 			return onlyPush(db, args[0])
 		}
-		return open.FindPlace(origin)
+		return open.FindRemote(origin)
 	}
-	p, err := open.FindPlace(args[1])
+	p, err := open.FindRemote(args[1])
 	if err == nil {
 		err = p.CheckOther(args[0])
 	}
@@ -97,17 +97,17 @@ func otherPlace(ctx context.Context, db *stardust.DB, args []string) (open.Place
 const wholeName = 400
 
 // onlyPush returns the place that a file was pushed to, if there is just one.
-func onlyPush(db *stardust.DB, file string) (open.Place, error) {
+func onlyPush(db *stardust.DB, file string) (open.Remote, error) {
 	places, err := bucketdb.Pushes(db)
 	switch {
 	case err != nil:
-		return open.Place{}, err
+		return open.Remote{}, err
 	case len(places) == 0, len(places) == 1 && (len(places[0]) > wholeName || !strings.ContainsAny(places[0], `/\`)):
-		return open.Place{}, ui.Usagef("%s has no recorded origin; name a remote, such as s3://bucket/path", ui.Quote(file))
+		return open.Remote{}, ui.Usagef("%s has no recorded origin; name a remote, such as s3://bucket/path", ui.Quote(file))
 	case len(places) > 1:
-		return open.Place{}, ui.Usagef("%s was pushed to several places; name one of %q", ui.Quote(file), places)
+		return open.Remote{}, ui.Usagef("%s was pushed to several places; name one of %q", ui.Quote(file), places)
 	}
-	return open.FindPlace(places[0])
+	return open.FindRemote(places[0])
 }
 
 // pushing is a push command.
@@ -125,7 +125,7 @@ type pushing struct {
 }
 
 // carry runs a push. The place is recorded as soon as it has anything, since a push may be killed.
-func (p *pushing) carry(to open.Place, push func(progress func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
+func (p *pushing) carry(to open.Remote, push func(progress func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
 	return carry(p.env, "push", "Pushed", to, p.json, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 		report, err := push(func(done bucketdb.Progress) {
 			p.record()
@@ -139,7 +139,7 @@ func (p *pushing) carry(to open.Place, push func(progress func(bucketdb.Progress
 }
 
 // open calls fn with the file and the place that the arguments name.
-func (p *pushing) open(ctx context.Context, args []string, fn func(*stardust.DB, open.Place) error) error {
+func (p *pushing) open(ctx context.Context, args []string, fn func(*stardust.DB, open.Remote) error) error {
 	p.toOrigin = len(args) < 2
 	return p.env.ReadBeside(ctx, args[0], func(db *stardust.DB) error {
 		to, err := otherPlace(ctx, db, args)
@@ -157,7 +157,7 @@ func (p *pushing) open(ctx context.Context, args []string, fn func(*stardust.DB,
 
 // once pushes what the file has, up to a revision.
 func (p *pushing) once(ctx context.Context, args []string, at *revision) error {
-	return p.open(ctx, args, func(db *stardust.DB, to open.Place) (err error) {
+	return p.open(ctx, args, func(db *stardust.DB, to open.Remote) (err error) {
 		p.at, err = at.of(db)
 		if err != nil {
 			return err
@@ -174,7 +174,7 @@ func (p *pushing) once(ctx context.Context, args []string, at *revision) error {
 }
 
 // inBucket calls fn with the store that a push writes to.
-func (p *pushing) inBucket(ctx context.Context, db *stardust.DB, to open.Place, fn func(objectstore.Store) error) error {
+func (p *pushing) inBucket(ctx context.Context, db *stardust.DB, to open.Remote, fn func(objectstore.Store) error) error {
 	return to.InStore(ctx, &p.env.Opener, !p.env.NoCreate, func(store objectstore.Store) error {
 		if p.toOrigin && !p.env.NoCreate && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 			return errors.New("the file came from here or was pushed here, but the database is gone; name the URL to start a new one")
@@ -195,7 +195,7 @@ func (p *pushing) inBucket(ctx context.Context, db *stardust.DB, to open.Place, 
 
 // checkNewBucket refuses to begin a database in a store against what the flags say. decided says that
 // a key which was given is not needed for that. The advice is for one that would go unused.
-func checkNewBucket(ctx context.Context, e *env, to open.Place, store objectstore.Store, decided bool, advice string) error {
+func checkNewBucket(ctx context.Context, e *env, to open.Remote, store objectstore.Store, decided bool, advice string) error {
 	unusedKey := e.Keys.Given() && !e.Keys.Encrypt && !decided
 	if !e.NoCreate && !unusedKey || !errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 		return nil
@@ -205,7 +205,7 @@ func checkNewBucket(ctx context.Context, e *env, to open.Place, store objectstor
 }
 
 // toFile makes a missing file a clone.
-func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to open.Place) error {
+func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to open.Remote) error {
 	if _, err := os.Stat(to.File); isMissing(err) {
 		if err := p.env.MayCreate(to.Text); err != nil {
 			return err
@@ -216,7 +216,7 @@ func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to o
 			}
 		}
 		return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
-			origin, err := open.Place{Text: file, File: file}.Absolute()
+			origin, err := open.Remote{Text: file, File: file}.Absolute()
 			if err != nil {
 				return new(bucketdb.Report), err
 			}
@@ -243,7 +243,7 @@ func (p *pushing) follow(ctx context.Context, args []string, pace *following) er
 	if p.env.ErrTerminal && !p.env.Keys.Given() {
 		opening = ctx // Ctrl-C must end a prompt for a passphrase
 	}
-	return p.open(opening, args, func(db *stardust.DB, to open.Place) error {
+	return p.open(opening, args, func(db *stardust.DB, to open.Remote) error {
 		if to.File != "" {
 			return ui.Usagef("--follow pushes to a bucket; %s is a file", ui.Quote(to.Text))
 		}
@@ -270,7 +270,7 @@ func (p *pushing) follow(ctx context.Context, args []string, pace *following) er
 }
 
 // report prints what a push has sent.
-func (p *pushing) report(to open.Place, s bucketdb.Status) {
+func (p *pushing) report(to open.Remote, s bucketdb.Status) {
 	switch {
 	case s.Report == nil, s.Err != nil:
 	case p.json:

@@ -69,7 +69,7 @@ With --gc-every it also frees the space of what FILE has forgotten, as stardust 
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.file = args[0]
-			r.to, err = open.FindPlace(args[1])
+			r.to, err = open.FindRemote(args[1])
 			if err != nil {
 				return err
 			}
@@ -126,7 +126,7 @@ const exitNotExecutable, exitNotFound = 126, 127
 type replicating struct {
 	env              *env
 	file             string
-	to               open.Place
+	to               open.Remote
 	pace             following
 	live, consistent bool
 	keep             keeping

@@ -155,7 +155,7 @@ func TestPushFollowFailsAloudIfItStaysBehind(t *testing.T) {
 
 func TestTheAdviceNamesWhatMustPrecedeThePush(t *testing.T) {
 	for cause, first := range map[error]string{bucketdb.ErrDamaged: "check --repair file:///b db", bucketdb.ErrDiverged: "pull --replay db file:///b"} {
-		err := adviseOnUnpushed(fmt.Errorf("%w: %w", bucketdb.ErrNotPushed, cause), "db", open.Place{Text: "file:///b"})
+		err := adviseOnUnpushed(fmt.Errorf("%w: %w", bucketdb.ErrNotPushed, cause), "db", open.Remote{Text: "file:///b"})
 		if !strings.Contains(err.Error(), "until stardust "+first+" and then stardust push db") {
 			t.Error(err)
 		}

@@ -161,7 +161,7 @@ func interrupted(err error) bool {
 func (w *watching) skipper(rules *ignore.Rules, indexes string) func(string, bool) bool {
 	own := make(map[string]bool)
 	file, dir := localfs.Resolved(w.file), localfs.Resolved(w.from)
-	for _, suffix := range append(container.AllSideSuffixes(), "") {
+	for _, suffix := range append(container.AuxiliarySuffixes(), "") {
 		own[file+suffix] = true
 	}
 	return func(path string, directory bool) bool {

@@ -310,11 +310,11 @@ func takesBuckets(cmd *cobra.Command) bool {
 
 // bucketAt returns the bucket that check or compact was given, and whether it is one. A directory
 // counts even without its first object, which may be what is damaged.
-func bucketAt(text string) (at open.Place, found bool, err error) {
+func bucketAt(text string) (at open.Remote, found bool, err error) {
 	if info, err := os.Stat(text); !open.IsBucket(text) && (err != nil || !info.IsDir()) {
-		return open.Place{}, false, nil
+		return open.Remote{}, false, nil
 	}
-	at, err = open.FindPlace(text)
+	at, err = open.FindRemote(text)
 	return at, true, err
 }
 

@@ -38,7 +38,7 @@ func carriedReport(r *bucketdb.Report) carried {
 }
 
 // carry runs a push, pull or clone with a bar, and says what it did.
-func carry(e *env, label, did string, other open.Place, asJSON bool, run func(func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
+func carry(e *env, label, did string, other open.Remote, asJSON bool, run func(func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
 	b := e.NewBar(label, 0)
 	report, err := run(showProgress(b))
 	b.Done(report.Bytes)
@@ -113,7 +113,7 @@ func (f *following) check() error {
 
 // watch returns options whose Status shows a bucket that falls behind, in the metrics and through say,
 // until end is called.
-func (f *following) watch(ctx context.Context, e *env, to open.Place, say func(string, ...any)) (_ bucketdb.FollowOptions, end func(), _ error) {
+func (f *following) watch(ctx context.Context, e *env, to open.Remote, say func(string, ...any)) (_ bucketdb.FollowOptions, end func(), _ error) {
 	collector := bucketmetrics.NewCollector(e.Now)
 	stopServing, err := f.serveMetrics(ctx, e, collector)
 	if err != nil {
@@ -217,7 +217,7 @@ func (l *lagLog) behind(why string) {
 }
 
 // adviseOnUnpushed says what to do after a last push that failed. It returns other errors as they are.
-func adviseOnUnpushed(err error, file string, to open.Place) error {
+func adviseOnUnpushed(err error, file string, to open.Remote) error {
 	if !errors.Is(err, bucketdb.ErrNotPushed) {
 		return err
 	}

@@ -71,7 +71,7 @@ func (r *revision) of(db *stardust.DB) (int64, error) {
 }
 
 // in is of for the database at another place. db, if not nil, may have the key to it.
-func (r *revision) in(ctx context.Context, e *env, from open.Place, db *stardust.DB) (number int64, err error) {
+func (r *revision) in(ctx context.Context, e *env, from open.Remote, db *stardust.DB) (number int64, err error) {
 	if _, ok := history.Number(r.text); ok || !r.set {
 		return r.number, nil
 	}
@@ -201,7 +201,7 @@ func (r *revision) warn(db *stardust.DB, number int64, t *ui.Terminal) {
 
 // warnRescued says if a repair has brought a revision back, unless the command reads only where its run wrote.
 func (r *revision) warnRescued(db *stardust.DB, number int64, say func(string, ...any)) {
-	note, _ := db.Replica().Note(context.Background(), tree.AttributeRescuing, number) // damage is the command's to find
+	note, _ := db.Replica().Annotation(context.Background(), tree.AttributeRescuing, number) // damage is the command's to find
 	if note.Value == nil {
 		return
 	}
@@ -264,7 +264,7 @@ func revisionTimestamp(s *open.Session, revision int64, committed time.Time) str
 // warnMissed says if a time has selected a revision that was committed while an earlier one was lost, and so
 // lacks its files. Damage is the command's to find.
 func (r *revision) warnMissed(db *stardust.DB, number int64, say func(string, ...any)) {
-	repairs, _ := db.Replica().Note(context.Background(), tree.AttributeRescued, math.MaxInt64)
+	repairs, _ := db.Replica().Annotation(context.Background(), tree.AttributeRescued, math.MaxInt64)
 	if !r.set || repairs.Value == nil {
 		return
 	}
@@ -331,9 +331,9 @@ func wroteTo(db *stardust.DB, t *stardust.Transaction, path string) bool {
 // isReplaced reports whether a revision has a newer finished run into each destination of a lost one.
 func isReplaced(db *stardust.DB, lost *stardust.Transaction, number int64) bool {
 	destinations := destinationsOf(lost)
-	for _, name := range (&tree.RunMark{Destinations: destinations}).Attributes() {
-		note, _ := db.Replica().Note(context.Background(), name, number)
-		mark, _ := tree.ParseRunMark(note.Value)
+	for _, name := range (&tree.RunInfo{Destinations: destinations}).Attributes() {
+		note, _ := db.Replica().Annotation(context.Background(), name, number)
+		mark, _ := tree.ParseRunInfo(note.Value)
 		when, _ := db.RevisionTime(note.Revision)
 		if !mark.Finished || mark.Adds || !when.After(lost.Time) {
 			return false

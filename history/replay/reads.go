@@ -10,7 +10,7 @@ import (
 
 // noteReads remembers what a commit has read, if it is a batch, for the step that it is part of.
 func (r *replayer) noteReads(t *stardust.Transaction) error {
-	nodes, rest := noteOf(t, readset.NodesNote), noteOf(t, readset.Note)
+	nodes, rest := noteOf(t, readset.NodesAnnotation), noteOf(t, readset.Annotation)
 	if nodes == nil && rest == nil {
 		return nil
 	}

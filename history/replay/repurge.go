@@ -124,7 +124,7 @@ func (p *repurge) addMovedOut(file purgedNode, imports tree.Imports) error {
 	}
 	p.matching.Add(file.paths[first:]...)
 	if first > 0 {
-		p.selection.Spared = append(p.selection.Spared, file.versions[0].Entity)
+		p.selection.Exempt = append(p.selection.Exempt, file.versions[0].Entity)
 		for _, v := range file.versions[first:] {
 			p.selection.Unspared[idOf(v)] = true
 		}
@@ -146,7 +146,7 @@ func (p *repurge) spareExpired(ctx context.Context) error {
 		if asked.Entities[entity] {
 			continue
 		}
-		p.selection.Spared = append(p.selection.Spared, entity)
+		p.selection.Exempt = append(p.selection.Exempt, entity)
 		for _, v := range versions {
 			p.selection.Unspared[idOf(v)] = asked.Cut[idOf(v)]
 		}
@@ -181,7 +181,7 @@ func (p *repurge) judge(entity int64) error {
 	}
 	if entity > p.common {
 		if !slices.ContainsFunc(theirs, func(v stardust.Version) bool { return v.Size > 0 && p.contents[v.Digest] }) {
-			p.selection.Spared = append(p.selection.Spared, entity)
+			p.selection.Exempt = append(p.selection.Exempt, entity)
 		}
 		return nil
 	}
@@ -192,7 +192,7 @@ func (p *repurge) judge(entity int64) error {
 	if len(ours) == 0 {
 		return p.addPurged(theirs)
 	}
-	p.selection.Spared = append(p.selection.Spared, entity)
+	p.selection.Exempt = append(p.selection.Exempt, entity)
 	// The source may have purged some versions of a file. The target's later ones share the fate of that in the base.
 	kept, inBase := make(map[int64]bool), false
 	for _, v := range ours {

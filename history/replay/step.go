@@ -94,10 +94,10 @@ func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*step,
 		return nil, err
 	}
 	s.joinSwapped()
-	notes := r.imports.Notes(t.ID)
+	notes := r.imports.Annotations(t.ID)
 	changesDirectory := func(c *change) bool { return c.before != nil && c.after != nil && c.before.Parent != c.after.Parent }
 	if len(notes) > 0 && slices.ContainsFunc(s.changes, changesDirectory) { // a later purge asks whether a move was inferred
-		s.target.Tree = s.target.WithContext(readset.Carry(commit.WithNotes(ctx, notes), carried))
+		s.target.Tree = s.target.WithContext(readset.Carry(commit.WithAnnotations(ctx, notes), carried))
 	}
 	return s, nil
 }

@@ -50,7 +50,7 @@ func (all *Requests) add(c bucketformat.Chunk, packSize int64) *Request {
 // AddBatch adds the chunks of a batch.
 func (all *Requests) AddBatch(l *batchlog.Batch) {
 	for i := range l.Rows.Chunks {
-		r := all.add(l.Chunk(i), l.Packs[l.Places[i].Pack].Size)
+		r := all.add(l.Chunk(i), l.Packs[l.Locations[i].Pack].Size)
 		r.Number = l.Number
 		if r.Pack.Name.InLog() {
 			r.Data = l.Pack

@@ -112,9 +112,9 @@ func (b *Bucket) LoadUpTo(ctx context.Context, base bucketformat.Base, head *bat
 	return s, err
 }
 
-// LoadPlaces returns a state with nothing but chunks, in the places that they have after the head.
+// LoadLocations returns a state with nothing but chunks, in the places that they have after the head.
 // It may lack the chunks up to a row, which saves reading their batches.
-func (b *Bucket) LoadPlaces(ctx context.Context, head *batchlog.Batch, after int64) (s *State, err error) {
+func (b *Bucket) LoadLocations(ctx context.Context, head *batchlog.Batch, after int64) (s *State, err error) {
 	skipped := int64(0) // batches
 	if after > 0 {
 		first, err := batchlog.Search(ctx, b.Log.MustGet, head, func(l *batchlog.Batch) (bool, error) { return l.After.Chunk > after, nil })
@@ -131,7 +131,7 @@ func (b *Bucket) LoadPlaces(ctx context.Context, head *batchlog.Batch, after int
 		}
 		s.DropRows()
 	}
-	return s, s.Each(ctx, head, func(l *batchlog.Batch) error { return s.blame(l, s.ApplyPlaces(l.Batch)) })
+	return s, s.Each(ctx, head, func(l *batchlog.Batch) error { return s.blame(l, s.ApplyLocations(l.Batch)) })
 }
 
 // TrustedBase returns the newest base whose own batch is a tombstone. Any writer can commit a

@@ -68,9 +68,9 @@ type Batch struct {
 	Moves    []Move // ascending
 	Retired  []Name // packs that no chunk lies in any more, ascending
 
-	Packs  []PackRef
-	Places []Place // of Rows.Chunks, one each
-	Rows   replica.Rows
+	Packs     []PackRef
+	Locations []Location // of Rows.Chunks, one each
+	Rows      replica.Rows
 
 	// Pack is the bytes of the pack that lies in the batch's own object, before the batch,
 	// or nil. The first of Packs names it then, by LogName.
@@ -90,7 +90,7 @@ type Base struct {
 // Move gives a chunk a new place, in one of the batch's packs.
 type Move struct {
 	Row int64
-	Place
+	Location
 }
 
 // Next returns a batch without rows that has all that b passes on.
@@ -120,8 +120,8 @@ type PackRef struct {
 	Size int64
 }
 
-// Place is where a chunk's bytes are.
-type Place struct {
+// Location is where a chunk's bytes are.
+type Location struct {
 	Pack   int // index in Packs
 	Offset int64
 	Stored int64 // bytes in the pack

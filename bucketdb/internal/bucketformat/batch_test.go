@@ -35,9 +35,9 @@ func example(t testing.TB) (*Batch, []byte) {
 	b := &Batch{
 		Identity: Identity{1, 2, 3}, Number: 2, Previous: digest.Of([]byte("one")),
 		Writer: Nonce{4}, Nonce: Nonce{5}, Time: time.Unix(0, 1_700_000_000_000_000_000).UTC(),
-		Before: replica.Position{Transaction: 7, Chunk: 3, Payload: 2},
-		After:  replica.Position{Transaction: 9, Chunk: 6, Payload: 4},
-		Places: []Place{pack.Add(digest.Of(text), text, c), pack.Add(digest.Of(random), random, c)},
+		Before:    replica.Position{Transaction: 7, Chunk: 3, Payload: 2},
+		After:     replica.Position{Transaction: 9, Chunk: 6, Payload: 4},
+		Locations: []Location{pack.Add(digest.Of(text), text, c), pack.Add(digest.Of(random), random, c)},
 		Rows: replica.Rows{
 			Chunks: []replica.Chunk{{Row: 4, Digest: digest.Of(text), Size: 900}, {Row: 6, Digest: digest.Of(random), Size: 300}},
 			Payloads: []replica.Payload{
@@ -76,7 +76,7 @@ func golden(t *testing.T, name string, got []byte) {
 func TestTheBytesOfABatchNeverChange(t *testing.T) {
 	b, _ := example(t)
 	// The output of a particular compression library version is not part of the format.
-	b.Places = []Place{{0, 4, 50, Zstd}, {0, 54, 300, Raw}}
+	b.Locations = []Location{{0, 4, 50, Zstd}, {0, 54, 300, Raw}}
 	b.Packs[0].Size = 500
 	encoded := b.Encode()
 	golden(t, "batch", encoded)
@@ -94,7 +94,7 @@ func TestTheBytesOfABatchNeverChange(t *testing.T) {
 func TestABatchCanHaveItsPackWithIt(t *testing.T) {
 	b, _ := example(t)
 	var pack Pack
-	b.Places = []Place{pack.Add(digest.Of([]byte("abc")), []byte("abc"), compressor(t))}
+	b.Locations = []Location{pack.Add(digest.Of([]byte("abc")), []byte("abc"), compressor(t))}
 	b.Rows.Chunks = []replica.Chunk{{Row: 4, Digest: digest.Of([]byte("abc")), Size: 3}}
 	b.Rows.Payloads = nil
 	b.Pack = pack.Finish()
@@ -132,7 +132,7 @@ func TestABatchCanHaveItsPackWithIt(t *testing.T) {
 // TestTheBytesOfAHorizonNeverChange uses an otherwise empty batch, like those GC writes.
 func TestTheBytesOfAHorizonNeverChange(t *testing.T) {
 	b, _ := example(t)
-	b.Packs, b.Places, b.Rows, b.Before, b.Horizon = nil, nil, replica.Rows{}, b.After, 1_700_000_000_123
+	b.Packs, b.Locations, b.Rows, b.Before, b.Horizon = nil, nil, replica.Rows{}, b.After, 1_700_000_000_123
 	encoded := b.Encode()
 	golden(t, "horizon", encoded)
 	decoded, err := Decode(encoded)
@@ -201,15 +201,15 @@ func TestAPackGivesItsChunksBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(listed) != len(b.Rows.Chunks) || b.Places[0].Codec != Zstd || b.Places[1].Codec != Raw {
-		t.Fatalf("%+v, %+v", listed, b.Places)
+	if len(listed) != len(b.Rows.Chunks) || b.Locations[0].Codec != Zstd || b.Locations[1].Codec != Raw {
+		t.Fatalf("%+v, %+v", listed, b.Locations)
 	}
 	c := compressor(t)
 	for i, l := range listed {
-		if l.Place != b.Places[i] || l.Digest != b.Rows.Chunks[i].Digest {
-			t.Errorf("chunk %d: the footer says %+v, the batch %+v", i, l.Place, b.Places[i])
+		if l.Location != b.Locations[i] || l.Digest != b.Rows.Chunks[i].Digest {
+			t.Errorf("chunk %d: the footer says %+v, the batch %+v", i, l.Location, b.Locations[i])
 		}
-		data, err := c.Open(nil, pack[l.Place.Offset:l.Place.Offset+l.Place.Stored], l.Place.Codec, l.Size)
+		data, err := c.Open(nil, pack[l.Location.Offset:l.Location.Offset+l.Location.Stored], l.Location.Codec, l.Size)
 		if err != nil || digest.Of(data) != l.Digest {
 			t.Errorf("chunk %d: %v", i, err)
 		}
@@ -346,7 +346,7 @@ func FuzzDecodePack(f *testing.F) {
 			return
 		}
 		for _, l := range listed {
-			data, err := c.Open(nil, in[l.Place.Offset:l.Place.Offset+l.Place.Stored], l.Place.Codec, l.Size)
+			data, err := c.Open(nil, in[l.Location.Offset:l.Location.Offset+l.Location.Stored], l.Location.Codec, l.Size)
 			if err == nil && int64(len(data)) != l.Size {
 				t.Errorf("%+v has %d bytes", l, len(data))
 			}

@@ -120,7 +120,7 @@ func (b *Batch) chunks(d *decoder) {
 		return
 	}
 	b.Rows.Chunks = make([]replica.Chunk, 0, n)
-	b.Places = make([]Place, 0, n)
+	b.Locations = make([]Location, 0, n)
 	row := b.Before.Chunk
 	for i := 0; i < n && !d.bad; i++ {
 		var c replica.Chunk
@@ -130,19 +130,19 @@ func (b *Batch) chunks(d *decoder) {
 		c.Size = d.positive()
 		p := d.place(b.Packs)
 		d.bad = d.bad || row > b.After.Chunk || !p.fits(c.Size)
-		b.Rows.Chunks, b.Places = append(b.Rows.Chunks, c), append(b.Places, p)
+		b.Rows.Chunks, b.Locations = append(b.Rows.Chunks, c), append(b.Locations, p)
 	}
 }
 
 // place takes a place that lies within one of some packs.
-func (d *decoder) place(packs []PackRef) Place {
-	p := Place{d.count(), d.positive(), d.positive(), Codec(d.byte())}
+func (d *decoder) place(packs []PackRef) Location {
+	p := Location{d.count(), d.positive(), d.positive(), Codec(d.byte())}
 	d.bad = d.bad || p.Pack >= len(packs) || p.Codec >= codecs || p.Offset > packs[p.Pack].Size-p.Stored
 	return p
 }
 
 // fits reports whether a chunk of a size can lie in the place.
-func (p *Place) fits(size int64) bool {
+func (p *Location) fits(size int64) bool {
 	return size <= chunk.Max && (p.Codec == Raw && p.Stored == size || p.Codec != Raw && p.Stored < size)
 }
 

@@ -87,7 +87,7 @@ func (b *Batch) appendChunks(out []byte) []byte {
 	out = binary.AppendUvarint(out, uint64(len(b.Rows.Chunks)))
 	row := b.Before.Chunk
 	for i, c := range b.Rows.Chunks {
-		place := b.Places[i]
+		place := b.Locations[i]
 		out = binary.AppendUvarint(out, uint64(c.Row-row))
 		row = c.Row
 		out = append(out, c.Digest[:]...)
@@ -97,7 +97,7 @@ func (b *Batch) appendChunks(out []byte) []byte {
 	return out
 }
 
-func appendPlace(out []byte, p Place) []byte {
+func appendPlace(out []byte, p Location) []byte {
 	return append(appendNumbers(out, int64(p.Pack), p.Offset, p.Stored), byte(p.Codec))
 }
 

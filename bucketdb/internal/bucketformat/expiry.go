@@ -22,7 +22,7 @@ func (b *Batch) appendExpiry(out []byte) []byte {
 		entry = entry[:0]
 		row := int64(0)
 		for _, m := range b.Moves {
-			entry, row = appendPlace(appendNumbers(entry, m.Row-row), m.Place), m.Row
+			entry, row = appendPlace(appendNumbers(entry, m.Row-row), m.Location), m.Row
 		}
 		out = appendEntry(out, entryMoves, entry)
 	}

@@ -31,12 +31,12 @@ func expiringLog() (first, second *Batch) {
 	for i, content := range []string{"goes", "stay"} {
 		c, p, r := file(int64(i)+1, content)
 		first.Rows.Chunks, first.Rows.Payloads, first.Rows.Records = append(first.Rows.Chunks, c), append(first.Rows.Payloads, p), append(first.Rows.Records, r)
-		first.Places = append(first.Places, Place{Offset: 4 + 4*int64(i), Stored: 4})
+		first.Locations = append(first.Locations, Location{Offset: 4 + 4*int64(i), Stored: 4})
 	}
 	second = first.Next()
 	second.Previous, second.Time, second.Expiring, second.After.Forgets, second.Tip.Forget = Sum(first.Encode()), first.Time, true, 1, catalog.ForgetID{7}
 	second.Base = Base{Number: 1, Snapshot: digest.Digest{9}, Packs: 1}
-	second.Packs, second.Moves, second.Retired = []PackRef{{Name{2}, 60}}, []Move{{2, Place{Offset: 4, Stored: 4}}}, []Name{{1}}
+	second.Packs, second.Moves, second.Retired = []PackRef{{Name{2}, 60}}, []Move{{2, Location{Offset: 4, Stored: 4}}}, []Name{{1}}
 	second.Rows.Removal = &replica.Removal{
 		ID: second.Tip.Forget, Purge: true, Payloads: []int64{1}, Chunks: []int64{1}, Edits: []catalog.Edit{{Transaction: 2, Gone: true, Entities: []int64{1}}},
 	}
@@ -135,7 +135,7 @@ func TestALargeStateTakesLittleMemory(t *testing.T) {
 			row := n*files + i + 1
 			d := digest.Of(fmt.Append(nil, row))
 			b.Rows.Chunks = append(b.Rows.Chunks, replica.Chunk{Row: row, Digest: d, Size: 1})
-			b.Places = append(b.Places, Place{Offset: 4 + i, Stored: 1})
+			b.Locations = append(b.Locations, Location{Offset: 4 + i, Stored: 1})
 			b.Rows.Payloads = append(b.Rows.Payloads, replica.Payload{Row: row, Digest: d, Size: 1, Entries: []replica.ChunkRef{{Chunk: row, Size: 1}}})
 			tr.Facts = append(tr.Facts, catalog.String(row+n, catalog.AttributeName, name), catalog.Digest(row+n, catalog.AttributeDigest, d))
 		}
@@ -181,8 +181,8 @@ func TestARepackedPackHasItsChunksAndItsSize(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, place := range places {
-		if listed[i].Place != place || object[place.Offset] != byte(i) {
-			t.Errorf("chunk %d is at %+v, and listed at %+v", i, place, listed[i].Place)
+		if listed[i].Location != place || object[place.Offset] != byte(i) {
+			t.Errorf("chunk %d is at %+v, and listed at %+v", i, place, listed[i].Location)
 		}
 	}
 }

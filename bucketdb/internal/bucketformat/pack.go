@@ -32,11 +32,11 @@ func (p *Pack) Len() int { return len(p.bytes) }
 func (p *Pack) Grow(n int) { p.bytes = slices.Grow(p.bytes, n) }
 
 // Add appends a chunk and returns its place. The caller sets the pack index.
-func (p *Pack) Add(d digest.Digest, data []byte, c *Compressor) Place {
+func (p *Pack) Add(d digest.Digest, data []byte, c *Compressor) Location {
 	if len(p.bytes) == 0 {
 		p.bytes = append(p.bytes, packMagic...)
 	}
-	place := Place{Offset: int64(len(p.bytes)), Codec: Zstd}
+	place := Location{Offset: int64(len(p.bytes)), Codec: Zstd}
 	p.bytes = c.append(p.bytes, data)
 	// Data that barely compresses is stored as it is, which makes reads cheaper.
 	if place.Stored = int64(len(p.bytes)) - place.Offset; place.Stored > int64(len(data))*15/16 {
@@ -61,12 +61,12 @@ func PackSize(chunks []Chunk) int64 {
 
 // Repack makes a pack of chunks as other packs store them, and returns their places in it. fill
 // copies each chunk's stored bytes to the slice with its index.
-func Repack(chunks []Chunk, fill func(stored [][]byte) error) (object []byte, places []Place, err error) {
+func Repack(chunks []Chunk, fill func(stored [][]byte) error) (object []byte, places []Location, err error) {
 	p := Pack{bytes: append(make([]byte, 0, PackSize(chunks)), packMagic...)}
 	stored := make([][]byte, len(chunks))
-	places = make([]Place, len(chunks))
+	places = make([]Location, len(chunks))
 	for i := range chunks {
-		places[i] = Place{Offset: int64(len(p.bytes)), Stored: chunks[i].Stored, Codec: chunks[i].Codec}
+		places[i] = Location{Offset: int64(len(p.bytes)), Stored: chunks[i].Stored, Codec: chunks[i].Codec}
 		p.bytes = p.bytes[:places[i].Offset+places[i].Stored]
 		stored[i] = p.bytes[places[i].Offset:]
 	}
@@ -80,7 +80,7 @@ func Repack(chunks []Chunk, fill func(stored [][]byte) error) (object []byte, pl
 }
 
 // list adds a chunk that is in place to the footer.
-func (p *Pack) list(d digest.Digest, size int64, place Place) Place {
+func (p *Pack) list(d digest.Digest, size int64, place Location) Location {
 	p.count++
 	p.footer = append(p.footer, d[:]...)
 	p.footer = binary.AppendUvarint(p.footer, uint64(size))
@@ -104,10 +104,10 @@ func crc(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Casta
 
 // Listed is a chunk that a pack's footer names.
 type Listed struct {
-	Digest digest.Digest
-	Size   int64
-	Place  Place // Pack is zero
-	CRC    uint32
+	Digest   digest.Digest
+	Size     int64
+	Location Location // Pack is zero
+	CRC      uint32
 }
 
 // DecodePack lists the chunks in a pack and verifies their stored bytes against their
@@ -139,14 +139,14 @@ func DecodePack(b []byte) ([]Listed, error) {
 	for i := 0; i < n && !d.bad; i++ {
 		var l Listed
 		d.digest(&l.Digest)
-		l.Size, l.Place.Offset, l.Place.Stored = d.positive(), d.positive(), d.positive()
-		l.Place.Codec = Codec(d.byte())
+		l.Size, l.Location.Offset, l.Location.Stored = d.positive(), d.positive(), d.positive()
+		l.Location.Codec = Codec(d.byte())
 		l.CRC = binary.LittleEndian.Uint32(d.take(4))
-		if d.bad || l.Place.Offset != next || l.Place.Stored > at-next || l.Place.Codec >= codecs {
+		if d.bad || l.Location.Offset != next || l.Location.Stored > at-next || l.Location.Codec >= codecs {
 			return nil, corrupt("malformed footer")
 		}
-		next += l.Place.Stored
-		if crc(b[l.Place.Offset:next]) != l.CRC {
+		next += l.Location.Stored
+		if crc(b[l.Location.Offset:next]) != l.CRC {
 			return nil, corrupt("chunk %v does not match its checksum", l.Digest)
 		}
 		out = append(out, l)

@@ -24,11 +24,11 @@ func (s *State) Apply(b *Batch) error {
 	for _, r := range b.Rows.Records {
 		s.AddRecord(r)
 	}
-	return s.ApplyPlaces(b)
+	return s.ApplyLocations(b)
 }
 
-// ApplyPlaces is the part of Apply that says where chunks are.
-func (s *State) ApplyPlaces(b *Batch) error {
+// ApplyLocations is the part of Apply that says where chunks are.
+func (s *State) ApplyLocations(b *Batch) error {
 	s.Abandon(b)
 	for i := range b.Rows.Chunks {
 		s.chunks.add(s.compress(b.Chunk(i)))
@@ -37,7 +37,7 @@ func (s *State) ApplyPlaces(b *Batch) error {
 	return s.ApplyMoves(b)
 }
 
-// Abandon is the part of ApplyPlaces that drops the chunks of a push that did not finish.
+// Abandon is the part of ApplyLocations that drops the chunks of a push that did not finish.
 func (s *State) Abandon(b *Batch) {
 	if b.Abandons {
 		s.chunks.cutAfter(b.Before.Chunk)
@@ -45,7 +45,7 @@ func (s *State) Abandon(b *Batch) {
 	}
 }
 
-// ApplyMoves is the part of ApplyPlaces that adds no chunk.
+// ApplyMoves is the part of ApplyLocations that adds no chunk.
 func (s *State) ApplyMoves(b *Batch) error {
 	for _, p := range b.Packs {
 		s.Packs[p.Name] = p.Size
@@ -58,7 +58,7 @@ func (s *State) ApplyMoves(b *Batch) error {
 		if !m.fits(c.Size) {
 			return corrupt("it moves chunk %v to a place of another size", c.Digest)
 		}
-		s.SetChunk(c.at(b.Packs, m.Place))
+		s.SetChunk(c.at(b.Packs, m.Location))
 	}
 	for _, name := range b.Retired {
 		delete(s.Packs, name)
@@ -67,10 +67,10 @@ func (s *State) ApplyMoves(b *Batch) error {
 }
 
 // Chunk returns one of the batch's chunks, by its index.
-func (b *Batch) Chunk(i int) Chunk { return Chunk{Chunk: b.Rows.Chunks[i]}.at(b.Packs, b.Places[i]) }
+func (b *Batch) Chunk(i int) Chunk { return Chunk{Chunk: b.Rows.Chunks[i]}.at(b.Packs, b.Locations[i]) }
 
 // at returns the chunk in a place among some packs.
-func (c Chunk) at(packs []PackRef, p Place) Chunk {
+func (c Chunk) at(packs []PackRef, p Location) Chunk {
 	c.Pack, c.Offset, c.Stored, c.Codec = packs[p.Pack].Name, p.Offset, p.Stored, p.Codec
 	return c
 }

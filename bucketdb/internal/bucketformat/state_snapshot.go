@@ -70,7 +70,7 @@ func (s *State) writeRows(ctx context.Context, out io.Writer, packs map[Name]int
 		}
 		entry = appendNumbers(append(appendNumbers(entry[:0], c.Row-row), c.Digest[:]...), c.Size)
 		if len(packs) > 0 {
-			entry = appendPlace(entry, Place{packs[c.Pack], c.Offset, c.Stored, c.Codec})
+			entry = appendPlace(entry, Location{packs[c.Pack], c.Offset, c.Stored, c.Codec})
 		}
 		write(entryChunks, entry)
 		row = c.Row

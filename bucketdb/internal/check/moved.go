@@ -43,7 +43,7 @@ func (c *checker) findMoved(ctx context.Context, listed map[objectstore.Path]int
 		for _, entry := range entries {
 			chunk, wanted := missing[entry.Digest]
 			if wanted {
-				chunk.Pack, chunk.Offset, chunk.Stored, chunk.Codec = name, entry.Place.Offset, entry.Place.Stored, entry.Place.Codec
+				chunk.Pack, chunk.Offset, chunk.Stored, chunk.Codec = name, entry.Location.Offset, entry.Location.Stored, entry.Location.Codec
 				c.State.Packs[name] = listed[path]
 				c.State.SetChunk(chunk)
 				delete(missing, entry.Digest)

@@ -150,8 +150,8 @@ func verify(c *bucketformat.Chunk, stored, buffer []byte, compressor *bucketform
 
 // lists reports whether a pack's own list has a chunk in its place.
 func lists(listed []bucketformat.Listed, c *bucketformat.Chunk) bool {
-	i, found := slices.BinarySearchFunc(listed, c.Offset, func(l bucketformat.Listed, offset int64) int { return cmp.Compare(l.Place.Offset, offset) })
-	return found && listed[i].Digest == c.Digest && listed[i].Place.Stored == c.Stored && listed[i].Place.Codec == c.Codec
+	i, found := slices.BinarySearchFunc(listed, c.Offset, func(l bucketformat.Listed, offset int64) int { return cmp.Compare(l.Location.Offset, offset) })
+	return found && listed[i].Digest == c.Digest && listed[i].Location.Stored == c.Stored && listed[i].Location.Codec == c.Codec
 }
 
 // readPack returns as much of a pack as there is.

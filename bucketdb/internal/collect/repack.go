@@ -154,7 +154,7 @@ var errUnreadable = errors.New("packs cannot be read")
 // repack writes the pack of a step, and adds it to a batch with its moves and retired packs.
 func (c *collection) repack(ctx context.Context, step repackStep, b *bucketformat.Batch) (err error) {
 	var data []byte
-	var places []bucketformat.Place
+	var places []bucketformat.Location
 	chunks := c.chunksOf(step)
 	for len(chunks) > 0 {
 		data, places, err = bucketformat.Repack(chunks, func(stored [][]byte) (err error) {
@@ -182,7 +182,7 @@ func (c *collection) repack(ctx context.Context, step repackStep, b *bucketforma
 	}
 	for i, place := range places {
 		place.Pack = len(b.Packs)
-		b.Moves = append(b.Moves, bucketformat.Move{Row: chunks[i].Row, Place: place})
+		b.Moves = append(b.Moves, bucketformat.Move{Row: chunks[i].Row, Location: place})
 	}
 	b.Packs = append(b.Packs, bucketformat.PackRef{Name: name, Size: int64(len(data))})
 	c.named[name] = true

@@ -36,7 +36,7 @@ func (r chunkSource) ReadAll(ctx context.Context, chunks []*payload.Wanted) {
 		err = nil // a read of each chunk tells which of them that concerns
 	}
 	for _, w := range bulk.left {
-		w.Settle(nil, f.explain(ctx, err))
+		w.Deliver(nil, f.explain(ctx, err))
 	}
 }
 
@@ -107,9 +107,9 @@ func (r *bulkRead) requests(ctx context.Context) (bucket.Requests, error) {
 	moved.correct(there)
 	chunks, sizes := make([]bucketformat.Chunk, 0, len(there)), make(map[bucketformat.Name]int64)
 	for i, w := range there {
-		if w.Places != nil {
+		if w.Locations != nil {
 			chunks = append(chunks, chunkAt(&there[i]))
-			sizes[w.Places.Pack] = w.Places.Size
+			sizes[w.Locations.Pack] = w.Locations.Size
 		}
 	}
 	if _, err := r.open(ctx); err != nil { // once, and not for each request
@@ -131,7 +131,7 @@ func (r *bulkRead) take(ctx context.Context, c *bucketformat.Chunk, data []byte)
 	if err != nil {
 		return err
 	}
-	w.Settle(bytes.Clone(data), nil)
+	w.Deliver(bytes.Clone(data), nil)
 	r.settling.Lock()
 	defer r.settling.Unlock()
 	delete(r.left, c.Row)

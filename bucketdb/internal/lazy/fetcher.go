@@ -117,8 +117,8 @@ func (f *Fetcher) Pushed(tx *catalog.Tx, l *batchlog.Batch) {
 	if !f.IsPartial() {
 		return
 	}
-	for _, p := range PlacesIn(l) {
-		if err := tx.PutPlaces(&p); err != nil {
+	for _, p := range LocationsIn(l) {
+		if err := tx.PutLocations(&p); err != nil {
 			return
 		}
 	}
@@ -135,7 +135,7 @@ func (f *Fetcher) confirm(ctx context.Context, w replica.Whereabouts) error {
 		return err
 	}
 	if err = confirm(ctx, b, w); errors.Is(err, replica.ErrNotThere) {
-		if w.Places, err = f.elsewhere(ctx, &w, err); err == nil {
+		if w.Locations, err = f.elsewhere(ctx, &w, err); err == nil {
 			err = confirm(ctx, b, w)
 		}
 	}
@@ -210,13 +210,13 @@ func (f *Fetcher) coming(row int64) bool {
 
 // Read implements payload.Upstream.
 func (r chunkSource) Read(ctx context.Context, c *catalog.Chunk, data []byte) error {
-	var moved *replica.Places
+	var moved *replica.PackLocations
 	for {
 		l, err := r.f.read(ctx, c, moved, data)
 		if l == nil || !errors.Is(err, damage.Err) {
 			return r.f.explain(ctx, err)
 		}
-		if moved, err = r.f.elsewhere(ctx, &replica.Whereabouts{Chunk: *c, Places: l.places}, err); err != nil {
+		if moved, err = r.f.elsewhere(ctx, &replica.Whereabouts{Chunk: *c, Locations: l.places}, err); err != nil {
 			return r.f.explain(ctx, err)
 		}
 	}
@@ -224,7 +224,7 @@ func (r chunkSource) Read(ctx context.Context, c *catalog.Chunk, data []byte) er
 
 // read reads a chunk from a place or, if that is nil, from where it is known to be. It returns
 // the flight that it waited for, if any.
-func (f *Fetcher) read(ctx context.Context, c *catalog.Chunk, from *replica.Places, data []byte) (*flight, error) {
+func (f *Fetcher) read(ctx context.Context, c *catalog.Chunk, from *replica.PackLocations, data []byte) (*flight, error) {
 	l, w := f.join(c.ID, data)
 	for l == nil {
 		if f.ctx.Err() != nil {
@@ -244,9 +244,9 @@ func (f *Fetcher) read(ctx context.Context, c *catalog.Chunk, from *replica.Plac
 		if now.Chunk.Digest != c.Digest {
 			now.Chunk = *c // forgotten, and still being read
 		}
-		now.Places = cmp.Or(from, now.Places)
-		if now.Places == nil {
-			if now.Places, err = f.search(ctx, c); err != nil {
+		now.Locations = cmp.Or(from, now.Locations)
+		if now.Locations == nil {
+			if now.Locations, err = f.search(ctx, c); err != nil {
 				return nil, err
 			}
 		}
@@ -259,7 +259,7 @@ func (f *Fetcher) read(ctx context.Context, c *catalog.Chunk, from *replica.Plac
 type fileError struct{ error }
 
 // search finds out from the log where a chunk is: only partial files record places.
-func (f *Fetcher) search(ctx context.Context, c *catalog.Chunk) (*replica.Places, error) {
+func (f *Fetcher) search(ctx context.Context, c *catalog.Chunk) (*replica.PackLocations, error) {
 	l, err := f.locate(ctx)
 	if places := l.places(c); err != nil || places != nil {
 		return places, err

@@ -20,7 +20,7 @@ var errClosed = errors.New("the database is being closed")
 // The Fetcher's mu guards it until it is done.
 type flight struct {
 	chunk   catalog.Chunk
-	places  *replica.Places // where it is read from
+	places  *replica.PackLocations // where it is read from
 	waiters map[*waiter]struct{}
 	ended   bool
 	done    chan struct{}
@@ -98,7 +98,7 @@ func (f *Fetcher) startLocked(there []replica.Whereabouts) {
 	}
 	flights := make([]*flight, len(near))
 	for i := range flights {
-		l := &flight{chunk: near[i].Chunk, places: near[i].Places, waiters: make(map[*waiter]struct{}), done: make(chan struct{})}
+		l := &flight{chunk: near[i].Chunk, places: near[i].Locations, waiters: make(map[*waiter]struct{}), done: make(chan struct{})}
 		flights[i], f.flights[l.chunk.ID] = l, l
 	}
 	all := request(near)

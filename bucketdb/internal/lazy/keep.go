@@ -24,7 +24,7 @@
 // A reader of many files plans ahead, and asks for thousands of chunks at once. Those are sorted by
 // pack, and take steps 2 and 3 together.
 //
-// A pull calls [LearnPlaces] for the chunks that the file has pushed, and [Fill] or [Trim] to give
+// A pull calls [LearnLocations] for the chunks that the file has pushed, and [Fill] or [Trim] to give
 // the file the content that it should have.
 package lazy
 
@@ -93,18 +93,18 @@ func KeepOf(ctx context.Context, file *replica.DB) (Keep, error) {
 	return Read, nil
 }
 
-// LearnPlaces records where the bucket has the file's chunks up to a row, unless that is known. A
+// LearnLocations records where the bucket has the file's chunks up to a row, unless that is known. A
 // push cannot do so, since it only reads the file.
-func LearnPlaces(ctx context.Context, file *replica.DB, b *bucket.Bucket, head *batchlog.Batch, upTo int64) error {
+func LearnLocations(ctx context.Context, file *replica.DB, b *bucket.Bucket, head *batchlog.Batch, upTo int64) error {
 	placed, err := lastPlaced(ctx, file, b, head)
 	if err != nil || upTo <= placed {
 		return err
 	}
-	s, err := b.LoadPlaces(ctx, head, placed)
+	s, err := b.LoadLocations(ctx, head, placed)
 	if err != nil {
 		return err
 	}
-	var runs []replica.Places
+	var runs []replica.PackLocations
 	err = replica.ChunksOf(ctx, file, placed, upTo).Each(func(own *replica.Chunk) error {
 		if c, found := s.Chunk(own.Row); found && c.Chunk == *own && s.Packs[c.Pack] > 0 {
 			runs = appendPlace(runs, &c, s.Packs[c.Pack])
@@ -114,13 +114,13 @@ func LearnPlaces(ctx context.Context, file *replica.DB, b *bucket.Bucket, head *
 	if err != nil {
 		return err
 	}
-	return file.PutPlaces(ctx, runs)
+	return file.PutLocations(ctx, runs)
 }
 
 // lastPlaced returns the last chunk whose place is known. That is none if its pack is gone: the
 // bucket may have been restored from an older copy and been sent the chunks again.
 func lastPlaced(ctx context.Context, file *replica.DB, b *bucket.Bucket, head *batchlog.Batch) (int64, error) {
-	last, err := file.LastPlaced(ctx)
+	last, err := file.LastLocated(ctx)
 	if err != nil || last == 0 || last > head.After.Chunk {
 		return last, err
 	}
@@ -134,8 +134,8 @@ func lastPlaced(ctx context.Context, file *replica.DB, b *bucket.Bucket, head *b
 	return last, err
 }
 
-// PlacesOf returns the places of the chunks that requests would read. Their rows must ascend.
-func PlacesOf(requests bucket.Requests) (runs []replica.Places) {
+// LocationsOf returns the places of the chunks that requests would read. Their rows must ascend.
+func LocationsOf(requests bucket.Requests) (runs []replica.PackLocations) {
 	for _, r := range requests {
 		for i := range r.Chunks {
 			runs = appendPlace(runs, &r.Chunks[i], r.Pack.Size)
@@ -144,24 +144,24 @@ func PlacesOf(requests bucket.Requests) (runs []replica.Places) {
 	return runs
 }
 
-// PlacesIn returns the places of a batch's chunks.
-func PlacesIn(l *batchlog.Batch) []replica.Places {
+// LocationsIn returns the places of a batch's chunks.
+func LocationsIn(l *batchlog.Batch) []replica.PackLocations {
 	var requests bucket.Requests
 	requests.AddBatch(l)
-	return PlacesOf(requests)
+	return LocationsOf(requests)
 }
 
-func appendPlace(runs []replica.Places, c *bucketformat.Chunk, packSize int64) []replica.Places {
+func appendPlace(runs []replica.PackLocations, c *bucketformat.Chunk, packSize int64) []replica.PackLocations {
 	if len(runs) == 0 || runs[len(runs)-1].Pack != c.Pack {
-		runs = append(runs, replica.Places{Pack: c.Pack, Size: packSize})
+		runs = append(runs, replica.PackLocations{Pack: c.Pack, Size: packSize})
 	}
 	run := &runs[len(runs)-1]
 	run.Chunks = append(run.Chunks, placeOf(c))
 	return runs
 }
 
-func placeOf(c *bucketformat.Chunk) replica.Place {
-	return replica.Place{Chunk: c.Row, Offset: c.Offset, Stored: c.Stored, Codec: byte(c.Codec)}
+func placeOf(c *bucketformat.Chunk) replica.PackEntry {
+	return replica.PackEntry{Chunk: c.Row, Offset: c.Offset, Stored: c.Stored, Codec: byte(c.Codec)}
 }
 
 // Locator returns where a state has the chunks of a file.
@@ -169,7 +169,7 @@ func Locator(s *bucketformat.State) replica.Locator {
 	return func(own *catalog.Chunk) (catalog.Location, bool) {
 		c, found := s.Chunk(own.ID)
 		size, there := s.Packs[c.Pack]
-		return catalog.Location{Pack: c.Pack, Size: size, Place: placeOf(&c)}, found && there && c.Digest == own.Digest
+		return catalog.Location{Pack: c.Pack, Size: size, PackEntry: placeOf(&c)}, found && there && c.Digest == own.Digest
 	}
 }
 
@@ -209,7 +209,7 @@ func Fill(ctx context.Context, file *replica.DB, b *bucket.Bucket, download Down
 		if err != nil || head == nil {
 			return lost
 		}
-		s, err := b.LoadPlaces(ctx, head, 0)
+		s, err := b.LoadLocations(ctx, head, 0)
 		if err != nil {
 			return err
 		}
@@ -240,12 +240,12 @@ func fetchMissing(ctx context.Context, file *replica.DB, keeper *replica.Keeper,
 		chunks, rows, sizes := make([]bucketformat.Chunk, len(there)), make(map[int64]*catalog.Chunk), make(map[bucketformat.Name]int64)
 		for i := range there {
 			w := &there[i]
-			if w.Places == nil {
+			if w.Locations == nil {
 				return damage.Errorf("the location of chunk %v is unknown", w.Chunk.Digest)
 			}
 			chunks[i] = chunkAt(w)
 			rows[w.Chunk.ID] = &w.Chunk
-			sizes[w.Places.Pack] = w.Places.Size
+			sizes[w.Locations.Pack] = w.Locations.Size
 		}
 		err = download(ctx, bucket.RequestsFor(chunks, sizes), func(c *bucketformat.Chunk, _, data []byte) error {
 			return file.Add(ctx, keeper, rows[c.Row], data)
@@ -258,10 +258,10 @@ func fetchMissing(ctx context.Context, file *replica.DB, keeper *replica.Keeper,
 
 // chunkAt returns a chunk whose place is known.
 func chunkAt(w *replica.Whereabouts) bucketformat.Chunk {
-	at, _ := w.Places.Find(w.Chunk.ID)
+	at, _ := w.Locations.Find(w.Chunk.ID)
 	return bucketformat.Chunk{
 		Chunk: replica.Chunk{Row: w.Chunk.ID, Digest: w.Chunk.Digest, Size: w.Chunk.Size},
-		Pack:  w.Places.Pack, Offset: at.Offset, Stored: at.Stored, Codec: bucketformat.Codec(at.Codec),
+		Pack:  w.Locations.Pack, Offset: at.Offset, Stored: at.Stored, Codec: bucketformat.Codec(at.Codec),
 	}
 }
 
@@ -282,8 +282,8 @@ func EachPack(ctx context.Context, file *replica.DB, fn func(bucketformat.Name))
 			return err
 		}
 		for _, w := range there {
-			if w.Places != nil {
-				fn(w.Places.Pack)
+			if w.Locations != nil {
+				fn(w.Locations.Pack)
 			}
 		}
 	}

@@ -38,7 +38,7 @@ func (f *Fetcher) locate(ctx context.Context) (l *locations, err error) {
 		if err != nil || head == nil || l != nil && l.number == head.Number {
 			return err
 		}
-		s, err := b.LoadPlaces(ctx, head, 0)
+		s, err := b.LoadLocations(ctx, head, 0)
 		if err == nil {
 			l = &locations{head.Number, Locator(s.State)}
 			f.moved.Store(l)
@@ -84,12 +84,12 @@ func (f *Fetcher) unstored() *locations {
 // correct gives chunks the places that they have moved to. l may be nil.
 func (l *locations) correct(there []replica.Whereabouts) {
 	for i := range there {
-		there[i].Places = cmp.Or(l.places(&there[i].Chunk), there[i].Places)
+		there[i].Locations = cmp.Or(l.places(&there[i].Chunk), there[i].Locations)
 	}
 }
 
 // places returns where a chunk is, or nil. l may be nil.
-func (l *locations) places(c *catalog.Chunk) *replica.Places {
+func (l *locations) places(c *catalog.Chunk) *replica.PackLocations {
 	if l == nil {
 		return nil
 	}
@@ -97,19 +97,19 @@ func (l *locations) places(c *catalog.Chunk) *replica.Places {
 	if !found {
 		return nil
 	}
-	return &replica.Places{Pack: at.Pack, Size: at.Size, Chunks: []replica.Place{at.Place}}
+	return &replica.PackLocations{Pack: at.Pack, Size: at.Size, Chunks: []replica.PackEntry{at.PackEntry}}
 }
 
 // elsewhere returns the new place of a chunk that was not found in the one that was tried. If it
 // has none, that is the failure, unless the bucket has let it expire.
-func (f *Fetcher) elsewhere(ctx context.Context, tried *replica.Whereabouts, failure error) (*replica.Places, error) {
+func (f *Fetcher) elsewhere(ctx context.Context, tried *replica.Whereabouts, failure error) (*replica.PackLocations, error) {
 	l, err := f.locate(ctx)
 	if err != nil && !errors.Is(err, damage.Err) {
 		return nil, err
 	}
 	places := l.places(&tried.Chunk)
 	switch {
-	case l == nil, places != nil && tried.Places != nil && places.Pack == tried.Places.Pack:
+	case l == nil, places != nil && tried.Locations != nil && places.Pack == tried.Locations.Pack:
 		return nil, failure
 	case places == nil:
 		return nil, fmt.Errorf("%w: %w", errExpired, failure)

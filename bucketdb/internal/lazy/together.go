@@ -16,21 +16,21 @@ const maxRequest = 32 << 20
 // located is a chunk and where it is.
 type located struct {
 	replica.Whereabouts
-	at    replica.Place
+	at    replica.PackEntry
 	first bool
 }
 
 // together returns the chunks that one request reads: the first, and those close to it in the same
 // pack. It returns none if the place of the first is unknown.
 func together(there []replica.Whereabouts) (near []located) {
-	if len(there) == 0 || there[0].Places == nil {
+	if len(there) == 0 || there[0].Locations == nil {
 		return nil
 	}
 	for i, w := range there {
-		if w.Places == nil || w.Places.Pack != there[0].Places.Pack {
+		if w.Locations == nil || w.Locations.Pack != there[0].Locations.Pack {
 			continue
 		}
-		at, _ := w.Places.Find(w.Chunk.ID)
+		at, _ := w.Locations.Find(w.Chunk.ID)
 		near = append(near, located{w, at, i == 0})
 	}
 	// An upload's chunks are stored in about their order, not exactly.
@@ -55,7 +55,7 @@ func (l *located) end() int64 { return l.at.Offset + l.at.Stored }
 
 // request returns the GET for what together returned.
 func request(near []located) bucket.Request {
-	r := bucket.Request{Pack: bucketformat.PackRef{Name: near[0].Places.Pack, Size: near[0].Places.Size}}
+	r := bucket.Request{Pack: bucketformat.PackRef{Name: near[0].Locations.Pack, Size: near[0].Locations.Size}}
 	for i := range near {
 		r.Chunks = append(r.Chunks, chunkAt(&near[i].Whereabouts))
 	}
@@ -66,13 +66,13 @@ func request(near []located) bucket.Request {
 // pack. Otherwise, or if they cannot be looked up, it returns the chunks as they are.
 func (f *Fetcher) withPack(ctx context.Context, there []replica.Whereabouts) []replica.Whereabouts {
 	first := there[0]
-	if f.keep != Packs || first.Places == nil {
+	if f.keep != Packs || first.Locations == nil {
 		return there
 	}
 	var others []replica.ChunkRef
 	// The file has a pack's places in runs of consecutive chunks.
 	for _, direction := range []int64{-1, 1} {
-		for run := first.Places; run != nil && run.Pack == first.Places.Pack; {
+		for run := first.Locations; run != nil && run.Pack == first.Locations.Pack; {
 			for _, at := range run.Chunks {
 				if (at.Chunk-first.Chunk.ID)*direction > 0 {
 					others = append(others, replica.ChunkRef{Chunk: at.Chunk})
@@ -86,7 +86,7 @@ func (f *Fetcher) withPack(ctx context.Context, there []replica.Whereabouts) []r
 			if err != nil {
 				return there
 			}
-			run = next[0].Places
+			run = next[0].Locations
 		}
 	}
 	all, err := f.whereabouts(ctx, others)

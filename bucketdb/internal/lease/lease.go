@@ -242,8 +242,8 @@ func (w *Writer) countLoss(err error, owned bool) error {
 	return err
 }
 
-// Mark says in a batch who should write after it. With keep, a lease of this writer goes on.
-func (w *Writer) Mark(b *bucketformat.Batch, keep bool) {
+// NameNextWriter says in a batch who should write after it. With keep, a lease of this writer goes on.
+func (w *Writer) NameNextWriter(b *bucketformat.Batch, keep bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -289,7 +289,7 @@ func (w *Writer) renewOrEnd(keep bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), max(Term/4, tripsInSlot*w.Trip()))
 	defer cancel()
 	_ = w.appendEmpty(ctx, func(b *bucketformat.Batch) bool {
-		w.Mark(b, keep)
+		w.NameNextWriter(b, keep)
 		return w.Owns() // a commit may have come first
 	})
 }

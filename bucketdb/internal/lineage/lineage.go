@@ -95,7 +95,7 @@ func TipOf(ctx context.Context, file File, at replica.Position) (tip bucketforma
 // BookmarkOf returns a file's bookmark of a place, or the zero value.
 func BookmarkOf(file File, place uint64) replica.Bookmark {
 	all, _ := file.Bookmarks() // without one, other proof is looked for
-	if i := slices.IndexFunc(all, func(b replica.Bookmark) bool { return b.Place == place }); i >= 0 {
+	if i := slices.IndexFunc(all, func(b replica.Bookmark) bool { return b.Remote == place }); i >= 0 {
 		return all[i]
 	}
 	return replica.Bookmark{}

@@ -59,8 +59,8 @@ func (r *rescuer) bringBackup(ctx context.Context, s *state) error {
 	if first.overtaken {
 		root = old
 	}
-	back := &commit.Stamp{Notes: r.notesOf(tree.RunMark{ID: "repair", Command: "repair", Stepwise: true})} // never finished, so no rule counts it
-	back.Notes[tree.AttributeMessage] = []byte(`"what is newer than the backup that a repair brought back"`)
+	back := &commit.Stamp{Annotations: r.notesOf(tree.RunInfo{ID: "repair", Command: "repair", Stepwise: true})} // never finished, so no rule counts it
+	back.Annotations[tree.AttributeMessage] = []byte(`"what is newer than the backup that a repair brought back"`)
 	_, err = r.edit(ctx, s.places, goal{root, b.inside(ctx, old, now)}, back, nil)
 	r.cameBack(s, revision)
 	return err

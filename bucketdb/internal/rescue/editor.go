@@ -67,7 +67,7 @@ func (r *rescuer) edit(ctx context.Context, places []string, want goal, part, la
 	}
 	if slices.Contains(places, "/") && !slices.Equal(haveRoot, wantRoot) {
 		last = cmp.Or(last, part)
-		last.Notes[attributes.NameRoot] = wantRoot
+		last.Annotations[attributes.NameRoot] = wantRoot
 	}
 	if last == nil && len(e.edits) == 0 {
 		return have.at, nil

@@ -102,7 +102,7 @@ func (r *rescuer) listForgets(ctx context.Context) error {
 
 // listPolicies reports the lost changes of policies. Stored again, they would repeat a forget at the next chance.
 func (r *rescuer) listPolicies(ctx context.Context) error {
-	note, err := r.lost.Replica().Note(ctx, tree.AttributePolicy, math.MaxInt64)
+	note, err := r.lost.Replica().Annotation(ctx, tree.AttributePolicy, math.MaxInt64)
 	if err != nil || note.Revision <= r.common {
 		return err
 	}

@@ -153,7 +153,7 @@ func (r *rescuer) finish(ctx context.Context) error {
 	}
 	notes[noteRescuing], notes[tree.AttributeMessage] = nil, []byte(`"the latest state, after a repair"`)
 	notes[noteRescued], _ = json.Marshal(r.had[max(0, len(r.had)-maxHad):]) // never fails
-	_, err = r.bucket.Replica().CommitStamp(commit.WithStamp(ctx, &commit.Stamp{Notes: notes}))
+	_, err = r.bucket.Replica().CommitStamp(commit.WithStamp(ctx, &commit.Stamp{Annotations: notes}))
 	return err
 }
 

@@ -22,7 +22,7 @@ type state struct {
 	first    int64 // the first commit of its run
 	shown    int64 // the revision that shows what it left: its own, unless it is forgotten
 	time     time.Time
-	mark     tree.RunMark
+	mark     tree.RunInfo
 	// places are the destinations of a backup.
 	places []string
 	// minor says that it is not worth a revision: it changes no node, ends a repair, or is superseded within its backup.
@@ -80,7 +80,7 @@ func stateOf(db *stardust.DB, t *stardust.Transaction) (*state, error) {
 	}
 	if s.mark.ID == "" || endsRepair {
 		sum := sha256.Sum256(fmt.Appendf(nil, "%d %d", t.ID, t.Time.UnixNano()))
-		s.mark = tree.RunMark{ID: fmt.Sprintf("%.8x", sum), Finished: true, Stepwise: true, RunCounts: tree.RunCounts{Commits: 1}}
+		s.mark = tree.RunInfo{ID: fmt.Sprintf("%.8x", sum), Finished: true, Stepwise: true, RunCounts: tree.RunCounts{Commits: 1}}
 		s.minor = endsRepair || !edits
 		return s, nil
 	}
@@ -175,7 +175,7 @@ func (r *rescuer) findStates(ctx context.Context) error {
 
 // findHad lists the bucket's states, and finds the lost ones that it has had from another replica or an earlier attempt.
 func (r *rescuer) findHad(ctx context.Context) error {
-	note, err := r.bucket.Replica().Note(ctx, noteRescued, r.latest.at)
+	note, err := r.bucket.Replica().Annotation(ctx, noteRescued, r.latest.at)
 	if err == nil && note.Value != nil {
 		err = json.Unmarshal(note.Value, &r.had)
 	}
@@ -227,7 +227,7 @@ func (r *rescuer) cameBack(s *state, revision int64) {
 
 // stamp returns that of a state's commit. The mark loses the names that the bucket has purged, and
 // what refers to revisions and forgets that it does not have.
-func (r *rescuer) stamp(s *state, t *stardust.Transaction, mark tree.RunMark) *commit.Stamp {
+func (r *rescuer) stamp(s *state, t *stardust.Transaction, mark tree.RunInfo) *commit.Stamp {
 	mark.Owed, mark.Ended, mark.PutBefore = nil, nil, nil
 	if slices.ContainsFunc(slices.Concat(mark.Files, mark.Destinations), r.ofBucket.Covers) {
 		mark.Sources = nil
@@ -240,17 +240,17 @@ func (r *rescuer) stamp(s *state, t *stardust.Transaction, mark tree.RunMark) *c
 			notes[name], _ = json.Marshal(text) // never fails for a string
 		}
 	}
-	return &commit.Stamp{Time: s.time, Notes: notes}
+	return &commit.Stamp{Time: s.time, Annotations: notes}
 }
 
 // partStamp returns that of the commits which lead up to a state's.
 func (r *rescuer) partStamp(s *state) *commit.Stamp {
-	mark := tree.RunMark{ID: s.mark.ID, Command: s.mark.Command, Host: s.mark.Host, Stepwise: s.mark.Stepwise}
-	return &commit.Stamp{Time: s.time, Notes: r.notesOf(mark)}
+	mark := tree.RunInfo{ID: s.mark.ID, Command: s.mark.Command, Host: s.mark.Host, Stepwise: s.mark.Stepwise}
+	return &commit.Stamp{Time: s.time, Annotations: r.notesOf(mark)}
 }
 
 // notesOf returns the notes of a rescue's commit with a mark.
-func (r *rescuer) notesOf(mark tree.RunMark) map[string][]byte {
+func (r *rescuer) notesOf(mark tree.RunInfo) map[string][]byte {
 	notes := map[string][]byte{noteRescuing: strconv.AppendInt(nil, r.latest.at, 10)}
 	for _, name := range mark.Attributes() {
 		notes[name], _ = json.Marshal(mark) // never fails

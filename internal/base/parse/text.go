@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// Mark is the byte order mark that some editors begin a file with, in UTF-8.
-const Mark = "\ufeff"
+// ByteOrderMark is the byte order mark that some editors begin a file with, in UTF-8.
+const ByteOrderMark = "\ufeff"
 
 var errEncoding = errors.New("looks like UTF-16 or UTF-32 but is damaged; save it as UTF-8")
 
@@ -26,8 +26,8 @@ func Text(data []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
-	for bytes.HasPrefix(data, []byte(Mark)) { // each tool that saved the file may have added one
-		data = data[len(Mark):]
+	for bytes.HasPrefix(data, []byte(ByteOrderMark)) { // each tool that saved the file may have added one
+		data = data[len(ByteOrderMark):]
 	}
 	return data, nil
 }

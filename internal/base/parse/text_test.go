@@ -34,7 +34,7 @@ func TestEveryEncodingGivesTheSameText(t *testing.T) {
 		for range random.IntN(12) {
 			text = append(text, pick(random, 'x', ' ', '\n', '\r', 'ß', '上', 'Ā', '😀', '\ufffd'))
 		}
-		for _, data := range encodings(pick(random, "", Mark, Mark+Mark) + string(text)) {
+		for _, data := range encodings(pick(random, "", ByteOrderMark, ByteOrderMark+ByteOrderMark) + string(text)) {
 			if got, err := Text(data); string(got) != string(text) || err != nil {
 				t.Fatalf("% x is %q, %v; want %q", data, got, err, string(text))
 			}
@@ -62,7 +62,7 @@ func TestLines(t *testing.T) {
 }
 
 func FuzzText(f *testing.F) {
-	for _, seed := range encodings(Mark + "a😀\r\n") {
+	for _, seed := range encodings(ByteOrderMark + "a😀\r\n") {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -70,7 +70,7 @@ func FuzzText(f *testing.F) {
 		if err == nil && !utf8.Valid(text) && !bytes.HasSuffix(data, text) {
 			t.Errorf("% x was decoded to % x", data, text)
 		}
-		if utf8.Valid(data) && !bytes.Contains(data, []byte{0}) && string(text) != strings.TrimLeft(string(data), Mark) {
+		if utf8.Valid(data) && !bytes.Contains(data, []byte{0}) && string(text) != strings.TrimLeft(string(data), ByteOrderMark) {
 			t.Errorf("%q became %q, %v", data, text, err)
 		}
 	})

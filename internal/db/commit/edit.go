@@ -140,7 +140,7 @@ func (t *Target) taken(by *catalog.Node) error {
 
 // find follows a target as far as it exists, and reports whether that is all of it. It refuses an
 // entity that is missing, and a file on the way.
-func (t *Target) find(v tree.Nodes) (at tree.Place, there bool, err error) {
+func (t *Target) find(v tree.Nodes) (at tree.Prefix, there bool, err error) {
 	switch {
 	case t.ByPath:
 		at, err = tree.Find(v, t.Path, t.Names)
@@ -152,7 +152,7 @@ func (t *Target) find(v tree.Nodes) (at tree.Place, there bool, err error) {
 		}
 		at.Node, there, err = v.Child(t.Entity, t.name())
 		if !there {
-			return tree.Place{Node: catalog.Node{Entity: t.Entity}}, false, err
+			return tree.Prefix{Node: catalog.Node{Entity: t.Entity}}, false, err
 		}
 		at.Depth = 1
 	}

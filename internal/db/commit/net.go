@@ -69,13 +69,13 @@ func (p *Plan) net() error {
 
 // noteRemade passes a file's first entity on from one of its entities to the next.
 func (p *Plan) noteRemade(old, anew int64) error {
-	note, err := p.tx.Note(tree.RemadeNote(old))
+	note, err := p.tx.Annotation(tree.RemadeAnnotation(old))
 	first := strconv.AppendInt(nil, old, 10)
 	if note.Value != nil {
 		first = note.Value
-		p.Note(tree.RemadeNote(old), nil) // it stays with the revisions that have the old entity
+		p.Annotate(tree.RemadeAnnotation(old), nil) // it stays with the revisions that have the old entity
 	}
-	p.Note(tree.RemadeNote(anew), first)
+	p.Annotate(tree.RemadeAnnotation(anew), first)
 	return err
 }
 

@@ -283,9 +283,9 @@ func (p *Plan) planAt(index int, e *Edit) (catalog.Node, error) {
 	return n, err
 }
 
-// Note plans an attribute of the root directory, which has no node: something
+// Annotate plans an attribute of the root directory, which has no node: something
 // about the database or about the commit itself. A nil value removes it.
-func (p *Plan) Note(name string, json []byte) {
+func (p *Plan) Annotate(name string, json []byte) {
 	if json == nil {
 		p.add(catalog.Retract(catalog.Root, name))
 		return
@@ -311,7 +311,7 @@ func (p *Plan) noteAuthor(ctx context.Context) {
 	name := AuthorOf(ctx)
 	if name != "" && len(p.facts) > 0 {
 		text, _ := json.Marshal(name) // never fails for a string
-		p.Note(tree.AttributeAuthor, text)
+		p.Annotate(tree.AttributeAuthor, text)
 	}
 }
 
@@ -319,8 +319,8 @@ func (p *Plan) noteAuthor(ctx context.Context) {
 type Stamp struct {
 	// Time is the commit's; zero means the present.
 	Time time.Time
-	// Notes are as in [Plan.Note].
-	Notes map[string][]byte
+	// Annotations are as in [Plan.Annotate].
+	Annotations map[string][]byte
 }
 
 type stampKey struct{}
@@ -330,13 +330,13 @@ func WithStamp(ctx context.Context, s *Stamp) context.Context {
 	return context.WithValue(ctx, stampKey{}, s)
 }
 
-// WithNotes is WithStamp for some notes beside the stamp that the context may have. It takes over the map.
-func WithNotes(ctx context.Context, notes map[string][]byte) context.Context {
-	next := &Stamp{Notes: notes}
+// WithAnnotations is WithStamp for some notes beside the stamp that the context may have. It takes over the map.
+func WithAnnotations(ctx context.Context, notes map[string][]byte) context.Context {
+	next := &Stamp{Annotations: notes}
 	s, _ := ctx.Value(stampKey{}).(*Stamp)
 	if s != nil {
 		next.Time = s.Time
-		maps.Copy(notes, s.Notes)
+		maps.Copy(notes, s.Annotations)
 	}
 	return WithStamp(ctx, next)
 }
@@ -348,8 +348,8 @@ func (p *Plan) stamp(ctx context.Context) {
 		return
 	}
 	p.time = s.Time
-	for _, name := range slices.Sorted(maps.Keys(s.Notes)) {
-		p.Note(name, s.Notes[name])
+	for _, name := range slices.Sorted(maps.Keys(s.Annotations)) {
+		p.Annotate(name, s.Annotations[name])
 	}
 }
 

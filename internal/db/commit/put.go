@@ -19,7 +19,7 @@ func (e *Edit) Check(v *catalog.Lookup) error {
 }
 
 // placeFile finds where a Put goes, and reports whether the file exists.
-func (e *Edit) placeFile(v tree.Nodes) (at tree.Place, there bool, err error) {
+func (e *Edit) placeFile(v tree.Nodes) (at tree.Prefix, there bool, err error) {
 	t := &e.At
 	at, there, err = t.find(v)
 	switch {
@@ -37,7 +37,7 @@ func (e *Edit) placeFile(v tree.Nodes) (at tree.Place, there bool, err error) {
 }
 
 // checkParents refuses a new node for which too many directories are missing.
-func (e *Edit) checkParents(at tree.Place) error {
+func (e *Edit) checkParents(at tree.Prefix) error {
 	switch missing := len(e.At.Names) - 1 - at.Depth; {
 	case missing > 0 && (e.MaxParents == 0 || at.Depth < e.ExistingParents):
 		return tree.Absent(e.At.Path, e.At.Names, at.Depth)
@@ -118,7 +118,7 @@ func (p *Plan) mkdir(e *Edit) (catalog.Node, error) {
 }
 
 // create plans the new node of an edit, and the directories that lead to it from where its target ends.
-func (p *Plan) create(e *Edit, from tree.Place, n catalog.Node) (catalog.Node, error) {
+func (p *Plan) create(e *Edit, from tree.Prefix, n catalog.Node) (catalog.Node, error) {
 	n.Parent, n.Name = from.Node.Entity, e.At.name()
 	for _, name := range e.At.Names[from.Depth : len(e.At.Names)-1] {
 		directory := catalog.Node{Parent: n.Parent, Name: name}

@@ -30,9 +30,9 @@ type Queue struct {
 	syncChunks func() error
 	now        func() time.Time
 
-	// WithRoom, if not nil, calls a write that frees, and again with more room if the disk is
+	// WithReserve, if not nil, calls a write that frees, and again with more room if the disk is
 	// full. Set it before the first write.
-	WithRoom func(write func() error) error
+	WithReserve func(write func() error) error
 	// CheckFence, if not nil, may refuse a group that adds a revision. Set it likewise.
 	CheckFence func() error
 
@@ -77,7 +77,7 @@ type Write struct {
 	// about it when it adds no rows.
 	Local bool
 	// Frees says that the write is a step towards free space, such as a removal. On a full disk it
-	// gets the room that is kept for that; see [Queue.WithRoom].
+	// gets the room that is kept for that; see [Queue.WithReserve].
 	Frees bool
 	// Pulled says that the rows which Plan adds are the bucket's.
 	Pulled bool
@@ -315,8 +315,8 @@ func (q *Queue) commitGroup(group []*request) {
 
 func (q *Queue) applyAlone(r *request) error {
 	apply := func() error { return q.apply([]*request{r}) }
-	if r.Frees && q.WithRoom != nil {
-		return q.WithRoom(apply)
+	if r.Frees && q.WithReserve != nil {
+		return q.WithReserve(apply)
 	}
 	return apply()
 }

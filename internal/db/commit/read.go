@@ -113,7 +113,7 @@ func (s *Staging) plan(v *catalog.View) *Plan {
 // CheckPurges repeats a batch's reads after a purge, which takes its files from the snapshot too. If one
 // finds something else now, it returns a refusal of reason Stale. The view must be of the staging's revision.
 func (s *Staging) CheckPurges(v *catalog.View, edits []Edit) error {
-	purge, err := v.At(catalog.Live).Note(catalog.AttributePurge)
+	purge, err := v.At(catalog.Live).Annotation(catalog.AttributePurge)
 	if err != nil || purge.Revision <= s.checked {
 		return err
 	}
@@ -226,7 +226,7 @@ func (p *Plan) recheck(e *Edit) error {
 // requireAsBefore plans an AsBefore.
 func (e *Edit) requireAsBefore(v *catalog.View) error {
 	stale := tree.Refuse(tree.Stale, "another writer has changed a directory that the transaction has looked into; run it again")
-	purge, err := v.Note(catalog.AttributePurge) // it leaves no trace of its nodes
+	purge, err := v.Annotation(catalog.AttributePurge) // it leaves no trace of its nodes
 	if err == nil && (purge.Revision > e.Expected || v.Readable(e.Expected) != nil) {
 		return stale
 	}
@@ -313,10 +313,10 @@ func (p *Plan) noteBatch(nodes []catalog.Node, carried *readset.Set) {
 		*s = readset.Set{Everything: true}
 	}
 	text, _ := json.Marshal(relied[:min(len(relied), maxNoted)]) // never fails for numbers
-	p.Note(readset.NodesNote, text)
+	p.Annotate(readset.NodesAnnotation, text)
 	if s.Everything || len(s.Listed)+len(s.Absent) > 0 || !p.changesAll(relied) {
 		text, _ := json.Marshal(s) // as above
-		p.Note(readset.Note, text)
+		p.Annotate(readset.Annotation, text)
 	}
 }
 

@@ -24,11 +24,11 @@ type Run struct {
 	restores []string
 
 	mu      sync.Mutex
-	mark    tree.RunMark                // with the counts of its commits so far
+	mark    tree.RunInfo                // with the counts of its commits so far
 	planned map[*request]tree.RunCounts // what the writes under way add
 	addsTo  func(string) bool           // see AddsTo; may be nil
 	// idle has the Files to which a stepwise run has put what was there already.
-	idle tree.RunMark
+	idle tree.RunInfo
 	// found has the entities of the nodes that its imports have found in their sources, until it commits.
 	found []int64
 }
@@ -37,9 +37,9 @@ type runKey struct{}
 
 // NewRun returns a context whose writes are part of a new run. The mark describes it; its
 // identity and counts are filled in. If at is not zero, it is the time of the commits.
-func (q *Queue) NewRun(ctx context.Context, mark tree.RunMark, at time.Time) (context.Context, *Run) {
+func (q *Queue) NewRun(ctx context.Context, mark tree.RunInfo, at time.Time) (context.Context, *Run) {
 	mark.ID = rand.Text()[:12]
-	r := &Run{queue: q, time: at, restores: tree.RestoredMarks(ctx), mark: mark, planned: make(map[*request]tree.RunCounts)}
+	r := &Run{queue: q, time: at, restores: tree.RestoredRunNames(ctx), mark: mark, planned: make(map[*request]tree.RunCounts)}
 	r.idle.Stepwise = mark.Stepwise
 	return context.WithValue(ctx, runKey{}, r), r
 }
@@ -213,15 +213,15 @@ func (r *Run) sign(w *request, p *Plan, bytes int64) error {
 		if err != nil {
 			return err
 		}
-		p.Note(name, text)
+		p.Annotate(name, text)
 	}
 	for _, name := range r.restores {
-		last, err := p.tx.Note(name)
+		last, err := p.tx.Annotation(name)
 		if err != nil {
 			return err
 		}
 		if mark.Finished && last.Value != nil {
-			p.Note(tree.RestoredNote(name), []byte(`"`+mark.ID+`"`))
+			p.Annotate(tree.RestoredAnnotation(name), []byte(`"`+mark.ID+`"`))
 		}
 	}
 	return nil

@@ -201,7 +201,7 @@ func (q *Queue) Aside(ctx context.Context, chunks bool, write func(*catalog.Tx) 
 // AsideFreeing is Aside for a change that frees space; see [Write.Frees].
 func (q *Queue) AsideFreeing(ctx context.Context, write func(*catalog.Tx) error) error {
 	return q.alone(ctx, func() error {
-		return q.WithRoom(func() error { return q.catalog.Write(context.Background(), write) })
+		return q.WithReserve(func() error { return q.catalog.Write(context.Background(), write) })
 	})
 }
 

@@ -181,7 +181,7 @@ func (c *Change) end(r *commit.Result, err error) {
 // settle ends a draft whose commit returned err.
 func settle(d *payload.Draft, err error) {
 	if err == nil {
-		d.Settle()
+		d.EndPublished()
 	} else {
 		d.Abandon()
 	}

@@ -88,7 +88,7 @@ func (e *Engine) withRoom(write func() error) error {
 		return err
 	}
 	defer takeBack()
-	emptyLog := func() { _, _ = e.Catalog.Settle(context.Background(), func() error { return nil }) } // or it stays as long
+	emptyLog := func() { _, _ = e.Catalog.WithEmptyLog(context.Background(), func() error { return nil }) } // or it stays as long
 	emptyLog()
 	defer emptyLog()
 	return write()
@@ -185,9 +185,9 @@ func (c *compaction) rewriteTables(ctx context.Context) (mark string, err error)
 
 // noteErased is Catalog.NoteErased, and empties the log again unless a reader keeps it.
 func (c *compaction) noteErased(ctx context.Context, mark string) error {
-	err := c.engine.Catalog.NoteErased(ctx, mark)
+	err := c.engine.Catalog.RecordErased(ctx, mark)
 	if err == nil {
-		_, err = c.engine.Catalog.Settle(ctx, func() error { return nil })
+		_, err = c.engine.Catalog.WithEmptyLog(ctx, func() error { return nil })
 	}
 	return err
 }
@@ -201,7 +201,7 @@ func (c *compaction) whenSettled(ctx context.Context, fn func() error) (settled 
 	if err != nil {
 		return false, err
 	}
-	return c.engine.Catalog.Settle(ctx, fn)
+	return c.engine.Catalog.WithEmptyLog(ctx, fn)
 }
 
 // reuse runs when all of the tables are in the file and no write is in progress. From
@@ -319,7 +319,7 @@ func (c *compaction) wipe(ctx context.Context) error {
 	}
 	err = e.Catalog.Write(ctx, func(tx *catalog.Tx) error { return tx.EndWipe(pending) })
 	if err == nil {
-		_, err = e.Catalog.Settle(ctx, func() error { return nil }) // so that the log is empty again
+		_, err = e.Catalog.WithEmptyLog(ctx, func() error { return nil }) // so that the log is empty again
 	}
 	return err
 }

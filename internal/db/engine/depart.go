@@ -121,7 +121,7 @@ func (e *Engine) stillRead(v *catalog.View) (catalog.Departed, error) {
 func recordsOf(chunks []catalog.Chunk) (records []heap.Location) {
 	for i := range chunks {
 		if chunks[i].Local() {
-			records = append(records, payload.Place(&chunks[i]))
+			records = append(records, payload.RecordLocation(&chunks[i]))
 		}
 	}
 	return records

@@ -92,7 +92,7 @@ func (el *Election) ReplaceHolder(ctx context.Context, guest *Engine, dial func(
 		if err == nil || el.Holds {
 			return err
 		}
-		if err := guest.Container.Placed(); err != nil { // another file may have the path by now
+		if err := guest.Container.CheckAtPath(); err != nil { // another file may have the path by now
 			return err
 		}
 		if err := el.tryToHold(last); err != nil {

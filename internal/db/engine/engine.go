@@ -72,7 +72,7 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		Readers:  max(4, 2*runtime.GOMAXPROCS(0)),
 		Pragmas:  container.Pragmas(),
 		Begin:    c.Begin, Made: setCompression(cmp.Or(o.Compression, defaultCompression)),
-		Damage: c.Damage, Placed: c.Placed, Stamp: c.Stamp, EraseFailed: c.EraseFailed, Upgraded: o.Upgraded, Records: records{f.Heap},
+		Damage: c.Damage, CheckAtPath: c.CheckAtPath, Stamp: c.Stamp, EraseFailed: c.EraseFailed, Upgraded: o.Upgraded, Records: records{f.Heap},
 	})
 	if err != nil {
 		return nil, errors.Join(err, f.close())
@@ -127,13 +127,13 @@ func (e *Engine) start(ctx context.Context) error {
 	if err := e.Container.Begin(); err != nil {
 		return err
 	}
-	e.Container.FlushFirstMarks(e.Catalog.HasFastCommits())
+	e.Container.FlushFirstLogPosition(e.Catalog.HasFastCommits())
 	e.dropCopies()
 	if err := e.compress(ctx, compression); err != nil {
 		return err
 	}
 	e.Queue = commit.Start(e.Catalog, e.Heap.Sync, e.options.Now, last)
-	e.Queue.WithRoom, e.Queue.CheckFence = e.withRoom, e.checkFence
+	e.Queue.WithReserve, e.Queue.CheckFence = e.withRoom, e.checkFence
 	e.inheritTurn()
 	return nil
 }

@@ -79,7 +79,7 @@ func TestAGuestErasesThroughAnyHolder(t *testing.T) {
 				t.Errorf("the second erase: %v", err)
 			}
 			kit.Must(t, host.Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) error {
-				author, err := v.Note(catalog.AttributeAuthor)
+				author, err := v.Annotation(catalog.AttributeAuthor)
 				if string(author.Value) != `"ada"` {
 					t.Errorf("its author is %s", author.Value)
 				}
@@ -87,7 +87,7 @@ func TestAGuestErasesThroughAnyHolder(t *testing.T) {
 			}))
 
 			_, err = host.Queue.Commit(t.Context(), commit.Write{Plan: func(p *commit.Plan) error {
-				p.Note(tree.AttributePolicy, []byte(`{"last":1,"needsRelease0.8":true}`))
+				p.Annotate(tree.AttributePolicy, []byte(`{"last":1,"needsRelease0.8":true}`))
 				return nil
 			}})
 			kit.Must(t, err)

@@ -39,7 +39,7 @@ func (e *Engine) switchFastCommits(ctx context.Context, on bool) error {
 	defer e.switching.Unlock()
 	defer e.Container.AdmitEarlier()
 	return e.Queue.Aside(ctx, false, func(tx *catalog.Tx) error {
-		tx.OnCommit(func() { e.Container.FlushFirstMarks(on) })
+		tx.OnCommit(func() { e.Container.FlushFirstLogPosition(on) })
 		err := e.Catalog.SetFastCommits(tx, on)
 		if err == nil && on {
 			err = e.Container.ExcludeEarlier()
@@ -90,7 +90,7 @@ func (f *File) checkEnd(v *catalog.View, end int64) error {
 	end = 0
 	err := v.Chunks(0, func(c *catalog.Chunk) bool {
 		if c.Local() && f.copyEnds[c.Offset] == 0 {
-			end = max(end, f.Heap.End(payload.Place(c)))
+			end = max(end, f.Heap.End(payload.RecordLocation(c)))
 		}
 		return true
 	})
@@ -101,10 +101,10 @@ func (f *File) checkEnd(v *catalog.View, end int64) error {
 type records struct{ heap *heap.Heap }
 
 func (r records) Read(c *catalog.Chunk) ([]byte, error) {
-	return r.heap.Record(payload.Place(c), c.Digest)
+	return r.heap.Record(payload.RecordLocation(c), c.Digest)
 }
 
-func (r records) Carried(c *catalog.Chunk) { r.heap.Copied(payload.Place(c)) }
+func (r records) Carried(c *catalog.Chunk) { r.heap.Copied(payload.RecordLocation(c)) }
 
 func (r records) Flush(copies []catalog.Copy) error {
 	byOffset := make(map[int64][]byte)

@@ -70,7 +70,7 @@ func (f *File) Size() (int64, error) {
 // Until then new records go after the file's end, which is safe once no row names anything there.
 // After a clean close the superblock says so. After a kill only the rows do.
 func (f *File) adopt(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
-	settled := f.Container.Settled()
+	settled := f.Container.WasClosedCleanly()
 	var end int64
 	var err error
 	if !settled {
@@ -121,7 +121,7 @@ func liveRecords(ctx context.Context, read tree.Reader) iter.Seq2[heap.Location,
 		more := true
 		err := read(func(v *catalog.View) error {
 			return v.EveryChunk(ctx, func(c *catalog.Chunk) bool {
-				more = !c.Local() || yield(payload.Place(c), nil)
+				more = !c.Local() || yield(payload.RecordLocation(c), nil)
 				return more
 			})
 		})
@@ -137,7 +137,7 @@ func (f *File) lastRecord(v *catalog.View) (int64, error) {
 	if err != nil || !found || !last.Local() {
 		return 0, err
 	}
-	return f.Heap.End(payload.Place(&last)), nil
+	return f.Heap.End(payload.RecordLocation(&last)), nil
 }
 
 // NewSpool returns a spool beside the file, where there must be room for its content anyway.
@@ -288,7 +288,7 @@ func (e *Engine) proof(ctx context.Context, v *catalog.View) error {
 		}
 		chunks++
 		bytes += min(c.Size, heap.BlockSize)
-		err := e.Heap.Probe(payload.Place(c), c.Digest)
+		err := e.Heap.Probe(payload.RecordLocation(c), c.Digest)
 		if err == nil || !payload.IsDamage(err) {
 			return chunks < proofChunks && bytes < proofBytes
 		}

@@ -76,7 +76,7 @@ func freedBy(f *catalog.Forgetting) Freed {
 	for i := range f.Chunks {
 		content += f.Chunks[i].Size
 	}
-	return Freed{f.Versions, int64(len(f.Payloads)), f.PayloadBytes, int64(len(f.Chunks)), f.ChunkBytes, f.Shared, int64(len(f.Spared)), content}
+	return Freed{f.Versions, int64(len(f.Payloads)), f.PayloadBytes, int64(len(f.Chunks)), f.ChunkBytes, f.Shared, int64(len(f.Exempt)), content}
 }
 
 func (f Freed) plus(more Freed) Freed {
@@ -211,10 +211,10 @@ func (f *forgetting) plan(p *commit.Plan) error {
 	if err != nil || purge == nil {
 		return err
 	}
-	p.Note(catalog.AttributePurge, strconv.AppendInt(nil, purge.Nodes, 10))
-	p.Note(catalog.AttributePurged, purge.Record)
+	p.Annotate(catalog.AttributePurge, strconv.AppendInt(nil, purge.Nodes, 10))
+	p.Annotate(catalog.AttributePurged, purge.Record)
 	if purge.Rules != nil {
-		p.Note(tree.AttributePolicy, purge.Rules)
+		p.Annotate(tree.AttributePolicy, purge.Rules)
 	}
 	return nil
 }
@@ -283,7 +283,7 @@ func (f *forgetting) decide(v *catalog.View) (err error) {
 	}
 	f.keep, f.unnamed = r.kept(), f.options.Unnamed
 	f.origin = r.detaching.takesOrigin()
-	f.also = catalog.Also{Versions: f.options.Versions, Notes: make(map[catalog.NoteID][]byte)}
+	f.also = catalog.Also{Versions: f.options.Versions, Notes: make(map[catalog.AnnotationID][]byte)}
 	if f.options.Purge != nil {
 		r.Purge, err = tree.FindPurge(v, f.options.Purge, f.purge)
 		if err != nil {
@@ -316,7 +316,7 @@ func (f *forgetting) findGone(v *catalog.View) error {
 		return err
 	}
 	maps.Copy(spared.waiting, f.spared)
-	except := catalog.Exceptions{Unnamed: f.unnamed, Loose: f.unnamed && !spared.copying, Spare: spared.has}
+	except := catalog.Exceptions{Unnamed: f.unnamed, Loose: f.unnamed && !spared.copying, Keep: spared.has}
 	if except.Release, err = f.release(v); err != nil {
 		return err
 	}
@@ -324,7 +324,7 @@ func (f *forgetting) findGone(v *catalog.View) error {
 	if err != nil {
 		return err
 	}
-	return f.markSpared(v, f.gone.Spared, spared)
+	return f.markSpared(v, f.gone.Exempt, spared)
 }
 
 // sparedPayloads are those that must stay although nothing names them.

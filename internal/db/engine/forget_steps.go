@@ -56,7 +56,7 @@ type decision struct {
 	Also    catalog.Also
 	Unnamed bool
 	Patient bool // see ForgetOptions
-	Mark    catalog.ForgetMark
+	Mark    catalog.ForgetGeneration
 	Policy  int64 // the revision that stored it, or zero
 	// Rules and Skim say what was read for it.
 	Rules retain.Rules
@@ -122,7 +122,7 @@ func (f *forgetting) newDecision(ctx context.Context) (d *decision, err error) {
 				d.Joined = append(d.Joined, commit.ID)
 			}
 		}
-		d.Mark, err = v.ForgetMark()
+		d.Mark, err = v.ForgetGeneration()
 		if err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func (f *forgetting) newDecision(ctx context.Context) (d *decision, err error) {
 }
 
 func policyRevision(v *catalog.View) (int64, error) {
-	note, err := v.Note(tree.AttributePolicy)
+	note, err := v.Annotation(tree.AttributePolicy)
 	return note.Revision, err
 }
 
@@ -226,7 +226,7 @@ func (s *stepper) run(ctx context.Context) error {
 // plan finds the rows. It spares no payload, since each step asks what is in use by then.
 func (s *stepper) plan(v *catalog.View) error {
 	e, d := s.engine, s.decision
-	mark, err := v.ForgetMark()
+	mark, err := v.ForgetGeneration()
 	if err != nil {
 		return err
 	}
@@ -280,7 +280,7 @@ func (s *stepper) step(ctx context.Context) error {
 	announce, end := e.forgetAnnouncer(s.steps.KeepsFrom())
 	defer end()
 	f := forgetting{engine: e}
-	var mark catalog.ForgetMark
+	var mark catalog.ForgetGeneration
 	var refusal error // which costs the other writes of its group nothing
 	_, err = e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) (err error) {
 		announce()
@@ -294,7 +294,7 @@ func (s *stepper) step(ctx context.Context) error {
 			err = f.remove(p.Tx())
 		}
 		if err == nil {
-			mark, err = p.Tx().ForgetMark()
+			mark, err = p.Tx().ForgetGeneration()
 		}
 		return err
 	}})
@@ -369,8 +369,8 @@ func (s *stepper) confirm(tx *catalog.Tx, f *forgetting) error {
 	if err != nil {
 		return err
 	}
-	f.gone.Spared = slices.DeleteFunc(f.gone.Spared, func(row int64) bool { return adopted[row] })
-	return f.markSpared(v, f.gone.Spared, spared)
+	f.gone.Exempt = slices.DeleteFunc(f.gone.Exempt, func(row int64) bool { return adopted[row] })
+	return f.markSpared(v, f.gone.Exempt, spared)
 }
 
 // checkRevisions returns nil if all that is left of the decision still holds.

@@ -35,7 +35,7 @@ func (e *Engine) ImportJobs(ctx context.Context, host, name string) (jobs []impo
 		if name != "" && series == name {
 			job.Host = host
 		}
-		job.Place = transfer.LocalForm(path)
+		job.Path = transfer.LocalForm(path)
 		jobs = append(jobs, job)
 	}
 	choice, err := e.Choose(ctx, ForgetOptions{Stored: true})

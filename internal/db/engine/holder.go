@@ -312,7 +312,7 @@ func (v *visit) commit(ctx context.Context, w *guestWrite, write func(context.Co
 	defer v.mu.Unlock()
 	for number, d := range drafts {
 		if err == nil {
-			d.Settle()
+			d.EndPublished()
 		} else {
 			v.drafts[number] = &guestDraft{Draft: d}
 		}

@@ -45,7 +45,7 @@ func holderAndGuest(t *testing.T) (host, guest *Engine) {
 
 func TestAStalledGuestLosesItsTurn(t *testing.T) {
 	host, e := holderAndGuest(t)
-	note := commit.Write{Plan: func(p *commit.Plan) error { p.Note("note", []byte("1")); return nil }}
+	note := commit.Write{Plan: func(p *commit.Plan) error { p.Annotate("note", []byte("1")); return nil }}
 	var own int64
 	_, err := e.guest.Turn(t.Context(), time.Millisecond, false, func() (_ *commit.Proposal, err error) {
 		own, err = host.Queue.Commit(t.Context(), note) // waits for the turn's end
@@ -71,7 +71,7 @@ func TestAReceiptOfANodeThatIsGoneDoesNotNameTheRoot(t *testing.T) {
 	defer e.Close()
 	r := &receipt{Lease: 1, Serial: 1}
 	_, err = e.Queue.Commit(t.Context(), commit.Write{Plan: func(p *commit.Plan) error {
-		p.Note("note", []byte("1"))
+		p.Annotate("note", []byte("1"))
 		return r.write(p, &commit.Result{Nodes: []catalog.Node{{Entity: 77}}})
 	}})
 	if err != nil {

@@ -362,7 +362,7 @@ func (t *ImportTarget) Say(ctx context.Context, message string) error {
 		return err
 	}
 	_, err = t.write(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		if p.Note(tree.AttributeMessage, value); t.ending {
+		if p.Annotate(tree.AttributeMessage, value); t.ending {
 			p.FinishRun()
 		}
 		return nil

@@ -229,7 +229,7 @@ func forgottenVersion(v *catalog.View, path string, revision int64) (r retain.Re
 
 // remark adds to the notes that a forget rewrites what later decisions must know: which runs have left
 // their series, and which jobs have put before. The newest mark has the latter, since that always stays.
-func (c *Choice) remark(v *catalog.View, notes map[catalog.NoteID][]byte) error {
+func (c *Choice) remark(v *catalog.View, notes map[catalog.AnnotationID][]byte) error {
 	if len(c.Ended) == 0 && c.keepsAll() {
 		return nil
 	}
@@ -240,22 +240,22 @@ func (c *Choice) remark(v *catalog.View, notes map[catalog.NoteID][]byte) error 
 	newest := slices.MaxFunc(rows, func(a, b tree.RunRow) int { return cmp.Compare(a.Revision, b.Revision) })
 	for _, row := range rows {
 		var putBefore []retain.Key
-		if row.NoteID == newest.NoteID {
+		if row.AnnotationID == newest.AnnotationID {
 			putBefore = c.PutBefore
 		}
 		if c.Ended[row.ID] == nil && slices.Equal(row.PutBefore, putBefore) {
 			continue
 		}
-		mark := row.RunMark
-		if notes[row.NoteID] != nil { // a purge has scrubbed it
-			mark, err = tree.ParseRunMark(notes[row.NoteID])
+		mark := row.RunInfo
+		if notes[row.AnnotationID] != nil { // a purge has scrubbed it
+			mark, err = tree.ParseRunInfo(notes[row.AnnotationID])
 			if err != nil {
 				return err
 			}
 		}
 		mark.Ended = append(mark.Ended, c.Ended[row.ID]...)
 		mark.PutBefore = putBefore
-		notes[row.NoteID], err = json.Marshal(mark)
+		notes[row.AnnotationID], err = json.Marshal(mark)
 		if err != nil {
 			return err
 		}
@@ -365,16 +365,16 @@ func (e *Engine) FindDeleted(ctx context.Context, c *Choice) (deleted []string, 
 	return deleted, err
 }
 
-// Place is a file or a bucket that this file pushes to or pulls from.
-type Place struct {
+// Remote is a file or a bucket that this file pushes to or pulls from.
+type Remote struct {
 	Name   string
 	Origin bool
 	// Bookmark is zero if none is known to be of this place.
 	Bookmark container.Bookmark
 }
 
-// Places returns the origin, the places of pushes, and those of which only a bookmark is known.
-func (e *Engine) Places(v *catalog.View) (places []Place, err error) {
+// Remotes returns the origin, the places of pushes, and those of which only a bookmark is known.
+func (e *Engine) Remotes(v *catalog.View) (places []Remote, err error) {
 	origin, _, err := v.Origin()
 	if err != nil {
 		return nil, err
@@ -391,9 +391,9 @@ func (e *Engine) Places(v *catalog.View) (places []Place, err error) {
 		names = slices.Insert(names, 0, origin.URL)
 	}
 	for _, name := range names {
-		place := Place{Name: name, Origin: name == origin.URL}
+		place := Remote{Name: name, Origin: name == origin.URL}
 		i := slices.IndexFunc(bookmarks, func(b container.Bookmark) bool {
-			return b.IsOf(name) || place.Origin && b.Place == container.PlaceOf(origin.Identity[:])
+			return b.IsOf(name) || place.Origin && b.Remote == container.RemoteID(origin.Identity[:])
 		})
 		if i >= 0 {
 			place.Bookmark = bookmarks[i]
@@ -406,15 +406,15 @@ func (e *Engine) Places(v *catalog.View) (places []Place, err error) {
 
 // withNameless adds the bookmarks that do not tell the names of their places. If there is one, and
 // one place without a bookmark, these belong together.
-func withNameless(places []Place, bookmarks []container.Bookmark) []Place {
-	lacksOne := func(p Place) bool { return p.Bookmark.Place == 0 }
+func withNameless(places []Remote, bookmarks []container.Bookmark) []Remote {
+	lacksOne := func(p Remote) bool { return p.Bookmark.Remote == 0 }
 	first := slices.IndexFunc(places, lacksOne)
 	if len(bookmarks) == 1 && bookmarks[0].Name == 0 && first >= 0 && !slices.ContainsFunc(places[first+1:], lacksOne) {
 		places[first].Bookmark = bookmarks[0]
 		return places
 	}
 	for _, b := range bookmarks {
-		places = append(places, Place{Name: fmt.Sprintf("unnamed-%016x", b.Place), Bookmark: b})
+		places = append(places, Remote{Name: fmt.Sprintf("unnamed-%016x", b.Remote), Bookmark: b})
 	}
 	return places
 }
@@ -422,7 +422,7 @@ func withNameless(places []Place, bookmarks []container.Bookmark) []Place {
 // detaching is the places that a forget makes the file forget. The zero value has none.
 type detaching struct {
 	all bool
-	one Place
+	one Remote
 }
 
 // findDetaching refuses a place that the file does not know.
@@ -430,7 +430,7 @@ func (e *Engine) findDetaching(v *catalog.View, o *ForgetOptions) (detaching, er
 	if o.DetachFrom == "" {
 		return detaching{all: o.Detach}, nil
 	}
-	places, err := e.Places(v)
+	places, err := e.Remotes(v)
 	if err != nil {
 		return detaching{}, err
 	}
@@ -446,15 +446,17 @@ func (e *Engine) findDetaching(v *catalog.View, o *ForgetOptions) (detaching, er
 
 func (d *detaching) takesOrigin() bool { return d.all || d.one.Origin }
 
-func (d *detaching) takes(b container.Bookmark) bool { return d.all || b.Place == d.one.Bookmark.Place }
+func (d *detaching) takes(b container.Bookmark) bool {
+	return d.all || b.Remote == d.one.Bookmark.Remote
+}
 
 // clear removes the places from the list of pushes, with their bookmarks.
 func (d *detaching) clear(c *container.Container) error {
 	switch {
 	case d.all:
-		return c.ClearPlaces()
+		return c.ClearRemotes()
 	case d.one.Name != "":
-		return c.RemovePlace(d.one.Name, d.one.Bookmark.Place)
+		return c.RemoveRemote(d.one.Name, d.one.Bookmark.Remote)
 	}
 	return nil
 }

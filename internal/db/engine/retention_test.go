@@ -30,7 +30,7 @@ func writeDays(tx *catalog.Tx, random *rand.Rand, now time.Time, wrongClocks boo
 		case kind < 10:
 			t.Facts = []catalog.Fact{catalog.Raw(catalog.Root, tree.AttributeMessage, fmt.Append(nil, id))}
 		case kind < 12:
-			mark := tree.RunMark{ID: fmt.Sprint(id), Finished: true, Host: fmt.Sprint(kind), Destinations: []string{"/a"}}
+			mark := tree.RunInfo{ID: fmt.Sprint(id), Finished: true, Host: fmt.Sprint(kind), Destinations: []string{"/a"}}
 			value, _ := json.Marshal(mark)
 			t.Facts = append(t.Facts, catalog.Raw(catalog.Root, mark.Attributes()[0], value))
 		case kind < 16 && wrongClocks:

@@ -281,9 +281,9 @@ func (c *draftChunk) publish(tx *catalog.Tx, exists bool, put func(*catalog.Chun
 	return there.ID, false, nil
 }
 
-// Settle ends a draft that is published. Records that turned out to be stored already
+// EndPublished ends a draft that is published. Records that turned out to be stored already
 // become free space.
-func (d *Draft) Settle() { d.end(d.surplus) }
+func (d *Draft) EndPublished() { d.end(d.surplus) }
 
 // Abandon ends a draft that is not to be published. Its records become free space. Free space
 // at the file's end goes back to the disk, which it may have filled.
@@ -393,7 +393,7 @@ func (d *Draft) Chunk(ctx context.Context, name digest.Digest) ([]byte, error) {
 		return data, s.heap.Read(c.location, name, data)
 	}
 	if !c.spilled {
-		return data, s.heap.Read(Place(&c.stored.row), name, data) // which the draft relies on
+		return data, s.heap.Read(RecordLocation(&c.stored.row), name, data) // which the draft relies on
 	}
 	var row catalog.Chunk
 	err := d.commitSpilled(ctx)
@@ -540,7 +540,7 @@ func (r *draftReader) read(ctx context.Context, p []byte, offset int64) (err err
 			err = d.store.heap.ReadRaw(c.location, part, within)
 		} else {
 			_, err = d.store.withChunk(ctx, span{row: c.stored.row.ID, size: c.size}, func(h *heap.Heap, row *catalog.Chunk) error {
-				return h.ReadRaw(Place(row), part, within)
+				return h.ReadRaw(RecordLocation(row), part, within)
 			})
 		}
 		p, offset = p[len(part):], offset+int64(len(part))
@@ -594,7 +594,7 @@ func (d *Draft) recover(v *catalog.View) error {
 		if int64(cap(data)) < c.size {
 			data = make([]byte, c.size)
 		}
-		if err := d.store.heap.Read(Place(&c.stored.row), c.digest, data[:c.size]); IsDamage(err) {
+		if err := d.store.heap.Read(RecordLocation(&c.stored.row), c.digest, data[:c.size]); IsDamage(err) {
 			continue // publishing it says so
 		} else if err != nil {
 			return err

@@ -84,7 +84,7 @@ func TestADraftPublishedTwiceKeepsItsRecords(t *testing.T) {
 		}
 	}
 	before := p.taken()
-	d.Settle()
+	d.EndPublished()
 	if after := p.taken(); after != before {
 		t.Errorf("%d bytes of a published payload were freed", before-after)
 	}
@@ -101,8 +101,8 @@ func TestOfTwoDraftsOfOneChunkOneRecordStays(t *testing.T) {
 	if err := errors.Join(p.commit(first), p.commit(second)); err != nil {
 		t.Fatal(err)
 	}
-	first.Settle()
-	second.Settle()
+	first.EndPublished()
+	second.EndPublished()
 	if !second.published.Deduplicated || first.published.Deduplicated {
 		t.Error("the second was not deduplicated, or the first was")
 	}
@@ -140,7 +140,7 @@ func TestTheBudgetDoesNotLimitAPayloadsSize(t *testing.T) {
 	if err := p.commit(d); err != nil {
 		t.Fatal(err)
 	}
-	d.Settle()
+	d.EndPublished()
 	r := p.open(t, d.published)
 	if last, err := r.locate(t.Context(), size-1); err != nil || last.row != size/chunkSize {
 		t.Errorf("the last byte is in chunk %d: %v", last.row, err)

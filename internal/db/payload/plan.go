@@ -52,9 +52,9 @@ type Wanted struct {
 	local localCopy // that is read in place of the upstream
 }
 
-// Settle hands over the chunk's verified bytes, or says why the upstream cannot be read. With neither,
+// Deliver hands over the chunk's verified bytes, or says why the upstream cannot be read. With neither,
 // the chunk is read in the ordinary way. It is called once.
-func (w *Wanted) Settle(data []byte, err error) {
+func (w *Wanted) Deliver(data []byte, err error) {
 	w.data, w.err = data, err
 	close(w.done)
 }
@@ -244,7 +244,7 @@ func (p *Plan) want(c *catalog.Chunk, old localCopy) *Wanted {
 		wanted.local = cmp.Or(old, p.written[c.ID])
 	}
 	if c.Local() || wanted.local.file != nil {
-		wanted.Settle(nil, nil)
+		wanted.Deliver(nil, nil)
 	} else {
 		p.filling.fetch = append(p.filling.fetch, wanted)
 	}

@@ -507,10 +507,10 @@ func (r *Reader) loadBlock(h *heap.Heap, c *catalog.Chunk, p []byte, offset int6
 	r.makeWay(size)
 	b := s.memory.getSpare(size)
 	if b == nil {
-		return h.ReadAt(Place(c), c.Digest, p, offset)
+		return h.ReadAt(RecordLocation(c), c.Digest, p, offset)
 	}
 	defer s.drop(b)
-	if err := h.ReadAt(Place(c), c.Digest, b.use(size), begin); err != nil {
+	if err := h.ReadAt(RecordLocation(c), c.Digest, b.use(size), begin); err != nil {
 		return err
 	}
 	copy(p, b.data[offset-begin:])
@@ -550,7 +550,7 @@ func (s *Store) readPair(ctx context.Context, pair [2]chunkRead) bool {
 	var rows [2]catalog.Chunk
 	for i, r := range pair {
 		var err error
-		rows[i], err = s.withChunk(ctx, r.at, func(h *heap.Heap, c *catalog.Chunk) error { return h.ReadUnhashed(Place(c), c.Digest, r.data) })
+		rows[i], err = s.withChunk(ctx, r.at, func(h *heap.Heap, c *catalog.Chunk) error { return h.ReadUnhashed(RecordLocation(c), c.Digest, r.data) })
 		if err != nil {
 			return false
 		}

@@ -158,7 +158,7 @@ func TestDamageAheadIsReportedOnlyWhereItIs(t *testing.T) {
 		}
 		const at = 4096
 		write := func(text []byte) {
-			if err := p.file.WriteAt(Place(&row).End()-row.Size+at, text); err != nil {
+			if err := p.file.WriteAt(RecordLocation(&row).End()-row.Size+at, text); err != nil {
 				t.Fatal(err)
 			}
 		}

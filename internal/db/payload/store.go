@@ -260,7 +260,7 @@ func (s *Store) lookUp(ctx context.Context, d digest.Digest, data []byte, rely f
 		out.state = damaged // the bytes are at hand, and cost no request
 		return out, nil
 	}
-	same, err := s.heap.Equal(Place(&out.row), data)
+	same, err := s.heap.Equal(RecordLocation(&out.row), data)
 	if err != nil && !IsDamage(err) {
 		return stored{}, err
 	}

@@ -215,7 +215,7 @@ func (u *Upload) Finish(ctx context.Context, commit func(*Draft) error) (Publish
 		}
 		return Published{}, err
 	}
-	u.draft.Settle()
+	u.draft.EndPublished()
 	published := u.draft.published
 	u.end(errFinished())
 	return published, nil

@@ -221,12 +221,12 @@ func (s *Store) FlushFetched(ctx context.Context) error {
 type Spill struct {
 	// Held is how many bytes all drafts together keep for their own commits. The rest is spilled.
 	Held int64
-	// Step is how many bytes are stored between two calls of MakeRoom.
+	// Step is how many bytes are stored between two calls of Evict.
 	Step int64
 	// Commit runs write in a commit that goes upstream, after the heap is durable.
 	Commit func(ctx context.Context, write func(*catalog.Tx) error) error
-	// MakeRoom evicts content until Step more bytes fit, as far as it can.
-	MakeRoom func(ctx context.Context)
+	// Evict evicts content until Step more bytes fit, as far as it can.
+	Evict func(ctx context.Context)
 }
 
 // SetSpill makes uploads spill from now on. It is called at most once.
@@ -306,7 +306,7 @@ func (p *spiller) step(ctx context.Context) error {
 	if err := p.commit(ctx); err != nil {
 		return err
 	}
-	p.MakeRoom(ctx)
+	p.Evict(ctx)
 	p.room.Store(p.Step)
 	return nil
 }
@@ -322,7 +322,7 @@ func (p *spiller) commit(ctx context.Context) error {
 			return err
 		}
 	}
-	pool.Settle()
+	pool.EndPublished()
 	p.pool = newDraft(p.store)
 	return nil
 }

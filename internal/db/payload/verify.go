@@ -20,8 +20,8 @@ type span struct {
 	byChecksum bool               // readChunk need not hash it; see reader.go
 }
 
-// Place returns the location of a chunk's record.
-func Place(c *catalog.Chunk) heap.Location {
+// RecordLocation returns the location of a chunk's record.
+func RecordLocation(c *catalog.Chunk) heap.Location {
 	return heap.Location{Offset: c.Offset, Size: c.Size, Stored: c.Stored}
 }
 
@@ -66,13 +66,13 @@ func CheckSize(c *catalog.Chunk) error { return span{row: c.ID, size: c.Size}.ch
 // says that it is not there, either, which is not damage.
 func (s *Store) ReadStored(ctx context.Context, c *catalog.Chunk, data []byte) (gone bool, err error) {
 	// Never from the upstream: a check would call a damaged file whole.
-	return s.withStored(ctx, c, func(h *heap.Heap, c *catalog.Chunk) error { return h.Read(Place(c), c.Digest, data) })
+	return s.withStored(ctx, c, func(h *heap.Heap, c *catalog.Chunk) error { return h.Read(RecordLocation(c), c.Digest, data) })
 }
 
 // Verify is ReadStored for a check, to which a chunk that was forgotten meanwhile is not
 // damaged. Most chunks are where their row said, so it looks the row up only if they are not.
 func (s *Store) Verify(ctx context.Context, c *catalog.Chunk, data []byte) error {
-	if c.Local() && ctx.Err() == nil && s.heap.Read(Place(c), c.Digest, data) == nil {
+	if c.Local() && ctx.Err() == nil && s.heap.Read(RecordLocation(c), c.Digest, data) == nil {
 		return nil
 	}
 	gone, err := s.ReadStored(ctx, c, data)
@@ -92,7 +92,7 @@ func (s *Store) WriteSmall(c *catalog.Chunk, to io.Writer) (bool, error) {
 	scratch := s.scratch.Get().(*[blockSize]byte)
 	defer s.scratch.Put(scratch)
 	data := scratch[:c.Size]
-	if intact := s.heap.Read(Place(c), c.Digest, data) == nil; !intact {
+	if intact := s.heap.Read(RecordLocation(c), c.Digest, data) == nil; !intact {
 		return false, nil
 	}
 	s.used(c.ID)
@@ -112,13 +112,13 @@ func (s *Store) CopyStored(ctx context.Context, c *catalog.Chunk, planned *Plann
 		}
 	}
 	if c.Local() { // most chunks are where their row said
-		copied, err = s.heap.Copy(Place(c), c.Digest, buffer[:c.Stored], to)
+		copied, err = s.heap.Copy(RecordLocation(c), c.Digest, buffer[:c.Stored], to)
 		if err == nil {
 			return copied, false, nil
 		}
 	}
 	gone, err = s.withStored(ctx, c, func(h *heap.Heap, c *catalog.Chunk) (err error) {
-		copied, err = h.Copy(Place(c), c.Digest, buffer[:c.Stored], to)
+		copied, err = h.Copy(RecordLocation(c), c.Digest, buffer[:c.Stored], to)
 		return err
 	})
 	if err == nil || gone {
@@ -151,9 +151,9 @@ func (s *Store) withStored(ctx context.Context, c *catalog.Chunk, read recordRea
 func (s *Store) readChunk(ctx context.Context, at span, data []byte) (catalog.Chunk, error) {
 	c, err := s.withChunk(ctx, at, func(h *heap.Heap, c *catalog.Chunk) error {
 		if at.byChecksum {
-			return h.ReadAt(Place(c), c.Digest, data, 0)
+			return h.ReadAt(RecordLocation(c), c.Digest, data, 0)
 		}
-		return h.Read(Place(c), c.Digest, data)
+		return h.Read(RecordLocation(c), c.Digest, data)
 	})
 	if err == nil || c.ID == 0 {
 		return c, err

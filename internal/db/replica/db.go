@@ -30,8 +30,8 @@ type Parts struct {
 	// PinAll keeps all that the database has now from being forgotten, until unpin is called.
 	PinAll func(context.Context) (unpin func(), err error)
 	Path   string
-	// Placed fails when the open file is no longer the one at its path.
-	Placed func() error
+	// CheckAtPath fails when the open file is no longer the one at its path.
+	CheckAtPath func() error
 	// Pushes is the file's list of the places that it was pushed to.
 	Pushes PushList
 	// Consistent says that this process's reads catch up first.
@@ -59,8 +59,8 @@ type DB struct {
 // New returns the rows of a database.
 func New(parts Parts) *DB { return &DB{parts: parts} }
 
-// Placed fails when the open file was moved, removed or replaced.
-func (d *DB) Placed() error { return d.parts.Placed() }
+// CheckAtPath fails when the open file was moved, removed or replaced.
+func (d *DB) CheckAtPath() error { return d.parts.CheckAtPath() }
 
 // PushList lists the places that a file was pushed to, outside of its tables.
 type PushList interface {
@@ -69,7 +69,7 @@ type PushList interface {
 	SetPushes(places []string) error
 	Bookmarks() ([]Bookmark, error)
 	SetBookmarks(bookmarks ...Bookmark) error
-	RemovePlace(name string, place uint64) error
+	RemoveRemote(name string, place uint64) error
 }
 
 // Pushes returns the file's list of places.
@@ -280,7 +280,7 @@ func (d *DB) ReadChunk(ctx context.Context, row int64, data []byte) error {
 		if err != nil {
 			return err
 		}
-		return d.parts.Heap.Read(payload.Place(&c), c.Digest, data)
+		return d.parts.Heap.Read(payload.RecordLocation(&c), c.Digest, data)
 	}
 	ctx, end, err := d.parts.Begin(ctx)
 	if err != nil {
@@ -309,7 +309,7 @@ func (d *DB) CheckTables(ctx context.Context, problem func(error)) error {
 // RootMetadata returns the root's encoded file metadata at a revision, or nil.
 func (d *DB) RootMetadata(ctx context.Context, revision int64) (value []byte, err error) {
 	err = d.read(ctx, func(v *catalog.View) error {
-		note, err := v.At(revision).Note(attributes.NameRoot)
+		note, err := v.At(revision).Annotation(attributes.NameRoot)
 		value = note.Value
 		return err
 	})
@@ -320,7 +320,7 @@ func (d *DB) RootMetadata(ctx context.Context, revision int64) (value []byte, er
 func (d *DB) SetRootMetadata(ctx context.Context, value []byte) error {
 	return d.queued(ctx, func(ctx context.Context, q *commit.Queue) error {
 		_, err := q.Commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-			p.Note(attributes.NameRoot, value)
+			p.Annotate(attributes.NameRoot, value)
 			return nil
 		}})
 		return err

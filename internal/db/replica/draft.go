@@ -31,9 +31,9 @@ type Draft struct {
 	records map[int64]heap.Location // by the chunk's row
 	applied bool
 
-	partial bool             // chunks may be missing
-	places  []catalog.Places // where they are
-	locate  Locator          // or nil
+	partial bool                    // chunks may be missing
+	places  []catalog.PackLocations // where they are
+	locate  Locator                 // or nil
 }
 
 // NewDraft returns an empty Draft. The caller closes it.
@@ -71,7 +71,7 @@ func (t *Draft) Add(ctx context.Context, c Chunk, data []byte) error {
 // Leave records the locations of chunks that are not added because the file is partial.
 // Multi-chunk payloads are then not verified against their digests; only their chunks
 // are, when they are read.
-func (t *Draft) Leave(places []Places) {
+func (t *Draft) Leave(places []PackLocations) {
 	t.partial = true
 	t.places = append(t.places, places...)
 }
@@ -133,7 +133,7 @@ func (t *Draft) replay(ctx context.Context, p *commit.Plan, to Position, rows *P
 		return err
 	}
 	for i := range t.places {
-		if err := tx.PutPlaces(&t.places[i]); err != nil {
+		if err := tx.PutLocations(&t.places[i]); err != nil {
 			return err
 		}
 	}

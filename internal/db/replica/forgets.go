@@ -49,11 +49,11 @@ func (d *DB) Unnamed(ctx context.Context, revision int64) (map[digest.Digest]boo
 	return ask(ctx, d, func(v *catalog.View) (map[digest.Digest]bool, error) { return v.Unnamed(revision) })
 }
 
-// PlaceOf returns what stands for a bucket's identity, or for a name, in a bookmark.
-func PlaceOf(name []byte) uint64 { return container.PlaceOf(name) }
+// RemoteID returns what stands for a bucket's identity, or for a name, in a bookmark.
+func RemoteID(name []byte) uint64 { return container.RemoteID(name) }
 
-// PlaceOfFile returns what stands for a file in a bookmark, however its path is spelled.
-func PlaceOfFile(path string) uint64 { return container.PlaceOfFile(path) }
+// RemoteIDOfFile returns what stands for a file in a bookmark, however its path is spelled.
+func RemoteIDOfFile(path string) uint64 { return container.RemoteIDOfFile(path) }
 
 // Bookmarks returns the file's bookmarks.
 func (d *DB) Bookmarks() ([]Bookmark, error) { return d.parts.Pushes.Bookmarks() }

@@ -11,7 +11,7 @@ import (
 // settingRemovedKeys lists the fingerprints of the key slots that were removed from this file.
 const settingRemovedKeys = "removed_keys"
 
-// RemovedKeys returns what NoteRemovedKeys has noted. It tells a slot in a bucket that this
+// RemovedKeys returns what RecordRemovedKeys has noted. It tells a slot in a bucket that this
 // file has given up from one that another machine added.
 func (d *DB) RemovedKeys(ctx context.Context) (fingerprints []string, err error) {
 	err = d.read(ctx, func(v *catalog.View) error {
@@ -22,8 +22,8 @@ func (d *DB) RemovedKeys(ctx context.Context) (fingerprints []string, err error)
 	return fingerprints, err
 }
 
-// NoteRemovedKeys records, durably, that key slots are being removed from the file.
-func (d *DB) NoteRemovedKeys(ctx context.Context, fingerprints ...string) error {
+// RecordRemovedKeys records, durably, that key slots are being removed from the file.
+func (d *DB) RecordRemovedKeys(ctx context.Context, fingerprints ...string) error {
 	if len(fingerprints) == 0 {
 		return nil
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// Note returns the note with a name that a revision shows. Its Value is nil if there is none.
-func (d *DB) Note(ctx context.Context, name string, revision int64) (catalog.AttributeRow, error) {
-	return ask(ctx, d, func(v *catalog.View) (catalog.AttributeRow, error) { return v.At(revision).Note(name) })
+// Annotation returns the note with a name that a revision shows. Its Value is nil if there is none.
+func (d *DB) Annotation(ctx context.Context, name string, revision int64) (catalog.AttributeRow, error) {
+	return ask(ctx, d, func(v *catalog.View) (catalog.AttributeRow, error) { return v.At(revision).Annotation(name) })
 }
 
 // CommitStamp makes a commit with nothing but the [commit.Stamp] of a context, and returns its revision.

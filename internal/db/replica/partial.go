@@ -7,11 +7,11 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// Places are where some chunks lie in one pack of a bucket.
-type Places = catalog.Places
+// PackLocations are where some chunks lie in one pack of a bucket.
+type PackLocations = catalog.PackLocations
 
-// Place is where one chunk lies.
-type Place = catalog.Place
+// PackEntry is where one chunk lies.
+type PackEntry = catalog.PackEntry
 
 // Keep returns how much of its content a partial file keeps, as SetKeep has set it, and
 // whether the file is partial.
@@ -89,20 +89,20 @@ func (d *DB) MakeWhole(ctx context.Context) error {
 	return d.aside(ctx, false, (*catalog.Tx).MakeWhole)
 }
 
-// LastPlaced returns the last chunk of a partial file whose location is known.
-func (d *DB) LastPlaced(ctx context.Context) (chunk int64, err error) {
+// LastLocated returns the last chunk of a partial file whose location is known.
+func (d *DB) LastLocated(ctx context.Context) (chunk int64, err error) {
 	err = d.read(ctx, func(v *catalog.View) (err error) {
-		chunk, err = v.LastPlaced()
+		chunk, err = v.LastLocated()
 		return err
 	})
 	return chunk, err
 }
 
-// PutPlaces notes where chunks of a partial file lie.
-func (d *DB) PutPlaces(ctx context.Context, places []Places) error {
+// PutLocations notes where chunks of a partial file lie.
+func (d *DB) PutLocations(ctx context.Context, places []PackLocations) error {
 	return d.aside(ctx, false, func(tx *catalog.Tx) error {
 		for i := range places {
-			if err := tx.PutPlaces(&places[i]); err != nil {
+			if err := tx.PutLocations(&places[i]); err != nil {
 				return err
 			}
 		}
@@ -131,8 +131,8 @@ func (d *DB) Missing(ctx context.Context, after int64, limit int) (chunks []Chun
 
 // Whereabouts is where a chunk is now.
 type Whereabouts struct {
-	Chunk  catalog.Chunk
-	Places *Places // that the chunk is among, or nil when that is not known
+	Chunk     catalog.Chunk
+	Locations *PackLocations // that the chunk is among, or nil when that is not known
 }
 
 // Whereabouts returns where chunks are. One that no longer exists has no digest.
@@ -142,7 +142,7 @@ func (d *DB) Whereabouts(ctx context.Context, chunks []ChunkRef) (all []Whereabo
 		if err != nil {
 			return err
 		}
-		var known *Places
+		var known *PackLocations
 		for _, e := range chunks {
 			c, found, err := v.FindChunk(e.Chunk)
 			if err != nil {
@@ -152,7 +152,7 @@ func (d *DB) Whereabouts(ctx context.Context, chunks []ChunkRef) (all []Whereabo
 				c = catalog.Chunk{ID: e.Chunk}
 			}
 			if partial && (known == nil || !has(known, e.Chunk)) {
-				if known, err = v.PlacesOf(e.Chunk); err != nil {
+				if known, err = v.LocationsOf(e.Chunk); err != nil {
 					return err
 				}
 			}
@@ -166,25 +166,25 @@ func (d *DB) Whereabouts(ctx context.Context, chunks []ChunkRef) (all []Whereabo
 // Locate sets the Places of chunks of a partial file, whose rows the caller has. It is fastest if they ascend.
 func (d *DB) Locate(ctx context.Context, chunks []Whereabouts) error {
 	return d.read(ctx, func(v *catalog.View) (err error) {
-		var known *Places
+		var known *PackLocations
 		for i := 0; i < len(chunks) && err == nil; i++ {
 			if known == nil || !has(known, chunks[i].Chunk.ID) {
-				known, err = v.PlacesOf(chunks[i].Chunk.ID)
+				known, err = v.LocationsOf(chunks[i].Chunk.ID)
 			}
-			chunks[i].Places = known
+			chunks[i].Locations = known
 		}
 		return err
 	})
 }
 
-func has(p *Places, chunk int64) bool {
+func has(p *PackLocations, chunk int64) bool {
 	_, found := p.Find(chunk)
 	return found
 }
 
 // ReadRecord fills data with the verified bytes of a chunk that the file has.
 func (d *DB) ReadRecord(ctx context.Context, c *catalog.Chunk, data []byte) error {
-	return d.readRecord(ctx, payload.Place(c), c.Digest, data)
+	return d.readRecord(ctx, payload.RecordLocation(c), c.Digest, data)
 }
 
 // SetUpstream sends reads of missing content to r; nil turns that off.

@@ -159,15 +159,15 @@ func (r *room) trim(ctx context.Context, ahead int64) error {
 // emptied or restored from an older copy, and then the file has the only one. Lost runs of
 // places are noted by their first chunks.
 func (r *room) confirmed(ctx context.Context, victims []Whereabouts, lost map[int64]bool) ([]Whereabouts, error) {
-	answers := make(map[*Places]*error)
+	answers := make(map[*PackLocations]*error)
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(confirmedTogether)
 	for _, w := range victims {
-		if answers[w.Places] != nil {
+		if answers[w.Locations] != nil {
 			continue
 		}
 		answer := new(error)
-		answers[w.Places] = answer
+		answers[w.Locations] = answer
 		group.Go(func() error {
 			if *answer = r.confirm(ctx, w); errors.Is(*answer, ErrNotThere) {
 				return nil // other packs may be
@@ -177,11 +177,11 @@ func (r *room) confirmed(ctx context.Context, victims []Whereabouts, lost map[in
 	}
 	err := group.Wait()
 	victims = slices.DeleteFunc(victims, func(w Whereabouts) bool {
-		err = cmp.Or(err, *answers[w.Places])
-		if *answers[w.Places] == nil {
+		err = cmp.Or(err, *answers[w.Locations])
+		if *answers[w.Locations] == nil {
 			return false
 		}
-		lost[w.Places.Chunks[0].Chunk] = true
+		lost[w.Locations.Chunks[0].Chunk] = true
 		return true
 	})
 	return victims, err
@@ -191,7 +191,7 @@ func (r *room) confirmed(ctx context.Context, victims []Whereabouts, lost map[in
 func (r *room) choose(ctx context.Context, bytes int64, lost map[int64]bool) (victims []Whereabouts, missing int64, err error) {
 	chosen := make(map[int64]bool)
 	err = r.db.read(ctx, func(v *catalog.View) error {
-		known := new(Places)
+		known := new(PackLocations)
 		// Scan from the hand to the end, then twice from the start, since recently read
 		// chunks survive the first pass. The last spares none, however often they are read.
 		for pass, after := range []int64{r.hand, 0, 0} {
@@ -199,12 +199,12 @@ func (r *room) choose(ctx context.Context, bytes int64, lost map[int64]bool) (vi
 			var inner error
 			err := v.LocalChunks(after, func(c *catalog.Chunk) bool {
 				if !has(known, c.ID) {
-					if known, inner = v.PlacesOf(c.ID); inner != nil {
+					if known, inner = v.LocationsOf(c.ID); inner != nil {
 						return false
 					}
 				}
 				if known == nil {
-					known = new(Places)
+					known = new(PackLocations)
 					return true // only the file has it
 				}
 				if !chosen[c.ID] && !lost[known.Chunks[0].Chunk] && !spared(c.ID) {
@@ -238,7 +238,7 @@ func (r *room) evict(ctx context.Context, victims []Whereabouts) error {
 				return err
 			}
 			if left {
-				gone = append(gone, payload.Place(&victims[i].Chunk))
+				gone = append(gone, payload.RecordLocation(&victims[i].Chunk))
 			}
 		}
 		return nil

@@ -29,7 +29,7 @@ func (k *Keeper) BoundWrites(limit int64) {
 			_, err := k.db.parts.Queue.Commit(ctx, commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error { return write(p.Tx()) }})
 			return err
 		},
-		MakeRoom: func(ctx context.Context) {
+		Evict: func(ctx context.Context) {
 			if err := k.room.trim(ctx, step); err != nil && ctx.Err() == nil {
 				k.problem(fmt.Errorf("make room in the file: %w", err))
 			}

@@ -29,8 +29,8 @@ const (
 	placedOnce = 256 // nodes whose paths are found in one read
 )
 
-// Side is one of two revisions to compare.
-type Side struct {
+// Operand is one of two revisions to compare.
+type Operand struct {
 	Read Reader
 	At   int64
 	Top  *catalog.Node // where the comparison begins; nil if this revision has nothing there
@@ -57,7 +57,7 @@ var (
 
 // Compare calls yield with the paths at and beneath the tops that differ in their node or its
 // version, in the order of a walk, until yield returns false. OneLog says that both sides read the same tables.
-func Compare(before, after Side, oneLog bool, yield func(Pair) bool) error {
+func Compare(before, after Operand, oneLog bool, yield func(Pair) bool) error {
 	c := comparison{before: before, after: after, yield: yield}
 	top := Pair{"", before.Top, after.Top}
 	var log *changeLog
@@ -76,7 +76,7 @@ func Compare(before, after Side, oneLog bool, yield func(Pair) bool) error {
 
 // comparison is one Compare under way.
 type comparison struct {
-	before, after Side
+	before, after Operand
 	yield         func(Pair) bool
 	began         bool
 	last          string // the path up to which everything was compared, once it began
@@ -158,7 +158,7 @@ func (c *comparison) visit(changed map[int64]bool) error {
 }
 
 // place returns those of some nodes that the revision has beneath its top, by path.
-func (s *Side) place(entities []int64) (map[string]*catalog.Node, error) {
+func (s *Operand) place(entities []int64) (map[string]*catalog.Node, error) {
 	nodes := make(map[string]*catalog.Node)
 	prefixes := prefixes{catalog.Root: {}}
 	prefixes[s.Top.Entity] = prefix{inside: true}
@@ -261,7 +261,7 @@ type changeLog struct {
 	entities map[int64]bool
 }
 
-func newChangeLog(a, b Side) *changeLog {
+func newChangeLog(a, b Operand) *changeLog {
 	if a.At > b.At {
 		a, b = b, a
 	}

@@ -10,7 +10,7 @@ func FileAttribute(v *catalog.View, entity int64) ([]byte, error) {
 	if entity != catalog.Root {
 		return v.Attribute(entity, attributes.NameFile)
 	}
-	note, err := v.Note(attributes.NameRoot)
+	note, err := v.Annotation(attributes.NameRoot)
 	return note.Value, err
 }
 

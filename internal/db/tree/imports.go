@@ -10,7 +10,7 @@ import (
 type Import struct {
 	Host, Series string
 	Path         string // where the directory is now
-	Adds         bool   // as in RunMark
+	Adds         bool   // as in RunInfo
 	Revision     int64
 }
 

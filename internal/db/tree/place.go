@@ -25,8 +25,8 @@ func SplitPath(path string) ([]string, error) {
 	return names, nil
 }
 
-// Place is how far a path leads into the tree.
-type Place struct {
+// Prefix is how far a path leads into the tree.
+type Prefix struct {
 	// Node is the deepest node of the path that exists; the zero Node is the root.
 	Node catalog.Node
 	// Depth is how many of the names exist.
@@ -35,8 +35,8 @@ type Place struct {
 
 // Find follows the names of a path, as SplitPath returns them, from the root as
 // far as they exist. It refuses a path that leads through a file.
-func Find(v Nodes, path string, names []string) (Place, error) {
-	var at Place
+func Find(v Nodes, path string, names []string) (Prefix, error) {
+	var at Prefix
 	for _, name := range names {
 		if at.Node.File {
 			return at, Refuse(NotDirectory, "path %s: %s is a file, not a directory", Quote(path), join(names[:at.Depth]))
@@ -73,7 +73,7 @@ func join(names []string) string { return Quote("/" + strings.Join(names, "/")) 
 // FileAt returns the file at a path, and whether there is one.
 func FileAt(v *catalog.View, path string) (catalog.Node, bool, error) {
 	names, err := SplitPath(path)
-	var at Place
+	var at Prefix
 	if err == nil {
 		at, err = Find(v, path, names)
 	}

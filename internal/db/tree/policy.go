@@ -12,7 +12,7 @@ import (
 // StoredRules returns the retention rules that the database stores, which may be empty. It refuses
 // rules that this release does not know, since they might keep more.
 func StoredRules(v *catalog.View) (retain.Rules, error) {
-	note, err := v.Note(AttributePolicy)
+	note, err := v.Annotation(AttributePolicy)
 	if err != nil || note.Value == nil {
 		return retain.Rules{}, err
 	}

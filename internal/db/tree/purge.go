@@ -27,8 +27,8 @@ type Purge struct {
 	Namesakes []string
 	// Policies are the paths whose stored policies go, sorted.
 	Policies []string
-	// Notes are the new values of the notes that name such a path.
-	Notes map[catalog.NoteID][]byte
+	// Annotations are the new values of the notes that name such a path.
+	Annotations map[catalog.AnnotationID][]byte
 	// Record is the next value of catalog.AttributePurged.
 	Record []byte
 	// Rules, if not nil, is the next value of AttributePolicy; see retain.Rules.Interrupted.
@@ -36,7 +36,7 @@ type Purge struct {
 
 	// The last revision and the last forget that it has seen.
 	after int64
-	mark  catalog.ForgetMark
+	mark  catalog.ForgetGeneration
 }
 
 // Selection says what a purge takes.
@@ -49,8 +49,8 @@ type Selection struct {
 	Path string
 	// Directories go whatever their paths are. They must not be set with Path, or with an earlier plan.
 	Directories []int64
-	// Spared are nodes that stay, with all directories that they were in.
-	Spared []int64
+	// Exempt are nodes that stay, with all directories that they were in.
+	Exempt []int64
 	// Unspared are versions of those nodes that go all the same, if they match or their directory goes.
 	Unspared map[catalog.VersionID]bool
 	// All lets it take every node. It must be set with Path.
@@ -68,7 +68,7 @@ func (p *Purge) Takes(entity, revision int64) bool {
 
 // Also returns what a forget is to take for the purge.
 func (p *Purge) Also() catalog.Also {
-	also := catalog.Also{Entities: p.Entities, Cut: p.Cut, Notes: p.Notes}
+	also := catalog.Also{Entities: p.Entities, Cut: p.Cut, Notes: p.Annotations}
 	if len(p.Entities) == 0 { // a holder of any release tells a purge by them, and no node has this one
 		also.Entities = map[int64]bool{p.after + 1: true}
 	}
@@ -91,11 +91,11 @@ func FindPurge(v *catalog.View, of *Selection, earlier *Purge) (*Purge, error) {
 	}
 	p := &Purge{
 		Entities: make(map[int64]bool), Cut: make(map[catalog.VersionID]bool),
-		Outside: make(map[string]PathVersion), Notes: make(map[catalog.NoteID][]byte),
+		Outside: make(map[string]PathVersion), Annotations: make(map[catalog.AnnotationID][]byte),
 	}
 	p.after, err = v.LastRevision()
 	if err == nil {
-		p.mark, err = v.ForgetMark()
+		p.mark, err = v.ForgetGeneration()
 	}
 	if err != nil {
 		return nil, err
@@ -119,7 +119,7 @@ func FindPurge(v *catalog.View, of *Selection, earlier *Purge) (*Purge, error) {
 	if err != nil {
 		return nil, err
 	}
-	notes := &notePurge{match: match, paths: paths, shared: p.sharedPaths(s.all, paths), notes: p.Notes}
+	notes := &notePurge{match: match, paths: paths, shared: p.sharedPaths(s.all, paths), notes: p.Annotations}
 	if err := notes.find(v, runs); err != nil {
 		return nil, err
 	}

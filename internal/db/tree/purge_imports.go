@@ -43,8 +43,8 @@ func FindImports(v *catalog.View, runs []RunRow) (Imports, error) {
 	return imports, cmp.Or(errGaps, err)
 }
 
-// Notes returns the notes that keep the moves of a revision inferred when a commit repeats them.
-func (m Imports) Notes(revision int64) map[string][]byte {
+// Annotations returns the notes that keep the moves of a revision inferred when a commit repeats them.
+func (m Imports) Annotations(revision int64) map[string][]byte {
 	notes := make(map[string][]byte)
 	for key := range m[revision] {
 		notes[inferredPrefix+key] = strconv.AppendInt(nil, revision, 10)

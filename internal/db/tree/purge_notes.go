@@ -19,7 +19,7 @@ type notePurge struct {
 	match    func(path string, directory bool) bool
 	paths    map[string]bool // of the purged nodes, and those found here
 	shared   map[string]bool // those of paths that a node which stays has had too
-	notes    map[catalog.NoteID][]byte
+	notes    map[catalog.AnnotationID][]byte
 	policies []string     // the paths whose present policies go
 	rules    retain.Rules // the present ones, without those
 }
@@ -48,8 +48,8 @@ func (p *notePurge) find(v *catalog.View, rows []RunRow) (err error) {
 		}
 	}
 	for _, row := range rows {
-		if p.scrub(&row.RunMark, names) {
-			if p.notes[row.NoteID], err = json.Marshal(row.RunMark); err != nil {
+		if p.scrub(&row.RunInfo, names) {
+			if p.notes[row.AnnotationID], err = json.Marshal(row.RunInfo); err != nil {
 				return err
 			}
 		}
@@ -73,7 +73,7 @@ func (p *notePurge) find(v *catalog.View, rows []RunRow) (err error) {
 
 // scrub removes purged paths from a mark, and reports whether it had any. A source is a local
 // path, which goes with its destination, or if it ends in one of the purged names.
-func (p *notePurge) scrub(mark *RunMark, names map[string]bool) bool {
+func (p *notePurge) scrub(mark *RunInfo, names map[string]bool) bool {
 	destinations, others := len(mark.Destinations), len(mark.Files)+len(mark.Sources)
 	mark.Destinations = slices.DeleteFunc(mark.Destinations, func(name string) bool { return p.takes(name, true) })
 	mark.Files = slices.DeleteFunc(mark.Files, func(name string) bool { return p.takes(name, false) })
@@ -101,7 +101,7 @@ func (p *notePurge) scrubRules(a *catalog.AttributeRow) error {
 		}
 	}
 	if len(rules.In) < before {
-		p.notes[catalog.NoteID{Name: a.Name, Revision: a.Revision}], err = json.Marshal(rules)
+		p.notes[catalog.AnnotationID{Name: a.Name, Revision: a.Revision}], err = json.Marshal(rules)
 	}
 	return err
 }

@@ -51,7 +51,7 @@ func (s *search) findVersions(of *Selection, imports Imports, p *Purge) {
 // findSpared sets stays to the spared nodes, and all that were ever above them.
 func (r *reach) findSpared() {
 	r.stays = make(map[int64]bool)
-	for waiting := slices.Clone(r.of.Spared); len(waiting) > 0; waiting = waiting[1:] {
+	for waiting := slices.Clone(r.of.Exempt); len(waiting) > 0; waiting = waiting[1:] {
 		if r.stays[waiting[0]] {
 			continue
 		}

@@ -56,13 +56,13 @@ type PurgedPaths struct {
 
 // PurgedSince returns the paths of the purges after a revision.
 func PurgedSince(v *catalog.View, revision int64) (*PurgedPaths, error) {
-	last, err := v.Note(catalog.AttributePurge)
+	last, err := v.Annotation(catalog.AttributePurge)
 	if err != nil {
 		return nil, err
 	}
 	p := &PurgedPaths{pathSet: make(pathSet), matched: make(pathSet), nodes: make(map[int64]bool), Any: last.Revision > revision}
 	unlisted, withoutNodes := last.Revision, last.Revision
-	err = v.NoteValues(catalog.AttributePurged, func(note *catalog.AttributeRow) bool {
+	err = v.AnnotationValues(catalog.AttributePurged, func(note *catalog.AttributeRow) bool {
 		var record purgeRecord
 		if note.Revision <= revision || json.Unmarshal(note.Value, &record) != nil {
 			return false
@@ -140,7 +140,7 @@ func (s pathSet) Covers(at string) bool {
 
 // record returns the purge's own record.
 func (p *Purge) record(s *search, of *Selection, found *notePurge) ([]byte, error) {
-	last, err := s.view.Note(catalog.AttributePurge)
+	last, err := s.view.Annotation(catalog.AttributePurge)
 	if err != nil {
 		return nil, err
 	}

@@ -83,7 +83,7 @@ func (s *search) run(of *Selection, earlier *Purge) (err error) {
 	if err != nil {
 		return err
 	}
-	err = s.visitAbove(of.Spared)
+	err = s.visitAbove(of.Exempt)
 	reached := make(map[int64]bool)
 	for ; err == nil && len(s.waiting) > 0; s.waiting = s.waiting[1:] {
 		entity := s.waiting[0]

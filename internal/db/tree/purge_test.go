@@ -107,7 +107,7 @@ func (w *world) rotate() (facts []catalog.Fact) {
 	last := ring[len(ring)-1]
 	facts = append(facts, w.place(catalog.Node{File: true, Digest: ring[0].Digest}, last.Parent, last.Name)...)
 	if w.random.IntN(3) == 0 {
-		facts = append(facts, catalog.Raw(catalog.Root, RemadeNote(w.next-1), fmt.Append(nil, ring[0].Entity)))
+		facts = append(facts, catalog.Raw(catalog.Root, RemadeAnnotation(w.next-1), fmt.Append(nil, ring[0].Entity)))
 	}
 	return facts
 }
@@ -213,7 +213,7 @@ func TestASearchFindsWhatTheWholeWalkDoes(t *testing.T) {
 			for range 3 {
 				name, onlyFiles := w.name(), w.random.IntN(2) == 0
 				of := &Selection{Match: func(at string, directory bool) bool { return path.Base(at) == name && !(directory && onlyFiles) }, All: true}
-				of.Spared = []int64{w.some(func(catalog.Node) bool { return w.random.IntN(8) == 0 }).Entity}
+				of.Exempt = []int64{w.some(func(catalog.Node) bool { return w.random.IntN(8) == 0 }).Entity}
 				earlier, _ := w.find(of, nil)
 				w.commit(3)
 				p := w.compare(of, of, earlier, fmt.Sprint("seed ", seed, ", the pattern ", name))

@@ -9,8 +9,10 @@ import (
 // no run's mark, since retention would count the commit as a backup.
 const restoredPrefix = "stardust/restored/"
 
-// RestoredNote returns the name of that note, given the name of the destination's mark.
-func RestoredNote(mark string) string { return restoredPrefix + strings.TrimPrefix(mark, runPrefix) }
+// RestoredAnnotation returns the name of that note, given the name of the destination's mark.
+func RestoredAnnotation(mark string) string {
+	return restoredPrefix + strings.TrimPrefix(mark, runPrefix)
+}
 
 type restoredKey struct{}
 
@@ -19,8 +21,8 @@ func WithRestored(ctx context.Context, paths []string) context.Context {
 	return context.WithValue(ctx, restoredKey{}, paths)
 }
 
-// RestoredMarks returns the names that the marks of runs into those paths have.
-func RestoredMarks(ctx context.Context) []string {
+// RestoredRunNames returns the names that the marks of runs into those paths have.
+func RestoredRunNames(ctx context.Context) []string {
 	paths, _ := ctx.Value(restoredKey{}).([]string)
-	return (&RunMark{Destinations: paths}).Attributes()[:len(paths)]
+	return (&RunInfo{Destinations: paths}).Attributes()[:len(paths)]
 }

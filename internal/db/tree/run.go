@@ -16,9 +16,9 @@ import (
 // destination. So a kept revision always tells how the last run into a destination ended.
 const runPrefix = "stardust/run/"
 
-// RunMark is what a commit says about the run that it is part of. Its JSON form is the value
+// RunInfo is what a commit says about the run that it is part of. Its JSON form is the value
 // of its attributes.
-type RunMark struct {
+type RunInfo struct {
 	ID           string   `json:"id"`
 	Finished     bool     `json:"finished,omitempty"`
 	Command      string   `json:"command,omitempty"`
@@ -52,7 +52,7 @@ const AttributeRescued = "stardust/rescued"
 const MaxRunFiles = 16
 
 // AddFile adds a path to the Files of a stepwise run, if it is new and there is room.
-func (m *RunMark) AddFile(path string) {
+func (m *RunInfo) AddFile(path string) {
 	if m.Stepwise && len(m.Files) < MaxRunFiles && !slices.Contains(m.Files, path) {
 		m.Files = append(m.Files, path)
 	}
@@ -67,7 +67,7 @@ type RunCounts struct {
 }
 
 // Attributes returns the names under which the mark is written.
-func (m *RunMark) Attributes() []string {
+func (m *RunInfo) Attributes() []string {
 	if len(m.Destinations) == 0 {
 		return []string{runPrefix}
 	}
@@ -78,11 +78,11 @@ func (m *RunMark) Attributes() []string {
 	return names
 }
 
-// IsRunAttribute reports whether an attribute of the root directory holds a RunMark.
+// IsRunAttribute reports whether an attribute of the root directory holds a RunInfo.
 func IsRunAttribute(name string) bool { return strings.HasPrefix(name, runPrefix) }
 
-// ParseRunMark reads the value of such an attribute.
-func ParseRunMark(text []byte) (m RunMark, err error) {
+// ParseRunInfo reads the value of such an attribute.
+func ParseRunInfo(text []byte) (m RunInfo, err error) {
 	if err := json.Unmarshal(text, &m); err != nil {
 		return m, corrupt("the mark of a run: %v", err)
 	}
@@ -91,8 +91,8 @@ func ParseRunMark(text []byte) (m RunMark, err error) {
 
 // RunRow is a mark, with the note that holds it.
 type RunRow struct {
-	catalog.NoteID
-	RunMark
+	catalog.AnnotationID
+	RunInfo
 }
 
 // RunRows returns the marks that the history has, by the names of their notes and then by revision.
@@ -100,8 +100,8 @@ type RunRow struct {
 func RunRows(v *catalog.View) (rows []RunRow, err error) {
 	var bad error
 	err = v.AttributeRows(catalog.Root, runPrefix, func(a *catalog.AttributeRow) bool {
-		row := RunRow{NoteID: catalog.NoteID{Name: a.Name, Revision: a.Revision}}
-		row.RunMark, bad = ParseRunMark(a.Value)
+		row := RunRow{AnnotationID: catalog.AnnotationID{Name: a.Name, Revision: a.Revision}}
+		row.RunInfo, bad = ParseRunInfo(a.Value)
 		rows = append(rows, row)
 		return bad == nil
 	})

@@ -15,7 +15,7 @@ import (
 //
 // Other changes do not count, since each recorded run pushes an older one out of its series. Nor does
 // another host's job count for a run without a name: that host's copy would diverge from its bucket.
-func (m *RunMark) IsDue(v *catalog.View, path string, brings func(entity int64) bool) (bool, error) {
+func (m *RunInfo) IsDue(v *catalog.View, path string, brings func(entity int64) bool) (bool, error) {
 	now, err := nodeAt(v, path)
 	if now == nil {
 		return false, err
@@ -41,11 +41,11 @@ func (m *RunMark) IsDue(v *catalog.View, path string, brings func(entity int64) 
 }
 
 // sharesWithOwnHost reports whether another job of the mark's host imports to a path, above it or beneath it.
-func (m *RunMark) sharesWithOwnHost(v *catalog.View, path string) (shares bool, _ error) {
+func (m *RunInfo) sharesWithOwnHost(v *catalog.View, path string) (shares bool, _ error) {
 	var bad error
-	err := v.Notes(runPrefix, func(a *catalog.AttributeRow) bool {
-		var other RunMark
-		other, bad = ParseRunMark(a.Value)
+	err := v.Annotations(runPrefix, func(a *catalog.AttributeRow) bool {
+		var other RunInfo
+		other, bad = ParseRunInfo(a.Value)
 		shares = other.Host == m.Host && other.job().Overlaps(path) && !m.job().Follows(other.job(), path)
 		return bad == nil && !shares
 	})
@@ -53,15 +53,15 @@ func (m *RunMark) sharesWithOwnHost(v *catalog.View, path string) (shares bool, 
 }
 
 // lastOfSeries returns the last readable revision that ends a run of the mark's series at a path, or zero.
-func (m *RunMark) lastOfSeries(v *catalog.View, name, path string) (last int64, _ error) {
+func (m *RunInfo) lastOfSeries(v *catalog.View, name, path string) (last int64, _ error) {
 	gaps, err := v.Gaps()
 	if err != nil {
 		return 0, err
 	}
 	var bad error
-	err = v.NoteValues(name, func(a *catalog.AttributeRow) bool {
-		var other RunMark
-		other, bad = ParseRunMark(a.Value)
+	err = v.AnnotationValues(name, func(a *catalog.AttributeRow) bool {
+		var other RunInfo
+		other, bad = ParseRunInfo(a.Value)
 		if other.Finished && !gaps.Has(a.Revision) && m.job().Follows(other.job(), path) {
 			last = a.Revision
 		}
@@ -70,14 +70,14 @@ func (m *RunMark) lastOfSeries(v *catalog.View, name, path string) (last int64, 
 	return last, cmp.Or(err, bad)
 }
 
-func (m *RunMark) job() *retain.Run {
+func (m *RunInfo) job() *retain.Run {
 	return &retain.Run{Series: m.Series, Ended: m.Ended, Host: m.Host, Destinations: m.Destinations, Files: m.Files}
 }
 
 // nodeAt returns the node at a path, or nil.
 func nodeAt(v *catalog.View, path string) (*catalog.Node, error) {
 	names, err := SplitPath(path)
-	var at Place
+	var at Prefix
 	if err == nil {
 		at, err = Find(v, path, names)
 	}
@@ -99,8 +99,8 @@ func differs(v *catalog.View, revision int64, path string, now *catalog.Node, br
 	if err != nil || then == nil {
 		return err == nil, err
 	}
-	side := func(at int64, top *catalog.Node) Side {
-		return Side{Read: func(fn func(*catalog.View) error) error { return fn(v.At(at)) }, At: at, Top: top}
+	side := func(at int64, top *catalog.Node) Operand {
+		return Operand{Read: func(fn func(*catalog.View) error) error { return fn(v.At(at)) }, At: at, Top: top}
 	}
 	var errWas, errIs error
 	err = Compare(side(revision, then), side(latest, now), true, func(p Pair) bool {

@@ -10,9 +10,9 @@ import (
 
 const remadePrefix = "stardust/remade/"
 
-// RemadeNote names the note of a file that a swap of names has made anew (docs/design/decisions/0097-batches.md). Its
+// RemadeAnnotation names the note of a file that a swap of names has made anew (docs/design/decisions/0097-batches.md). Its
 // value is the entity that the file had first.
-func RemadeNote(entity int64) string { return remadePrefix + strconv.FormatInt(entity, 10) }
+func RemadeAnnotation(entity int64) string { return remadePrefix + strconv.FormatInt(entity, 10) }
 
 // addRemade links the entities that those notes speak of, in all kept revisions.
 func addRemade(v *catalog.View, same map[int64][]int64) error {

@@ -37,7 +37,7 @@ type Tag struct {
 // Tags calls fn with the tags in the order of their names, until fn returns false.
 func Tags(v *catalog.View, fn func(Tag) bool) error {
 	var bad error
-	err := v.Notes(TagPrefix, func(note *catalog.AttributeRow) bool {
+	err := v.Annotations(TagPrefix, func(note *catalog.AttributeRow) bool {
 		name := strings.TrimPrefix(note.Name, TagPrefix)
 		tag := Tag{Name: name}
 		if err := json.Unmarshal(note.Value, &tag); err != nil {

@@ -29,7 +29,7 @@ const maxOwed = 8
 
 // Follow sets the Owed of a mark that is to replace a note. It reports whether the mark makes up for a
 // run that was cut short. It does if it reads the same, or has left nothing but its own files.
-func (m *RunMark) Follow(v *catalog.View, name string) (settles bool, err error) {
+func (m *RunInfo) Follow(v *catalog.View, name string) (settles bool, err error) {
 	m.Owed = nil
 	if name == runPrefix {
 		return false, nil
@@ -75,7 +75,7 @@ func (r *RunRow) lacking(v *catalog.View, rows []RunRow, cut *CutRun, revision i
 	if err != nil || covered(rows, path, cut) {
 		return "", err
 	}
-	restored, err := v.Note(RestoredNote(r.Name))
+	restored, err := v.Annotation(RestoredAnnotation(r.Name))
 	if path == destination && restored.Revision > cut.Revision {
 		return "", err
 	}
@@ -99,7 +99,7 @@ func UnfinishedRuns(v *catalog.View, revision int64) (runs []UnfinishedRun, err 
 			if destination == "" || slices.ContainsFunc(runs, func(run UnfinishedRun) bool { return run.Destination == destination }) {
 				continue
 			}
-			last, err := lastFinished(v, catalog.NoteID{Name: row.Name, Revision: cut.Revision})
+			last, err := lastFinished(v, catalog.AnnotationID{Name: row.Name, Revision: cut.Revision})
 			if err != nil {
 				return nil, err
 			}
@@ -112,7 +112,7 @@ func UnfinishedRuns(v *catalog.View, revision int64) (runs []UnfinishedRun, err 
 
 // currentRuns returns the marks that a view shows.
 func currentRuns(v *catalog.View) (rows []RunRow, err error) {
-	names, err := v.NoteNames(runPrefix)
+	names, err := v.AnnotationNames(runPrefix)
 	if err != nil {
 		return nil, err
 	}
@@ -130,12 +130,12 @@ func currentRuns(v *catalog.View) (rows []RunRow, err error) {
 
 // currentRun returns the mark that a view shows in a note.
 func currentRun(v *catalog.View, name string) (row RunRow, found bool, err error) {
-	note, err := v.Note(name)
+	note, err := v.Annotation(name)
 	if err != nil || note.Value == nil {
 		return row, false, err
 	}
-	row.NoteID = catalog.NoteID{Name: name, Revision: note.Revision}
-	row.RunMark, err = ParseRunMark(note.Value)
+	row.AnnotationID = catalog.AnnotationID{Name: name, Revision: note.Revision}
+	row.RunInfo, err = ParseRunInfo(note.Value)
 	return row, err == nil, err
 }
 
@@ -163,7 +163,7 @@ func covered(rows []RunRow, path string, cut *CutRun) bool {
 }
 
 // repeats reports whether a run has read all that an earlier one was to read.
-func (m *RunMark) repeats(earlier *CutRun) bool {
+func (m *RunInfo) repeats(earlier *CutRun) bool {
 	if m.Series != "" && m.Series == earlier.Series {
 		return true
 	}
@@ -211,7 +211,7 @@ func presentPath(v *catalog.View, path string, then, now int64) (string, error) 
 
 func directoryAt(v *catalog.View, path string) (entity int64, found bool, err error) {
 	names, err := SplitPath(path)
-	var at Place
+	var at Prefix
 	if err == nil {
 		at, err = Find(v, path, names)
 	}
@@ -222,20 +222,20 @@ func directoryAt(v *catalog.View, path string) (entity int64, found bool, err er
 }
 
 // lastFinished returns the last readable revision that shows a finished mark or a restore before a given mark, or zero.
-func lastFinished(v *catalog.View, before catalog.NoteID) (last int64, err error) {
+func lastFinished(v *catalog.View, before catalog.AnnotationID) (last int64, err error) {
 	if before.Name == runPrefix {
 		return 0, nil
 	}
 	var bad error
 	err = v.AttributeRows(catalog.Root, before.Name, func(a *catalog.AttributeRow) bool {
-		var mark RunMark
-		mark, bad = ParseRunMark(a.Value)
+		var mark RunInfo
+		mark, bad = ParseRunInfo(a.Value)
 		if mark.Finished && a.Revision < before.Revision {
 			last = a.Revision
 		}
 		return bad == nil
 	})
-	errRestored := v.AttributeRows(catalog.Root, RestoredNote(before.Name), func(a *catalog.AttributeRow) bool {
+	errRestored := v.AttributeRows(catalog.Root, RestoredAnnotation(before.Name), func(a *catalog.AttributeRow) bool {
 		if a.Revision < before.Revision {
 			last = max(last, a.Revision)
 		}

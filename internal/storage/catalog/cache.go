@@ -517,7 +517,7 @@ type state struct {
 	// counted says that the rest is known.
 	counted         bool
 	plain, revision int64
-	forget          ForgetMark
+	forget          ForgetGeneration
 }
 
 // commits returns SQLite's count (https://sqlite.org/walformat.html).
@@ -581,7 +581,7 @@ func (c *Catalog) readState(v *View, from, to *state, dropped *changed) (err err
 	}
 	var errPlain, errForget error
 	to.plain, errPlain = v.plainCommits()
-	to.forget, errForget = v.ForgetMark()
+	to.forget, errForget = v.ForgetGeneration()
 	to.counted, err = true, cmp.Or(errPlain, errForget)
 	if err != nil || !to.isPlainSince(from) {
 		return err

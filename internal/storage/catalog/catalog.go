@@ -30,7 +30,7 @@ type Options struct {
 	Damage func() error
 	// Placed, when not nil, returns an error while the file is not at its path. That
 	// explains a failed write or open better than SQLite does.
-	Placed func() error
+	CheckAtPath func() error
 	// Stamp returns the present Stamp, and whether it is known. A catalog that is read-only needs it to Look.
 	Stamp func() (Stamp, bool)
 	// Begin, when not nil, is called before the tables of a new file are made.
@@ -161,8 +161,8 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	}
 	sq, err := addressspace.OpenSQLite(c.dsn, flags)
 	if err != nil {
-		if c.options.Placed != nil {
-			err = cmp.Or(c.options.Placed(), err)
+		if c.options.CheckAtPath != nil {
+			err = cmp.Or(c.options.CheckAtPath(), err)
 		}
 		return nil, translate(fmt.Errorf("open the catalog: %w", err))
 	}
@@ -179,7 +179,7 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_TRIGGER, false); err != nil { // see replica.go
 		return nil, errors.Join(translate(err), sq.Close())
 	}
-	made := &conn{sq: sq, stmts: make(map[string]*sqlite3.Stmt), packer: c.packer, damage: c.options.Damage, placed: c.options.Placed}
+	made := &conn{sq: sq, stmts: make(map[string]*sqlite3.Stmt), packer: c.packer, damage: c.options.Damage, placed: c.options.CheckAtPath}
 	made.sharers = c.sharers
 	made.written, made.logged = &c.written, new(endings) // the writer's log may yet be rolled back
 	pragmas := c.options.Pragmas
@@ -342,7 +342,7 @@ func (c *Catalog) Close() error {
 	c.express.drop()
 	var errs []error
 	for i, got := range conns {
-		if i == len(conns)-1 && !c.options.ReadOnly && c.options.Placed != nil {
+		if i == len(conns)-1 && !c.options.ReadOnly && c.options.CheckAtPath != nil {
 			got.emptyLog()
 		}
 		errs = append(errs, got.close())

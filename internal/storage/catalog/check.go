@@ -332,7 +332,7 @@ func (c *checker) notes(t *Transaction) error {
 		}
 	}
 	for name, value := range written {
-		note, err := c.view.At(t.ID).Note(name)
+		note, err := c.view.At(t.ID).Annotation(name)
 		if err != nil {
 			return err
 		}

@@ -75,10 +75,10 @@ func (c *conn) drainLog(ctx context.Context, mode sqlite3.CheckpointMode, timeou
 	return false, nil
 }
 
-// Settle brings all that was committed into the main database, so that nothing is in
+// WithEmptyLog brings all that was committed into the main database, so that nothing is in
 // its log, and calls fn while nobody can write. It reports false, without having
 // called fn, when a reader keeps the log.
-func (c *Catalog) Settle(ctx context.Context, fn func() error) (done bool, err error) {
+func (c *Catalog) WithEmptyLog(ctx context.Context, fn func() error) (done bool, err error) {
 	ended, err := c.awaitOldReads(ctx)
 	if err != nil || !ended {
 		return false, err

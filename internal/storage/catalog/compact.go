@@ -62,8 +62,8 @@ func (c *Catalog) WorthVacuum(ctx context.Context, erase bool) (worth bool, err 
 // needs temporary disk space of the tables' size. They must be sound: it would drop the pages that one
 // which is out of date no longer leads to, and a salvage needs.
 //
-// The old pages stay in the file until the next [Catalog.Settle]. If they may have forgotten rows, mark is
-// not empty, and HoldsForgotten stays true until [Catalog.NoteErased] gets the mark.
+// The old pages stay in the file until the next [Catalog.WithEmptyLog]. If they may have forgotten rows, mark is
+// not empty, and HoldsForgotten stays true until [Catalog.RecordErased] gets the mark.
 func (c *Catalog) Vacuum(ctx context.Context) (mark string, err error) {
 	err = c.withWriter(ctx, func(got *conn) (err error) {
 		mark, err = c.vacuum(ctx, got)
@@ -106,9 +106,9 @@ func (c *Catalog) HoldsForgotten(ctx context.Context) (holds bool, err error) {
 	return holds, err
 }
 
-// NoteErased says that the pages of the Vacuum with a mark have replaced the old ones. HoldsForgotten is
+// RecordErased says that the pages of the Vacuum with a mark have replaced the old ones. HoldsForgotten is
 // then false, unless more was forgotten meanwhile.
-func (c *Catalog) NoteErased(ctx context.Context, mark string) error {
+func (c *Catalog) RecordErased(ctx context.Context, mark string) error {
 	return c.Write(ctx, func(t *Tx) error {
 		now, err := t.Setting(settingForgot)
 		if err != nil || now != mark {
@@ -134,7 +134,7 @@ type PendingWipe struct {
 
 // PendingWipe returns the last purge, unless that is wiped.
 func (v *View) PendingWipe() (PendingWipe, error) {
-	purge, err := v.Note(AttributePurge)
+	purge, err := v.Annotation(AttributePurge)
 	if err != nil || purge.Revision == 0 {
 		return PendingWipe{}, err
 	}

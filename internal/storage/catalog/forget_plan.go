@@ -41,7 +41,7 @@ type Forgetting struct {
 	Chunks       []Chunk
 	ChunkBytes   int64
 	Shared       int64   // payloads of purged files that other files keep
-	Spared       []int64 // rows of the payloads that stay only for Exceptions.Spare
+	Exempt       []int64 // rows of the payloads that stay only for Exceptions.Keep
 	// Keepers has the payloads that stay and have chunks of purged files, by row, with those chunks.
 	Keepers map[int64]map[int64]bool
 
@@ -70,7 +70,7 @@ type Exceptions struct {
 	Loose   bool    // so do the chunks that no payload has, as of unfinished uploads and pushes
 	Release []int64 // these rows go too
 	// Spare, if not nil, selects rows that stay all the same, unless a purged file had them.
-	Spare func(payload int64) bool
+	Keep func(payload int64) bool
 }
 
 // AttributePurge is written to the root directory by the commit of a purge, which changes the
@@ -94,7 +94,7 @@ type Also struct {
 	// Versions are earlier ones of files. The version before each, if any, has the same place.
 	Versions map[VersionID]bool
 	// Notes get other values.
-	Notes map[NoteID][]byte
+	Notes map[AnnotationID][]byte
 }
 
 // VersionID names a version of a node.
@@ -322,8 +322,8 @@ func (v *View) findContent(f *Forgetting, going map[int64]bool, except Exception
 			delete(going, id)
 		case named:
 			delete(going, id)
-		case !f.ofPurged[id] && except.Spare != nil && except.Spare(id):
-			f.Spared = append(f.Spared, id)
+		case !f.ofPurged[id] && except.Keep != nil && except.Keep(id):
+			f.Exempt = append(f.Exempt, id)
 			delete(going, id)
 		}
 	}
@@ -538,7 +538,7 @@ func (v *View) Namer(f *Forgetting, payload int64) (id VersionID, found bool, er
 
 // noteEnd is a note that goes, or that extends to its next kept value.
 type noteEnd struct {
-	NoteID
+	AnnotationID
 	until int64 // where it ends, or will end
 	goes  bool
 }
@@ -548,7 +548,7 @@ type noteEnd struct {
 // The transaction that ended such a note, or began that next one, is among those of noted.
 func (v *View) findNotes(f *Forgetting) error {
 	for _, name := range slices.Sorted(maps.Keys(f.noted)) {
-		version, ofVersion := VersionOfNote(name)
+		version, ofVersion := VersionOfAnnotation(name)
 		if ofVersion && f.removes(version) {
 			continue
 		}
@@ -573,7 +573,7 @@ func (v *View) findEndsOfNote(f *Forgetting, name string, within span) error {
 		if err != nil {
 			return false, err
 		}
-		id := NoteID{a.Name, a.Revision}
+		id := AnnotationID{a.Name, a.Revision}
 		if name == AttributePurged && purges < keptPurges {
 			purges++
 			next = a.Revision
@@ -618,7 +618,7 @@ func (t *Tx) noteAt(name string, revision int64) (AttributeRow, error) {
 }
 
 // plannedNote returns the row of a note that the plan has seen.
-func (r *rewriting) plannedNote(id NoteID) (AttributeRow, error) {
+func (r *rewriting) plannedNote(id AnnotationID) (AttributeRow, error) {
 	row, err := r.noteAt(id.Name, id.Revision)
 	if err == nil && row.Revision != id.Revision {
 		err = corrupt("the note %q of revision %d is missing", id.Name, id.Revision)
@@ -626,7 +626,7 @@ func (r *rewriting) plannedNote(id NoteID) (AttributeRow, error) {
 	return row, err
 }
 
-func (r *rewriting) replaceNote(id NoteID, value []byte) error {
+func (r *rewriting) replaceNote(id AnnotationID, value []byte) error {
 	row, err := r.plannedNote(id)
 	if err != nil {
 		return err
@@ -641,7 +641,7 @@ func (r *rewriting) replaceNote(id NoteID, value []byte) error {
 }
 
 func (r *rewriting) endNote(end noteEnd) error {
-	row, err := r.plannedNote(end.NoteID)
+	row, err := r.plannedNote(end.AnnotationID)
 	if err != nil {
 		return err
 	}
@@ -671,7 +671,7 @@ func (r *rewriting) forgetVersionNotes() error {
 	}
 	var rows []AttributeRow
 	for _, version := range r.f.versions {
-		err := r.AttributeRows(Root, version.NoteName(""), func(a *AttributeRow) bool {
+		err := r.AttributeRows(Root, version.AnnotationName(""), func(a *AttributeRow) bool {
 			rows = append(rows, *a)
 			return true
 		})

@@ -40,25 +40,25 @@ const (
 // ErrOutdated says that a plan cannot be carried on. A new one may be made.
 var ErrOutdated = errors.New("the database has changed since the forget was planned")
 
-// ForgetMark changes with every forget. It may be compared.
-type ForgetMark struct {
+// ForgetGeneration changes with every forget. It may be compared.
+type ForgetGeneration struct {
 	Count int64
 	ID    ForgetID
 }
 
-// ForgetMark returns the present one.
-func (v *View) ForgetMark() (ForgetMark, error) {
+// ForgetGeneration returns the present one.
+func (v *View) ForgetGeneration() (ForgetGeneration, error) {
 	last, _, err := v.lastForget()
-	return ForgetMark{last.last, last.id}, err
+	return ForgetGeneration{last.last, last.id}, err
 }
 
 // Steps is what is left to do of a forget. One goroutine at a time may use it.
 type Steps struct {
 	left    []*Forgetting
-	dropped Gaps       // of all these
-	mark    ForgetMark // after the last step
-	content content    // of the plan
-	since   uses       // of that content
+	dropped Gaps             // of all these
+	mark    ForgetGeneration // after the last step
+	content content          // of the plan
+	since   uses             // of that content
 }
 
 // Plan divides a Forgetting of this view into steps of about so many rows. A step may have more,
@@ -67,7 +67,7 @@ type Steps struct {
 func (v *View) Plan(f *Forgetting, rows int, joined func(revision int64) bool) (*Steps, error) {
 	s := &Steps{dropped: f.dropped, content: contentOf(f)}
 	var err error
-	s.mark, err = v.ForgetMark()
+	s.mark, err = v.ForgetGeneration()
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (s *Steps) Drops(first, last int64) bool {
 }
 
 // Done notes that the step which Confirm has returned is committed, with the mark that it left.
-func (s *Steps) Done(step *Forgetting, mark ForgetMark) {
+func (s *Steps) Done(step *Forgetting, mark ForgetGeneration) {
 	s.since.add(step.leaves)
 	s.left, s.dropped, s.mark = s.left[1:], s.dropped[len(step.dropped):], mark
 }
@@ -320,7 +320,7 @@ func (s *Steps) CatchUp(v *View) (busy bool, _ error) {
 }
 
 func (s *Steps) checkMark(v *View) error {
-	mark, err := v.ForgetMark()
+	mark, err := v.ForgetGeneration()
 	if err == nil && mark != s.mark {
 		return ErrOutdated
 	}
@@ -374,7 +374,7 @@ func (s *Steps) Confirm(t *Tx, spare func(payload int64) bool) (*Forgetting, err
 			continue
 		}
 		if !named {
-			step.Spared = append(step.Spared, p.ID)
+			step.Exempt = append(step.Exempt, p.ID)
 		}
 		err = t.eachEntry(&p, func(chunk int64) { step.leaves.chunks[chunk] = true })
 		if err != nil {

@@ -383,14 +383,14 @@ func TestStepsEndWhereOneForgetDoes(t *testing.T) {
 
 func (w *twin) step(t *testing.T, steps *Steps) {
 	var step *Forgetting
-	var mark ForgetMark
+	var mark ForgetGeneration
 	write(t, w.Catalog, func(tx *Tx) (err error) {
 		step, err = steps.Confirm(tx, func(int64) bool { return false })
 		if err == nil {
 			err = tx.Forget(step)
 		}
 		if err == nil {
-			mark, err = tx.ForgetMark()
+			mark, err = tx.ForgetGeneration()
 		}
 		return err
 	})

@@ -385,7 +385,7 @@ func (v *View) findSame(r *Revision) error {
 	return v.Transactions(r.Before+1, func(t *Transaction) bool {
 		r.Same = !t.ofNodes()
 		r.Emptied = !slices.ContainsFunc(t.Facts, func(f Fact) bool {
-			return f.Entity != Root || f.Attribute != AttributeAuthor && f.Attribute != readset.NodesNote && f.Attribute != readset.Note
+			return f.Entity != Root || f.Attribute != AttributeAuthor && f.Attribute != readset.NodesAnnotation && f.Attribute != readset.Annotation
 		})
 		return r.Same && t.ID < r.ID
 	})

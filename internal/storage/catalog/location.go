@@ -15,24 +15,24 @@ import (
 // SettingKeep is the setting of how much of the content a partial file keeps.
 const SettingKeep = "keep"
 
-// Place says where in a pack a chunk's bytes are stored.
-type Place struct {
+// PackEntry says where in a pack a chunk's bytes are stored.
+type PackEntry struct {
 	Chunk  int64 // row id
 	Offset int64 // in the pack
 	Stored int64 // size as stored in the pack
 	Codec  byte
 }
 
-// Places are the locations of some chunks in one pack.
-type Places struct {
-	Pack   [16]byte // its name
-	Size   int64    // of the pack
-	Chunks []Place  // ascending by row
+// PackLocations are the locations of some chunks in one pack.
+type PackLocations struct {
+	Pack   [16]byte    // its name
+	Size   int64       // of the pack
+	Chunks []PackEntry // ascending by row
 }
 
 // Find returns the place of a chunk, and whether it is among them.
-func (p *Places) Find(chunk int64) (at Place, found bool) {
-	i, found := slices.BinarySearchFunc(p.Chunks, chunk, func(at Place, row int64) int { return cmp.Compare(at.Chunk, row) })
+func (p *PackLocations) Find(chunk int64) (at PackEntry, found bool) {
+	i, found := slices.BinarySearchFunc(p.Chunks, chunk, func(at PackEntry, row int64) int { return cmp.Compare(at.Chunk, row) })
 	if found {
 		at = p.Chunks[i]
 	}
@@ -56,7 +56,7 @@ func placeSum(first, size int64, pack, chunks []byte) *rowsum {
 	return newRowsum('k').ints(first, size).bytes(pack).bytes(chunks)
 }
 
-func encodePlaces(places []Place) (b []byte) {
+func encodePlaces(places []PackEntry) (b []byte) {
 	last := places[0].Chunk
 	for _, p := range places {
 		b = binary.AppendUvarint(b, uint64(p.Chunk-last))
@@ -69,8 +69,8 @@ func encodePlaces(places []Place) (b []byte) {
 }
 
 // decodePlaces decodes the column chunks of a row. Each place lies within the pack.
-func decodePlaces(b []byte, first, size int64) ([]Place, error) {
-	places := make([]Place, 0, min(placesTogether, len(b)/4))
+func decodePlaces(b []byte, first, size int64) ([]PackEntry, error) {
+	places := make([]PackEntry, 0, min(placesTogether, len(b)/4))
 	d := recordDecoder{b: b}
 	for last := first; len(d.b) > 0; {
 		step, offset, stored, codec := d.uvarint(), d.uvarint(), d.uvarint(), d.byte()
@@ -79,7 +79,7 @@ func decodePlaces(b []byte, first, size int64) ([]Place, error) {
 			return nil, corrupt("malformed place of a chunk")
 		}
 		last += int64(step)
-		places = append(places, Place{last, int64(offset), int64(stored), codec})
+		places = append(places, PackEntry{last, int64(offset), int64(stored), codec})
 	}
 	if len(places) == 0 {
 		return nil, corrupt("empty list of chunk places")
@@ -130,9 +130,9 @@ func (t *Tx) MakeWhole() error {
 // IsPartial reports whether the file may lack chunks.
 func (v *View) IsPartial() (bool, error) { return v.hasTable(`place`) }
 
-// PutPlaces records the locations of chunks in a pack, instead of those known so far. The
+// PutLocations records the locations of chunks in a pack, instead of those known so far. The
 // file must be partial.
-func (t *Tx) PutPlaces(p *Places) error {
+func (t *Tx) PutLocations(p *PackLocations) error {
 	for run := range slices.Chunk(p.Chunks, placesTogether) {
 		first, chunks := run[0].Chunk, encodePlaces(run)
 		if err := t.conn.exec(`DELETE FROM place WHERE first BETWEEN ? AND ?`, first, run[len(run)-1].Chunk); err != nil {
@@ -149,10 +149,10 @@ func (t *Tx) PutPlaces(p *Places) error {
 
 const placeColumns = `first, size, pack, chunks, crc`
 
-func scanPlaces(s *sqlite3.Stmt) (*Places, error) {
+func scanPlaces(s *sqlite3.Stmt) (*PackLocations, error) {
 	first, size := s.ColumnInt64(0), s.ColumnInt64(1)
 	pack, chunks := s.ColumnRawBlob(2), s.ColumnRawBlob(3)
-	p := &Places{Size: size}
+	p := &PackLocations{Size: size}
 	if len(pack) != len(p.Pack) || size < 0 || placeSum(first, size, pack, chunks).sum() != s.ColumnInt64(4) {
 		return nil, corrupt("places of chunks from row %d on: row checksum differs", first)
 	}
@@ -162,9 +162,9 @@ func scanPlaces(s *sqlite3.Stmt) (*Places, error) {
 	return p, err
 }
 
-// PlacesOf returns the location of a chunk, along with others in the same pack, or nil
+// LocationsOf returns the location of a chunk, along with others in the same pack, or nil
 // if it is unknown. The file must be partial.
-func (v *View) PlacesOf(chunk int64) (p *Places, err error) {
+func (v *View) LocationsOf(chunk int64) (p *PackLocations, err error) {
 	err = v.conn.query(`SELECT `+placeColumns+` FROM place WHERE first <= ? ORDER BY first DESC LIMIT 1`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			p, err = scanPlaces(s)
@@ -179,9 +179,9 @@ func (v *View) PlacesOf(chunk int64) (p *Places, err error) {
 	return p, nil
 }
 
-// LastPlaced returns the last chunk whose place is known, or 0. The file must be
+// LastLocated returns the last chunk whose place is known, or 0. The file must be
 // partial.
-func (v *View) LastPlaced() (chunk int64, err error) {
+func (v *View) LastLocated() (chunk int64, err error) {
 	err = v.conn.query(`SELECT `+placeColumns+` FROM place ORDER BY first DESC LIMIT 1`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			p, err := scanPlaces(s)
@@ -220,7 +220,7 @@ func (t *Tx) Evict(id, offset int64) (bool, error) {
 	if err != nil || !found || c.Offset != offset {
 		return false, err
 	}
-	places, err := t.PlacesOf(id)
+	places, err := t.LocationsOf(id)
 	if err != nil || places == nil {
 		return false, err
 	}
@@ -239,17 +239,17 @@ func (c *checker) places() error {
 	if err != nil {
 		return err
 	}
-	known := new(Places)
+	known := new(PackLocations)
 	var inner error
 	err = c.view.MissingChunks(0, func(chunk *Chunk) bool {
 		if _, found := known.Find(chunk.ID); found {
 			return true
 		}
-		if known, inner = c.view.PlacesOf(chunk.ID); inner != nil {
+		if known, inner = c.view.LocationsOf(chunk.ID); inner != nil {
 			return false
 		}
 		if known == nil {
-			known = new(Places)
+			known = new(PackLocations)
 			c.problem(corrupt("chunk %v is neither in the file nor known to be in a bucket", chunk.Digest))
 		}
 		return true
@@ -264,7 +264,7 @@ func (c *checker) places() error {
 type Location struct {
 	Pack [16]byte
 	Size int64 // of the pack
-	Place
+	PackEntry
 }
 
 // Relocate writes the places of a partial file's chunks anew: what find returns, or else what
@@ -274,7 +274,7 @@ func (t *Tx) Relocate(find func(*Chunk) (Location, bool)) error {
 	if partial, err := t.IsPartial(); err != nil || !partial {
 		return err
 	}
-	var old, runs []*Places
+	var old, runs []*PackLocations
 	err := t.conn.query(`SELECT `+placeColumns+` FROM place ORDER BY first`, func(s *sqlite3.Stmt) (bool, error) {
 		p, err := scanPlaces(s)
 		old = append(old, p)
@@ -294,16 +294,16 @@ func (t *Tx) Relocate(find func(*Chunk) (Location, bool)) error {
 		}
 		if !found && len(old) > 0 {
 			at.Pack, at.Size = old[0].Pack, old[0].Size
-			at.Place, found = old[0].Find(c.ID)
+			at.PackEntry, found = old[0].Find(c.ID)
 		}
 		if !found {
 			return true
 		}
 		if n := len(runs); n == 0 || runs[n-1].Pack != at.Pack {
-			runs = append(runs, &Places{Pack: at.Pack, Size: at.Size})
+			runs = append(runs, &PackLocations{Pack: at.Pack, Size: at.Size})
 		}
 		run := runs[len(runs)-1]
-		run.Chunks = append(run.Chunks, at.Place)
+		run.Chunks = append(run.Chunks, at.PackEntry)
 		return true
 	})
 	if err == nil {
@@ -311,7 +311,7 @@ func (t *Tx) Relocate(find func(*Chunk) (Location, bool)) error {
 	}
 	for _, run := range runs {
 		if err == nil {
-			err = t.PutPlaces(run)
+			err = t.PutLocations(run)
 		}
 	}
 	return err

@@ -51,8 +51,8 @@ func onlyWhatHasAPlaceLeaves(t *testing.T, c *Catalog, whilePartial, afterward i
 		t.Errorf("a partial file has tables of version %d", version())
 	}
 	write(func(tx *Tx) error {
-		places := Places{Size: 100, Chunks: []Place{{chunks[0].ID, 4, 10, 0}, {chunks[2].ID, 14, 8, 1}}}
-		if err := tx.PutPlaces(&places); err != nil {
+		places := PackLocations{Size: 100, Chunks: []PackEntry{{chunks[0].ID, 4, 10, 0}, {chunks[2].ID, 14, 8, 1}}}
+		if err := tx.PutLocations(&places); err != nil {
 			return err
 		}
 		for i, want := range []bool{true, false, true} {
@@ -115,7 +115,7 @@ func problemsOf(t *testing.T, v *View) (problems []error) {
 
 // TestPlacesHaveOneEncoding checks the encoding described in docs/design/formats-catalog.md.
 func TestPlacesHaveOneEncoding(t *testing.T) {
-	places := []Place{{300, 4, 1000, 1}, {301, 1004, 1 << 20, 0}, {900, 1049580, 1, 0}}
+	places := []PackEntry{{300, 4, 1000, 1}, {301, 1004, 1 << 20, 0}, {900, 1049580, 1, 0}}
 	got := encodePlaces(places)
 	if text := hex.EncodeToString(got); text != "0004e80701"+"01ec0780804000"+"d704ec87400100" {
 		t.Errorf("the bytes are %s", text)
@@ -131,7 +131,7 @@ func TestPlacesHaveOneEncoding(t *testing.T) {
 // FuzzDecodePlaces checks that any input that decodes is the canonical encoding of
 // places within their pack.
 func FuzzDecodePlaces(f *testing.F) {
-	f.Add(encodePlaces([]Place{{5, 4, 100, 1}, {6, 104, 20, 0}}), int64(5), int64(1000))
+	f.Add(encodePlaces([]PackEntry{{5, 4, 100, 1}, {6, 104, 20, 0}}), int64(5), int64(1000))
 	f.Add([]byte{}, int64(1), int64(0))
 	f.Fuzz(func(t *testing.T, data []byte, first, size int64) {
 		if first < 1 || first >= forever || size < 0 {

@@ -279,7 +279,7 @@ type endings struct {
 
 	// If it is filled from the log, it has read the transactions in (start, through], as a forget left them.
 	start, through int64
-	mark           ForgetMark
+	mark           ForgetGeneration
 }
 
 // directoryEndings is the part of an endings for one directory. A busy one has a later from of its own.
@@ -333,7 +333,7 @@ const bytesOfRecord = 128
 // follow reads some more records of the log for a view of the past, and reports whether it has read all.
 // A record names each node whose version it has ended.
 func (e *endings) follow(v *View, records int64) (all bool, _ error) {
-	mark, err := v.ForgetMark()
+	mark, err := v.ForgetGeneration()
 	if err != nil {
 		return false, err
 	}

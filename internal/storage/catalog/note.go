@@ -13,8 +13,8 @@ import (
 // AttributeAuthor is the note that names who made a commit.
 const AttributeAuthor = "stardust/author"
 
-// NoteID names one value that a note has had.
-type NoteID struct {
+// AnnotationID names one value that a note has had.
+type AnnotationID struct {
 	Name     string
 	Revision int64
 }
@@ -22,13 +22,13 @@ type NoteID struct {
 // versionNotes begins the names of the notes about one version of a node. They go with that version.
 const versionNotes = "stardust/version/"
 
-// NoteName returns the name of a note about the version.
-func (id VersionID) NoteName(key string) string {
+// AnnotationName returns the name of a note about the version.
+func (id VersionID) AnnotationName(key string) string {
 	return fmt.Sprintf("%s%d.%d/%s", versionNotes, id.Entity, id.Revision, key)
 }
 
-// VersionOfNote is the reverse of NoteName, and reports whether the name is of that kind.
-func VersionOfNote(name string) (id VersionID, ok bool) {
+// VersionOfAnnotation is the reverse of AnnotationName, and reports whether the name is of that kind.
+func VersionOfAnnotation(name string) (id VersionID, ok bool) {
 	rest, ok := strings.CutPrefix(name, versionNotes)
 	if !ok {
 		return id, false
@@ -37,8 +37,8 @@ func VersionOfNote(name string) (id VersionID, ok bool) {
 	return id, err == nil
 }
 
-// Note returns the row of a note that the view shows. Its Value is nil if there is none.
-func (v *View) Note(name string) (AttributeRow, error) {
+// Annotation returns the row of a note that the view shows. Its Value is nil if there is none.
+func (v *View) Annotation(name string) (AttributeRow, error) {
 	at := min(v.at, forever-1)
 	row, err := v.lastNote(name, at)
 	if row.Until <= at {
@@ -57,18 +57,18 @@ func (v *View) lastNote(name string, revision int64) (row AttributeRow, err erro
 	return row, err
 }
 
-// Notes calls fn with the notes that the view shows whose names have a prefix of ASCII, in the
+// Annotations calls fn with the notes that the view shows whose names have a prefix of ASCII, in the
 // order of their names, until fn returns false.
-func (v *View) Notes(prefix string, fn func(*AttributeRow) bool) error {
+func (v *View) Annotations(prefix string, fn func(*AttributeRow) bool) error {
 	at := min(v.at, forever-1)
 	return v.AttributeRows(Root, prefix, func(a *AttributeRow) bool {
 		return a.Revision > at || a.Until <= at || fn(a)
 	})
 }
 
-// NoteNames returns the names with a prefix of ASCII that notes have ever had, in order. Unlike
+// AnnotationNames returns the names with a prefix of ASCII that notes have ever had, in order. Unlike
 // Notes, it takes no longer if they have had many values.
-func (v *View) NoteNames(prefix string) (names []string, err error) {
+func (v *View) AnnotationNames(prefix string) (names []string, err error) {
 	for from := prefix; ; {
 		next := ""
 		err := v.conn.query(`SELECT name FROM attribute WHERE entity = 0 AND name >= ? AND name < ? ORDER BY name LIMIT 1`,
@@ -84,8 +84,8 @@ func (v *View) NoteNames(prefix string) (names []string, err error) {
 	}
 }
 
-// NoteValues calls fn with the values that a note was given, the newest first, until fn returns false.
-func (v *View) NoteValues(name string, fn func(*AttributeRow) bool) error {
+// AnnotationValues calls fn with the values that a note was given, the newest first, until fn returns false.
+func (v *View) AnnotationValues(name string, fn func(*AttributeRow) bool) error {
 	return v.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = 0 AND name = ? ORDER BY revision DESC`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			a, err := scanAttribute(s, Root)

@@ -75,7 +75,7 @@ func TestAKeptSnapshotIsTheLatestAndDelaysNoCheckpoint(t *testing.T) {
 		t.Error("it keeps a snapshot that a write has overtaken")
 	}
 	lookInTables(t, c, wantLatest)
-	done, err := c.Settle(t.Context(), func() error { return nil })
+	done, err := c.WithEmptyLog(t.Context(), func() error { return nil })
 	if !done || err != nil {
 		t.Errorf("the log was not emptied: %v", err)
 	}

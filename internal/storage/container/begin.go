@@ -23,7 +23,7 @@ func (c *Container) Begin() error {
 	case c.begun.Load():
 		return nil
 	}
-	if err := cmp.Or(c.Placed(), c.sameSuperblock(), c.checkClaimedSince()); err != nil {
+	if err := cmp.Or(c.CheckAtPath(), c.sameSuperblock(), c.checkClaimedSince()); err != nil {
 		return err
 	}
 	last, err := c.inherit()

@@ -18,9 +18,9 @@ import (
 // Bookmark is the last state that a file is known to have shared with a place. It outlasts the
 // rows of that state, which may be forgotten.
 type Bookmark struct {
-	Place uint64 // a hash of what identifies it
-	Name  uint64 // a hash of its name in the list of pushes, or zero
-	State uint64 // a hash of the position and the last rows
+	Remote uint64 // a hash of what identifies it
+	Name   uint64 // a hash of its name in the list of pushes, or zero
+	State  uint64 // a hash of the position and the last rows
 	// Batch is the last batch of a bucket's log then.
 	Batch int64
 	// Revision is the last revision of that state, which a forget keeps. It is zero if that is
@@ -32,14 +32,14 @@ type Bookmark struct {
 	PackSum  uint64
 }
 
-// PlaceOf returns the hash that stands for a place in a bookmark.
-func PlaceOf(name []byte) uint64 {
+// RemoteID returns the hash that stands for a place in a bookmark.
+func RemoteID(name []byte) uint64 {
 	sum := sha256.Sum256(name)
 	return binary.LittleEndian.Uint64(sum[:])
 }
 
-// PlaceOfFile is PlaceOf a path, in the one form that its directory has.
-func PlaceOfFile(path string) uint64 {
+// RemoteIDOfFile is RemoteID a path, in the one form that its directory has.
+func RemoteIDOfFile(path string) uint64 {
 	absolute, err := filepath.Abs(path)
 	if err == nil {
 		path = absolute
@@ -48,12 +48,12 @@ func PlaceOfFile(path string) uint64 {
 	if err == nil {
 		path = filepath.Join(dir, filepath.Base(path))
 	}
-	return PlaceOf([]byte(path))
+	return RemoteID([]byte(path))
 }
 
 // IsOf reports whether the bookmark is known to be that of a name in the list of pushes.
 func (b Bookmark) IsOf(name string) bool {
-	return b.Name == PlaceOf([]byte(name)) || filepath.IsAbs(name) && b.Place == PlaceOfFile(name)
+	return b.Name == RemoteID([]byte(name)) || filepath.IsAbs(name) && b.Remote == RemoteIDOfFile(name)
 }
 
 // Bookmarks returns the file's bookmarks, the latest last.
@@ -70,14 +70,14 @@ func (c *Container) SetBookmarks(bookmarks ...Bookmark) error {
 	}
 	return c.changePushes(func(list *pushList) {
 		for _, b := range bookmarks {
-			others := slices.DeleteFunc(list.bookmarks, func(old Bookmark) bool { return old.Place == b.Place })
+			others := slices.DeleteFunc(list.bookmarks, func(old Bookmark) bool { return old.Remote == b.Remote })
 			list.bookmarks = append(others[max(0, len(others)+1-maxPushes):], b)
 		}
 	})
 }
 
-// ClearPlaces removes all places that the file was pushed to, and all bookmarks.
-func (c *Container) ClearPlaces() error {
+// ClearRemotes removes all places that the file was pushed to, and all bookmarks.
+func (c *Container) ClearRemotes() error {
 	old, err := c.readPushes()
 	if err != nil || len(old.places)+len(old.bookmarks) == 0 {
 		return err
@@ -85,11 +85,11 @@ func (c *Container) ClearPlaces() error {
 	return c.changePushes(func(list *pushList) { *list = pushList{} })
 }
 
-// RemovePlace removes one name from the list of pushes, and the bookmark of one place.
-func (c *Container) RemovePlace(name string, place uint64) error {
+// RemoveRemote removes one name from the list of pushes, and the bookmark of one place.
+func (c *Container) RemoveRemote(name string, place uint64) error {
 	return c.changePushes(func(list *pushList) {
 		list.places = slices.DeleteFunc(list.places, func(other string) bool { return other == name })
-		list.bookmarks = slices.DeleteFunc(list.bookmarks, func(b Bookmark) bool { return b.Place == place })
+		list.bookmarks = slices.DeleteFunc(list.bookmarks, func(b Bookmark) bool { return b.Remote == place })
 	})
 }
 
@@ -97,16 +97,16 @@ func (c *Container) RemovePlace(name string, place uint64) error {
 // size, so a revision takes a second record. That has the bits of Place inverted, the same State,
 // the revision as its Batch, and the name as its PackSum.
 type storedBookmark struct {
-	Place, State    uint64
+	Remote, State   uint64
 	Batch, PackTime int64
 	PackSum         uint64
 }
 
 func storeBookmarks(bookmarks []Bookmark) (stored []storedBookmark) {
 	for _, b := range bookmarks {
-		stored = append(stored, storedBookmark{b.Place, b.State, b.Batch, b.PackTime, b.PackSum})
+		stored = append(stored, storedBookmark{b.Remote, b.State, b.Batch, b.PackTime, b.PackSum})
 		if b.Revision != 0 {
-			stored = append(stored, storedBookmark{Place: ^b.Place, State: b.State, Batch: b.Revision, PackTime: revisionRecord, PackSum: b.Name})
+			stored = append(stored, storedBookmark{Remote: ^b.Remote, State: b.State, Batch: b.Revision, PackTime: revisionRecord, PackSum: b.Name})
 		}
 	}
 	return stored
@@ -120,9 +120,9 @@ func loadBookmarks(stored []storedBookmark) (bookmarks []Bookmark) {
 		if s.PackTime == revisionRecord {
 			continue
 		}
-		b := Bookmark{Place: s.Place, State: s.State, Batch: s.Batch, PackTime: s.PackTime, PackSum: s.PackSum}
+		b := Bookmark{Remote: s.Remote, State: s.State, Batch: s.Batch, PackTime: s.PackTime, PackSum: s.PackSum}
 		for _, second := range stored {
-			if second.PackTime == revisionRecord && second.Place == ^s.Place && second.State == s.State {
+			if second.PackTime == revisionRecord && second.Remote == ^s.Remote && second.State == s.State {
 				b.Revision, b.Name = second.Batch, second.PackSum
 			}
 		}
@@ -145,8 +145,8 @@ const (
 	endOfPlaces   = "\x00\x00" // before the bookmarks
 )
 
-// UnknownPlace stands for the places of a list that is damaged.
-const UnknownPlace = "an unknown place"
+// UnknownRemote stands for the places of a list that is damaged.
+const UnknownRemote = "an unknown place"
 
 // pushList is what the file notes of its pushes.
 type pushList struct {
@@ -170,7 +170,7 @@ func (c *Container) readPushes() (pushList, error) {
 	}
 	list, ok := decodePushes(p, c.keys)
 	if !ok {
-		return pushList{places: []string{UnknownPlace}}, nil
+		return pushList{places: []string{UnknownRemote}}, nil
 	}
 	return list, nil
 }
@@ -208,7 +208,7 @@ func (c *Container) changePushes(change func(*pushList)) error {
 	}
 	own := newLocks(f) // so that two calls in one process wait for each other, too
 	defer own.Close()
-	if err := c.Placed(); err != nil {
+	if err := c.CheckAtPath(); err != nil {
 		return err
 	}
 	if err := own.wait(pushesByte, true, readyTimeout, nil); errors.Is(err, errLockTaken) {
@@ -277,5 +277,5 @@ func decodePushes(p []byte, keys *seal.Keys) (list pushList, ok bool) {
 // Pushes is [Container.Pushes], or none where the list cannot be read.
 func (w *Wreck) Pushes() []string {
 	list, _ := w.c.Pushes()
-	return slices.DeleteFunc(list, func(place string) bool { return place == UnknownPlace })
+	return slices.DeleteFunc(list, func(place string) bool { return place == UnknownRemote })
 }

@@ -143,7 +143,7 @@ func (k *claim) acquire() error {
 	if err != nil {
 		return err
 	}
-	for _, suffix := range append(AllSideSuffixes(), "") {
+	for _, suffix := range append(AuxiliarySuffixes(), "") {
 		system.Refresh(k.own.Path + suffix)
 	}
 	if err := k.checkUnclaimedWriter(); err != nil { // one may have come meanwhile

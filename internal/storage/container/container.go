@@ -61,7 +61,7 @@ type Container struct {
 	behind       mark       // the log recorded in the trailer's note
 	notesOwed    bool       // the last attempt to write both notes failed
 	trailerNote  atomic.Int64
-	flushesFirst atomic.Bool // see FlushFirstMarks
+	flushesFirst atomic.Bool // see FlushFirstLogPosition
 
 	// logged is where the log's last commit ends, in frames, whether or not the index has it.
 	logged atomic.Uint64
@@ -103,10 +103,10 @@ func (c *Container) Format() int {
 	return int(c.super.version)
 }
 
-// Settled reports whether the file was as a clean close left it when it was
+// WasClosedCleanly reports whether the file was as a clean close left it when it was
 // opened, and exactly as long as its superblock promises: nothing was cut off,
 // and nothing follows what is in use.
-func (c *Container) Settled() bool { return c.settled }
+func (c *Container) WasClosedCleanly() bool { return c.settled }
 
 // ReadOnly reports whether the file was opened for reading only.
 func (c *Container) ReadOnly() bool { return c.readOnly }
@@ -187,7 +187,7 @@ func (c *Container) settle() error {
 
 // leave removes what SQLite left beside the file, if nobody else has it open.
 func (c *Container) leave() error {
-	if c.immutable || c.Placed() != nil || c.checkClaimedSince() != nil {
+	if c.immutable || c.CheckAtPath() != nil || c.checkClaimedSince() != nil {
 		return nil
 	}
 	if err := c.locks.Set(presentByte, true); err != nil {
@@ -204,7 +204,7 @@ func (c *Container) leave() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	if c.Placed() != nil {
+	if c.CheckAtPath() != nil {
 		return err
 	}
 	return errors.Join(err, removeAny(c.memoryPath()))
@@ -213,7 +213,7 @@ func (c *Container) leave() error {
 // removeLog removes the log by its name, unless that is another's by now.
 func (c *Container) removeLog(remove func(path string) error) error {
 	return c.hook.run(Op{Kind: OpRemove, WAL: true}, func() error {
-		if c.Placed() != nil {
+		if c.CheckAtPath() != nil {
 			return nil
 		}
 		err := remove(c.logPath())

@@ -112,7 +112,7 @@ func (f *logFile) changing(p []byte, off int64) error {
 	}
 	if !f.placed {
 		f.c.ownIndex.look(f.c.memoryPath())
-		if err := f.c.Placed(); err != nil {
+		if err := f.c.CheckAtPath(); err != nil {
 			return writeError(err)
 		}
 		if err := f.c.Upgrade(); err != nil {

@@ -279,14 +279,16 @@ func (f *mainFile) Close() error {
 }
 
 // HasMoved implements vfs.FileHasMoved. SQLite then leaves the log alone when it closes.
-func (f *mainFile) HasMoved() (bool, error) { return f.c.Placed() != nil, nil }
+func (f *mainFile) HasMoved() (bool, error) { return f.c.CheckAtPath() != nil, nil }
 
 // LockState implements vfs.FileLockState.
 func (f *mainFile) LockState() vfs.LockLevel { return vfsutil.WrapLockState(f.File) }
 
 // PersistWAL implements vfs.FilePersistWAL. SQLite asks just before it removes the side
 // files by their names.
-func (f *mainFile) PersistWAL() bool { return f.c.Placed() != nil || vfsutil.WrapPersistWAL(f.File) }
+func (f *mainFile) PersistWAL() bool {
+	return f.c.CheckAtPath() != nil || vfsutil.WrapPersistWAL(f.File)
+}
 
 // SetPersistWAL implements vfs.FilePersistWAL.
 func (f *mainFile) SetPersistWAL(keep bool) { vfsutil.WrapSetPersistWAL(f.File, keep) }

@@ -205,9 +205,9 @@ func (c *Container) reachLog(m mark) {
 	}
 }
 
-// FlushFirstMarks says whether the note of each log's first commit is flushed. It is for a writer that seldom
+// FlushFirstLogPosition says whether the note of each log's first commit is flushed. It is for a writer that seldom
 // flushes the file. After a power cut, nothing would otherwise show that a missing log had commits.
-func (c *Container) FlushFirstMarks(on bool) { c.flushesFirst.Store(on) }
+func (c *Container) FlushFirstLogPosition(on bool) { c.flushesFirst.Store(on) }
 
 // beginCheckpoint is called before pages of the file change: the trailer's note, which
 // follows them, first records how much of the log they may hold.

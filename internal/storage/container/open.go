@@ -185,7 +185,7 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 	if err := c.enter(o); err != nil {
 		return nil, err
 	}
-	if err := c.Placed(); err != nil {
+	if err := c.CheckAtPath(); err != nil {
 		return nil, err
 	}
 	var size int64

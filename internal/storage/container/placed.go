@@ -16,11 +16,11 @@ import (
 // uses those names only while its file is at its path, and does not begin while another
 // file's process still uses them.
 
-// Placed returns ErrMoved when the file that is open is not the one at its path, a
+// CheckAtPath returns ErrMoved when the file that is open is not the one at its path, a
 // writer's log or its index is not the one beside it, or another file was copied over it. Later writes
 // would be lost. Other failures, such as a directory that is no longer searchable, are
 // ignored.
-func (c *Container) Placed() error {
+func (c *Container) CheckAtPath() error {
 	if err := c.filePlaced(); err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func isGone(file fs.FileInfo, path string) bool {
 // openLog opens the log by its name. A writer keeps to the first one that it opens.
 func (c *Container) openLog(flag int) (*os.File, error) {
 	if flag&os.O_CREATE != 0 {
-		if err := c.Placed(); err != nil {
+		if err := c.CheckAtPath(); err != nil {
 			return nil, err
 		}
 	}
@@ -102,7 +102,7 @@ func (c *Container) openLog(flag int) (*os.File, error) {
 	}
 	info, err := f.Stat()
 	if err == nil {
-		err = c.Placed()
+		err = c.CheckAtPath()
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())

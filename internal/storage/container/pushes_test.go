@@ -34,7 +34,7 @@ func TestPushesAreNotedBesideAWriter(t *testing.T) {
 	if err := writer.WriteAt(pushesOff+pushesHeader, []byte("x")); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := writer.Pushes(); err != nil || !slices.Equal(got, []string{UnknownPlace}) {
+	if got, err := writer.Pushes(); err != nil || !slices.Equal(got, []string{UnknownRemote}) {
 		t.Errorf("a damaged list: %q, %v", got, err)
 	}
 	if err := writer.SetPushes(nil); err != nil {
@@ -52,14 +52,14 @@ func TestTheLongestListOfPushesIsEncrypted(t *testing.T) {
 	if got, ok := decodePushes(p, keys); !ok || !slices.Equal(got.places, list) || bytes.Contains(p, []byte("ssssssss")) {
 		t.Errorf("%d places, %v", len(got.places), ok)
 	}
-	bookmarks := slices.Repeat([]Bookmark{{Place: 1}}, maxPushes)
+	bookmarks := slices.Repeat([]Bookmark{{Remote: 1}}, maxPushes)
 	if got, ok := decodePushes(encodePushes(pushList{list, bookmarks}, keys), keys); !ok || len(got.places) != maxPushes-1 || !slices.Equal(got.bookmarks, bookmarks) {
 		t.Errorf("with bookmarks: %d places, %v, %v", len(got.places), got.bookmarks, ok)
 	}
 }
 
 func FuzzPushes(f *testing.F) {
-	f.Add(encodePushes(pushList{[]string{"a", "b"}, []Bookmark{{Place: 1, Batch: 2}}}, nil))
+	f.Add(encodePushes(pushList{[]string{"a", "b"}, []Bookmark{{Remote: 1, Batch: 2}}}, nil))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		p := append(data, make([]byte, pushesSize)...)[:pushesSize]
 		if list, ok := decodePushes(p, nil); ok {

@@ -284,7 +284,7 @@ func (c *Container) recall() error {
 
 // restore undoes what SQLite did to the shared memory.
 func (c *Container) restore() error {
-	if !c.side.recalled || c.Placed() != nil || c.checkClaimedSince() != nil || c.locks.Set(presentByte, true) != nil {
+	if !c.side.recalled || c.CheckAtPath() != nil || c.checkClaimedSince() != nil || c.locks.Set(presentByte, true) != nil {
 		return nil // somebody uses it
 	}
 	if c.side.memory == nil {
@@ -388,8 +388,8 @@ const journal = "-journal"
 // socketSuffix ends every [Container.SocketPath].
 const socketSuffix = "-guests.socket"
 
-// AllSideSuffixes returns every suffix that a database's side files may have.
-func AllSideSuffixes() []string {
+// AuxiliarySuffixes returns every suffix that a database's side files may have.
+func AuxiliarySuffixes() []string {
 	return []string{usualNames.log(), usualNames.memory(), otherNames.log(), otherNames.memory(), journal, claimSuffix, socketSuffix}
 }
 
@@ -570,7 +570,7 @@ func (l *sideLog) Sync(vfs.SyncFlag) error {
 	if f == nil || err != nil {
 		return err
 	}
-	if err := syncFile(f); err != nil || l.named || l.c.Placed() != nil {
+	if err := syncFile(f); err != nil || l.named || l.c.CheckAtPath() != nil {
 		return err
 	}
 	err = syncDir(l.c.dir(), nil)

@@ -68,7 +68,7 @@ func (c *Container) connect() (*sqlite3.Conn, error) {
 // checkpoint writes a leftover log back into the file. SQLite does so itself when the
 // last connection to close may write and no other process reads.
 func (c *Container) checkpoint() error {
-	if moved := c.Placed(); moved != nil {
+	if moved := c.CheckAtPath(); moved != nil {
 		c.notes.Lock()
 		defer c.notes.Unlock()
 		if c.log0.log.frames == 0 {
@@ -176,7 +176,7 @@ func (d *database) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, v
 		return nil, flags, err
 	}
 	// SQLite's locks would be on another file, and the side files that one's.
-	if err := d.c.Placed(); err != nil {
+	if err := d.c.CheckAtPath(); err != nil {
 		return nil, flags, vfs.SystemError(errors.Join(err, file.Close()), sqlite3.CANTOPEN)
 	}
 	m := &mainFile{File: file, c: d.c, memory: vfsutil.WrapSharedMemory(file)}

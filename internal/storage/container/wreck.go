@@ -267,7 +267,7 @@ func (c *Container) CloseOver(w *Wreck, aside string) error {
 			return err
 		}
 		err := c.hook.run(Op{Kind: OpCreate}, func() error {
-			if err := w.c.Placed(); err != nil {
+			if err := w.c.CheckAtPath(); err != nil {
 				return err
 			}
 			return system.Displace(c.path, w.c.path)
@@ -364,7 +364,7 @@ func (w *Wreck) Supersede(old *Wreck, aside string) error {
 	if err := old.keepAt(aside, nil); err != nil {
 		return err
 	}
-	if err := old.c.Placed(); err != nil {
+	if err := old.c.CheckAtPath(); err != nil {
 		return err
 	}
 	if err := system.Displace(w.c.path, old.c.path); err != nil {

@@ -11,10 +11,10 @@ import (
 
 // The attributes of the root in which a commit notes a [Set].
 const (
-	// NodesNote has the Nodes. Every commit whose changes belong together has it.
-	NodesNote = "stardust/batch"
-	// Note has the rest. Every batch that has read more than it changes has it, so one outlasts a forget of several.
-	Note = "stardust/reads"
+	// NodesAnnotation has the Nodes. Every commit whose changes belong together has it.
+	NodesAnnotation = "stardust/batch"
+	// Annotation has the rest. Every batch that has read more than it changes has it, so one outlasts a forget of several.
+	Annotation = "stardust/reads"
 )
 
 // Set is what a batch depends on.

@@ -40,8 +40,8 @@ type Options struct {
 	// beneath the export; with DeleteExcluded it is removed.
 	Exclude        *ignore.Rules
 	DeleteExcluded bool
-	// Spare are the paths of key files, which are neither removed nor overwritten.
-	Spare []string
+	// Protected are the paths of key files, which are neither removed nor overwritten.
+	Protected []string
 	// Guard is nil unless a directory is exported with Delete.
 	Guard *Guard
 	// Expect may be nil.
@@ -64,7 +64,7 @@ func Export(ctx context.Context, from Source, entity int64, to string, options O
 		delete:  options.Delete || options.DeleteExcluded, deleteExcluded: options.DeleteExcluded,
 		rules: options.Exclude, guard: options.Guard, sparse: options.Sparse, expect: options.Expect,
 		preserve: options.Preserve, links: make(map[linkGroup]*linkedNames),
-		to: to, spared: findSpared(options.Spare), modeless: make(modeless),
+		to: to, spared: findSpared(options.Protected), modeless: make(modeless),
 		files: make(chan exportFile, 4*options.Workers), writing: semaphore.NewWeighted(allWrites),
 		numericOwners: options.NumericOwners, linksSeen: make(map[string]bool),
 	}

@@ -15,7 +15,7 @@ import (
 type Guard struct {
 	transfer.Guards
 	// Database is the path of the database, and Place that of what is exported, from the root.
-	Database, Place string
+	Database, Path string
 	// Stored is the directory that is exported.
 	Stored fs.FS
 	// Unfinished are the places whose last import was cut short.
@@ -45,7 +45,7 @@ func (g *Guard) check(to string, o *Options) error {
 	if g.AllowEmpty || !selected.Empties(g.Stored, os.DirFS(to), o.DeleteExcluded) {
 		return nil
 	}
-	return g.ObjectToEmpty(g.Database+":"+transfer.StoredForm(g.Place), "a new database")
+	return g.ObjectToEmpty(g.Database+":"+transfer.StoredForm(g.Path), "a new database")
 }
 
 // checkFinished returns the objection that lets an export write, but not remove: what an unfinished
@@ -59,8 +59,8 @@ func (g *Guard) checkFinished() error {
 		outcome = "nothing was removed, since"
 	}
 	for _, place := range g.Unfinished {
-		_, inside := transfer.Beneath(place, g.Place)
-		_, around := transfer.Beneath(g.Place, place)
+		_, inside := transfer.Beneath(place, g.Path)
+		_, around := transfer.Beneath(g.Path, place)
 		if inside || around {
 			return g.Object(status.CodeUnfinishedRun, "%s the last run into %s is unfinished", outcome, transfer.StoredForm(place))
 		}
@@ -75,7 +75,7 @@ func (g *Guard) isNewer(path string, info fs.FileInfo) bool {
 		return false
 	}
 	var last time.Time
-	for at := transfer.Join(g.Place, path); at != "."; {
+	for at := transfer.Join(g.Path, path); at != "."; {
 		at = transfer.ParentOf(at)
 		if g.Imported[at].After(last) {
 			last = g.Imported[at]

@@ -67,7 +67,7 @@ func TestKeyFilesAreNeitherRemovedNorOverwritten(t *testing.T) {
 		to := t.TempDir()
 		mustAll(t, os.Mkdir(filepath.Join(to, "keys"), 0o777), os.Symlink("keys", filepath.Join(to, "link")))
 		writeFile(t, filepath.Join(to, "keys/key"), "local")
-		told(t, from, to, Options{Options: transfer.Options{Workers: 1}, DeleteExcluded: true, Spare: []string{filepath.Join(to, "link/key")}})
+		told(t, from, to, Options{Options: transfer.Options{Workers: 1}, DeleteExcluded: true, Protected: []string{filepath.Join(to, "link/key")}})
 		wantLocal(t, to, "link/key")
 	}
 }

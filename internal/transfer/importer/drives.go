@@ -168,16 +168,16 @@ func (h holdings) any(meets func(place, drive string) bool) bool {
 	return false
 }
 
-// DriveLayout is what [PlaceDrives] has decided beside the sources' paths. Its paths are places.
+// DriveLayout is what [LayOutDrives] has decided beside the sources' paths. Its paths are places.
 type DriveLayout struct {
-	// Spared are the places of other drives within the sources.
-	Spared []string
+	// Protected are the places of other drives within the sources.
+	Protected []string
 	// directories are those of drives, in the directory that the sources go under.
 	directories []string
 }
 
-// PlaceDrives sets the Path of each source that [Under] has made of a full path.
-func PlaceDrives(sources []Source, past Past) (layout DriveLayout) {
+// LayOutDrives sets the Path of each source that [Under] has made of a full path.
+func LayOutDrives(sources []Source, past Past) (layout DriveLayout) {
 	if !system.Windows {
 		return layout
 	}
@@ -277,7 +277,7 @@ func layoutOf(sources []Source, held holdings) (layout DriveLayout) {
 			around = path.Dir(around)
 		}
 		if around != place && drives[around] != "" && drives[around] != holder {
-			layout.Spared = append(layout.Spared, transfer.LocalForm(place))
+			layout.Protected = append(layout.Protected, transfer.LocalForm(place))
 			addDirectory(around, place, holder)
 		}
 	}

@@ -43,13 +43,13 @@ func TestADriveIsAddedToAPathOnlyWhereItMustBe(t *testing.T) {
 		"a job of another system":      {pastOf(`/data > /pc/data`), `D:\data`, "/pc/data", ""},
 	} {
 		sources, _ := Under("pc", strings.Fields(test.sources)) // they need not exist
-		layout := PlaceDrives(sources, test.past)
+		layout := LayOutDrives(sources, test.past)
 		var paths []string
 		for _, s := range sources {
 			paths = append(paths, s.Path)
 		}
-		if strings.Join(paths, " ") != test.paths || strings.Join(layout.Spared, " ") != test.spared {
-			t.Errorf("%s: %q, sparing %q; want %q, sparing %q", name, paths, layout.Spared, test.paths, test.spared)
+		if strings.Join(paths, " ") != test.paths || strings.Join(layout.Protected, " ") != test.spared {
+			t.Errorf("%s: %q, sparing %q; want %q, sparing %q", name, paths, layout.Protected, test.paths, test.spared)
 		}
 	}
 }
@@ -61,7 +61,7 @@ func TestAJobOfMoreSourcesThanARunRecordsKeepsItsPaths(t *testing.T) {
 	}
 	past := pastOf(strings.Join(locals, " ") + " > /pc/data /pc/homes")
 	sources, _ := Under("pc", append(locals, `D:\data`))
-	PlaceDrives(sources, past)
+	LayOutDrives(sources, past)
 	if sources[maxRecorded].Path != "/pc/data" {
 		t.Errorf("the last source has moved to %s", sources[maxRecorded].Path)
 	}

@@ -13,9 +13,9 @@ import (
 // Guard looks for signs that an import would remove files by mistake.
 type Guard struct {
 	transfer.Guards
-	// Options are those of the import. With SpareOthers, the guard adds the directories of other hosts to their Spared.
-	Options     *Options
-	SpareOthers bool
+	// Options are those of the import. With ProtectOthers, the guard adds the directories of other hosts to their Spared.
+	Options       *Options
+	ProtectOthers bool
 	// Host is this machine, and Jobs are the imports of all machines so far: first the series,
 	// then all imports by where their directories are now.
 	Host string
@@ -31,7 +31,7 @@ type Guard struct {
 // Job is the imports of one host into one directory.
 type Job struct {
 	Host   string
-	Place  string // from the root
+	Path   string // from the root
 	Newest int64  // the revision of its last run
 	// Deletes says that it left nothing there but its own files.
 	Deletes bool
@@ -54,10 +54,10 @@ func (g *Guard) CheckSources(sources *Sources) error {
 			continue
 		}
 		from := os.DirFS(source.Local)
-		if err := g.checkHosts(from, source.Place, ".", source.Exclude); err != nil {
+		if err := g.checkHosts(from, source.TreePath, ".", source.Exclude); err != nil {
 			return err
 		}
-		source.Err = g.checkFilled(from, source.Local, source.Place, source.Exclude)
+		source.Err = g.checkFilled(from, source.Local, source.TreePath, source.Exclude)
 	}
 	return sources.checkAny()
 }
@@ -82,14 +82,14 @@ func (g *Guard) checkHosts(from fs.FS, place, top string, rules *ignore.Rules) e
 	told := make(map[string]bool)
 	var last Job // of the others whose files are at stake
 	for _, job := range g.Jobs {
-		if job.Host == g.Host || told[job.Place] {
+		if job.Host == g.Host || told[job.Path] {
 			continue
 		}
-		rest, inside := transfer.Beneath(place, job.Place)
-		removed := inside && g.removes(from, rest, rules) && g.Stored(job.Place) != nil
+		rest, inside := transfer.Beneath(place, job.Path)
+		removed := inside && g.removes(from, rest, rules) && g.Stored(job.Path) != nil
 		switch {
 		case removed && job.Series:
-			told[job.Place] = true
+			told[job.Path] = true
 			if err := g.objectToRemoval(job, top); err != nil {
 				return err
 			}
@@ -102,17 +102,17 @@ func (g *Guard) checkHosts(from fs.FS, place, top string, rules *ignore.Rules) e
 		return nil
 	}
 	return g.Object(status.CodeSharedDirectory, "the host %s also imports into %s, and each removes the other's files from the latest revision",
-		last.Host, transfer.StoredForm(last.Place))
+		last.Host, transfer.StoredForm(last.Path))
 }
 
 // shares reports whether another host's job has written at or beneath a place since this host last deleted there.
 func (g *Guard) shares(job Job, place string, rules *ignore.Rules) bool {
-	rest, inside := transfer.Beneath(place, job.Place)
+	rest, inside := transfer.Beneath(place, job.Path)
 	if inside {
 		excluded := rest != "." && !g.Options.DeleteExcluded && rules.MatchAny(rest, true)
-		return !excluded && job.Newest > max(g.lastDeleted(place), g.lastDeleted(job.Place))
+		return !excluded && job.Newest > max(g.lastDeleted(place), g.lastDeleted(job.Path))
 	}
-	_, around := transfer.Beneath(job.Place, place)
+	_, around := transfer.Beneath(job.Path, place)
 	if !around {
 		return false
 	}
@@ -124,7 +124,7 @@ func (g *Guard) shares(job Job, place string, rules *ignore.Rules) bool {
 // One into a directory above does not count: it may have excluded or spared the place.
 func (g *Guard) lastDeleted(place string) (revision int64) {
 	for _, job := range g.Jobs {
-		if job.Place == place && job.Host == g.Host && job.Deletes {
+		if job.Path == place && job.Host == g.Host && job.Deletes {
 			revision = max(revision, job.Newest)
 		}
 	}
@@ -142,10 +142,10 @@ func (g *Guard) objectToRemoval(job Job, top string) error {
 	switch {
 	case g.Refuses(status.CodeOtherHost):
 		verb = "would remove"
-	case g.SpareOthers:
+	case g.ProtectOthers:
 		verb = "does not remove"
-		spared, _ := transfer.Beneath(top, job.Place)
-		g.Options.Spared = append(g.Options.Spared, spared)
+		spared, _ := transfer.Beneath(top, job.Path)
+		g.Options.Protected = append(g.Options.Protected, spared)
 	}
-	return g.Object(status.CodeOtherHost, "the import %s %s, which the host %s imports into", verb, transfer.StoredForm(job.Place), job.Host)
+	return g.Object(status.CodeOtherHost, "the import %s %s, which the host %s imports into", verb, transfer.StoredForm(job.Path), job.Host)
 }

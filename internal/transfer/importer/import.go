@@ -29,8 +29,8 @@ type Options struct {
 	// DeleteExcluded removes from the tree what Exclude matches. It means Delete,
 	// too.
 	DeleteExcluded bool
-	// Spared are directories of the tree that Delete leaves as they are.
-	Spared []string
+	// Protected are directories of the tree that Delete leaves as they are.
+	Protected []string
 	// SkipCaches leaves out the contents of directories with a CACHEDIR.TAG.
 	SkipCaches bool
 	// OneDevice leaves out the contents of directories on other file systems.

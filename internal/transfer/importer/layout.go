@@ -37,7 +37,7 @@ func Into(directory, local string) (Source, error) {
 }
 
 // Under puts each local path beneath a directory of the tree, as tar does: without the slash or
-// the .. that it begins with. PlaceDrives says what becomes of a drive.
+// the .. that it begins with. LayOutDrives says what becomes of a drive.
 func Under(directory string, locals []string) ([]Source, error) {
 	directory = path.Join("/", filepath.ToSlash(directory))
 	sources, failures := make([]Source, len(locals)), make([]error, len(locals))
@@ -46,7 +46,7 @@ func Under(directory string, locals []string) ([]Source, error) {
 		sources[i] = Source{Local: local, Path: path.Join(directory, own), Levels: strings.Count(own, "/") - 1, Under: directory}
 		_, failures[i] = localfs.StatSource(local)
 	}
-	layout := PlaceDrives(sources, Past{})
+	layout := LayOutDrives(sources, Past{})
 	return sources, cmp.Or(checkLayout(sources, layout), checkAny(failures))
 }
 
@@ -140,7 +140,7 @@ func (s *Sources) Run() (locals, destinations []string) {
 			continue
 		}
 		locals = append(locals, source.absolute)
-		destination := source.Place
+		destination := source.TreePath
 		if source.isFile { // files of ever new names must not each begin a series
 			destination = transfer.ParentOf(destination)
 		}
@@ -155,7 +155,7 @@ func (s *Sources) Run() (locals, destinations []string) {
 // OfFiles returns those of the run's destinations that only get single files.
 func (s *Sources) OfFiles() (destinations []string) {
 	for _, source := range s.given {
-		directory := transfer.ParentOf(source.Place)
+		directory := transfer.ParentOf(source.TreePath)
 		if source.isFile && s.outside(directory) {
 			destinations = append(destinations, transfer.StoredForm(directory))
 		}
@@ -168,11 +168,11 @@ func (s *Sources) OfFiles() (destinations []string) {
 func (s *Sources) IndexName() string {
 	for _, source := range s.given {
 		if !source.isFile {
-			return source.absolute + transfer.StoredForm(source.Place)
+			return source.absolute + transfer.StoredForm(source.TreePath)
 		}
 	}
 	first := s.given[0]
-	into := first.Place
+	into := first.TreePath
 	for range first.Levels + 1 {
 		into = transfer.ParentOf(into)
 	}
@@ -185,6 +185,6 @@ func (s *Sources) shown(path string) string {
 	if len(s.given) > 1 || s.given[0].isFile {
 		return filepath.ToSlash(s.localPath(path))
 	}
-	rest, _ := transfer.Beneath(s.given[0].Place, path)
+	rest, _ := transfer.Beneath(s.given[0].TreePath, path)
 	return rest
 }

@@ -17,7 +17,7 @@ type goneNode struct {
 
 // vanished notes a node that the file system no longer has.
 func (im *importer) vanished(at *pending, child Child) {
-	if len(im.o.Spared) > 0 { // it may stay, so the next import must find it again
+	if len(im.o.Protected) > 0 { // it may stay, so the next import must find it again
 		im.leftOut(transfer.Join(at.path, child.Name))
 	}
 	im.gone = append(im.gone, goneFrom(at.entity, at.path, &child))
@@ -199,7 +199,7 @@ func (im *importer) isGone(path string) bool {
 
 // isSpared reports whether a path lies in a directory that is never removed.
 func (im *importer) isSpared(path string) bool {
-	return slices.ContainsFunc(im.o.Spared, func(directory string) bool {
+	return slices.ContainsFunc(im.o.Protected, func(directory string) bool {
 		_, inside := transfer.Beneath(directory, path)
 		return inside
 	})

@@ -29,8 +29,8 @@ import (
 type sourcePath struct {
 	// Local is its path. If that is a symbolic link, the link is followed.
 	Local string
-	// Place is its path in the tree, with local names. It is "." for the import's own directory.
-	Place string
+	// TreePath is its path in the tree, with local names. It is "." for the import's own directory.
+	TreePath string
 	// Levels is how many of the directories above Place stand for those above Local. The others
 	// get no metadata.
 	Levels int
@@ -94,14 +94,14 @@ func OpenSources(sources []Source, layout DriveLayout, patterns, own []string) (
 			}
 			known[key] = rules
 		}
-		s.given = append(s.given, &sourcePath{Local: source.Local, Place: source.place(), Levels: source.Levels, Exclude: known[key], Excluded: source.Excluded})
+		s.given = append(s.given, &sourcePath{Local: source.Local, TreePath: source.place(), Levels: source.Levels, Exclude: known[key], Excluded: source.Excluded})
 	}
 	for i, source := range s.given {
-		p := s.add(source.Place)
+		p := s.add(source.TreePath)
 		p.source, p.local = source, source.Local
 		source.absolute, source.Err = filepath.Abs(source.Local)
 		source.Err = cmp.Or(p.open(i < maxOpenSources), source.Err)
-		if source.isFile && source.Place == "." {
+		if source.isFile && source.TreePath == "." {
 			source.Err = &status.Error{Status: status.InvalidArgument, Message: source.Local + ": is a file, so its path in the tree needs a name"}
 		}
 	}
@@ -132,7 +132,7 @@ func (s *Sources) add(path string) *place {
 
 // addLevels says of the levels above a source which local directories they stand for.
 func (s *Sources) addLevels(source *sourcePath) {
-	path, local := source.Place, source.Local
+	path, local := source.TreePath, source.Local
 	for up := 0; ; up++ {
 		p := s.places[path]
 		p.usable = p.usable || source.Err == nil
@@ -236,7 +236,7 @@ func (s *Sources) selection() string {
 	}
 	sum := sha256.New()
 	for _, source := range s.sorted() {
-		fmt.Fprintf(sum, "%q %t %t\n%s\n", source.Place, source.Err == nil, source.Excluded, source.Exclude)
+		fmt.Fprintf(sum, "%q %t %t\n%s\n", source.TreePath, source.Err == nil, source.Excluded, source.Exclude)
 	}
 	return fmt.Sprintf("%x", sum.Sum(nil))
 }

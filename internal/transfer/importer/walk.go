@@ -38,7 +38,7 @@ type pending struct {
 func (im *importer) walk(ctx context.Context) error {
 	for _, source := range im.sources.sorted() {
 		if source.Err != nil {
-			im.fail(source.Place, source.Err)
+			im.fail(source.TreePath, source.Err)
 		}
 	}
 	top := pending{path: ".", dir: &Directory{Entity: im.into}, entity: im.into, there: true, hasIndexes: im.isIndexDir(".")}

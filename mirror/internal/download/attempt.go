@@ -77,7 +77,7 @@ func (d *Queue) download(ctx context.Context, f *Flight) (e *local.Entry, err er
 // checkRoom returns a Local if the object of a flight did not fit last time, and still would not.
 // It costs a HEAD, where the download would find out by filling the disk.
 func (d *Queue) checkRoom(ctx context.Context, f *Flight) error {
-	if !d.Dir.Room.Lacked(f.path) {
+	if !d.Dir.Unfit.Lacked(f.path) {
 		return nil
 	}
 	object, err := source.Head(ctx, d.Remote, f.path, objectstore.Extensions{}, d.Stall)

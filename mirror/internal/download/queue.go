@@ -93,7 +93,7 @@ func (d *Queue) Launch(path objectstore.Path, how Demand) *Flight {
 	needless := func() bool { return !how.Force && d.Dir.Contains(path) }
 	// A manifest of ten thousand SSTs is fetched with each change, and nearly
 	// all of them are local: those must not cost a flight each.
-	if d.Lines.Settled(path, needless) {
+	if d.Lines.IsIdle(path, needless) {
 		return nil
 	}
 	d.Wanted(path)

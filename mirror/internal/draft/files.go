@@ -14,7 +14,7 @@ import (
 
 // files are what a draft has on the disk.
 type files struct {
-	room   Room
+	room   Reservation
 	staged *local.Staged
 	// Once the draft is installed, its readers finish in the spare: a second handle of the temporary file.
 	// The copy is opened only if there is no spare, since it would give them a new disk timeout.

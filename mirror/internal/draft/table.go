@@ -26,8 +26,8 @@ const (
 	answerTimeout = 10 * time.Second
 )
 
-// Room is the share of a policy's bytes that one temporary file takes. It may be used concurrently.
-type Room interface {
+// Reservation is the share of a policy's bytes that one temporary file takes. It may be used concurrently.
+type Reservation interface {
 	// GrowTo makes it at least so many bytes, and reports whether the policy allows that.
 	GrowTo(bytes int64) bool
 	// Release gives the bytes back.
@@ -54,8 +54,8 @@ type Config struct {
 	Vouch func(context.Context, objectstore.ObjectMeta) error
 
 	// Stage creates the file for an object of size bytes. The error is ErrNotKept, or that of the disk.
-	Stage   func(ctx context.Context, path objectstore.Path, size int64) (*local.Staged, error)
-	NewRoom func() Room
+	Stage          func(ctx context.Context, path objectstore.Path, size int64) (*local.Staged, error)
+	NewReservation func() Reservation
 	// Download has a download check and install a complete draft. It returns a channel that is
 	// closed at its end, or nil if the path has a copy.
 	Download func(objectstore.Path) <-chan struct{}
@@ -94,7 +94,7 @@ func NewTable(config Config) *Table {
 func (t *Table) buffer() *[]byte { return t.buffers.Get().(*[]byte) }
 
 func (t *Table) newDraft(path objectstore.Path) *Draft {
-	return &Draft{table: t, path: path, files: files{room: t.NewRoom(), removing: make(chan struct{}, 1)}}
+	return &Draft{table: t, path: path, files: files{room: t.NewReservation(), removing: make(chan struct{}, 1)}}
 }
 
 // Acquire returns the draft of a path, a blank one if it has none. The caller releases it.

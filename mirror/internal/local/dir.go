@@ -38,7 +38,7 @@ type Dir struct {
 	KeepsSums bool
 
 	Leftovers Leftovers
-	Room      Room
+	Unfit     UnfitPaths
 
 	Counter atomic.Uint64 // of temporary files
 	// swap is held for reading while a copy's files are opened and for writing while those of a
@@ -52,7 +52,7 @@ func New(fs vfs.FS, dir string, clock Waiter, logger *slog.Logger, maxIdle int, 
 	return &Dir{
 		FS: fs, Dir: dir, Layout: newLayout(), Index: newIndex(), logger: logger,
 		Files: &OpenFiles{copies: map[*Entry]*openCopy{}, fs: fs, Clock: clock, maxIdle: maxIdle, verify: verify},
-		Room:  Room{clock: clock},
+		Unfit: UnfitPaths{clock: clock},
 	}
 }
 
@@ -68,7 +68,7 @@ func (d *Dir) MayCopy(path objectstore.Path) error {
 	if err := d.Disk.Err(); err != nil {
 		return &Error{Path: path, Op: "wait for the disk", Source: err, Untried: true}
 	}
-	return d.Room.Check(path)
+	return d.Unfit.Check(path)
 }
 
 // Tally counts what went wrong with the directory.
@@ -202,7 +202,7 @@ func (d *Dir) Remove(path objectstore.Path) (bool, error) {
 	had, err := d.removeFiles(path)
 	d.Leftovers.set(path, err != nil)
 	if had && err == nil {
-		d.Room.freed()
+		d.Unfit.freed()
 	}
 	return had && visible, err
 }

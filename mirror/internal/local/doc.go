@@ -11,7 +11,7 @@
 //   - The [Index] is the map of the copies in memory, an [Entry] each.
 //   - A [Staged] copy is being written: a temporary file, which Install makes
 //     the copy of its path, with its .meta file.
-//   - The [Room] knows which copies did not fit, and when to try again.
+//   - The [UnfitPaths] knows which copies did not fit, and when to try again.
 //   - [OpenFiles] keeps files open between reads; an [OpenFile] is one of them.
 //   - A [Recovery] reconciles directory and map at startup, with the help of
 //     the startup index, a file that is only a hint.

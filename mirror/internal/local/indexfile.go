@@ -28,7 +28,7 @@ const (
 func WriteIndex(d *Dir, all []Indexed) (err error) {
 	temp := d.Join(indexTempName)
 	var w vfs.Writer
-	err = d.Files.Spare(context.Background(), func() (err error) {
+	err = d.Files.OpenEvicting(context.Background(), func() (err error) {
 		w, err = d.FS.Create(temp)
 		return err
 	})

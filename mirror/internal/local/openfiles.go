@@ -79,7 +79,7 @@ func (o *OpenFiles) take(e *Entry) *OpenFile {
 // open opens the file of e, which has the given name.
 func (o *OpenFiles) open(ctx context.Context, e *Entry, name string) (*OpenFile, error) {
 	var file vfs.File
-	err := o.Spare(ctx, func() (err error) {
+	err := o.OpenEvicting(ctx, func() (err error) {
 		file, err = o.fs.Open(name)
 		return err
 	})
@@ -101,10 +101,10 @@ func (o *OpenFiles) open(ctx context.Context, e *Entry, name string) (*OpenFile,
 	return &OpenFile{File: file, Entry: e, openCopy: c}, nil
 }
 
-// Spare calls open, which opens a file. When the process has too many open, it
+// OpenEvicting calls open, which opens a file. When the process has too many open, it
 // closes idle ones and tries again, and then waits for a while for others to
 // be closed: slower is better than failing.
-func (o *OpenFiles) Spare(ctx context.Context, open func() error) error {
+func (o *OpenFiles) OpenEvicting(ctx context.Context, open func() error) error {
 	return o.spare(ctx, fileWaits, open)
 }
 
@@ -263,7 +263,7 @@ func closeFiles(files []*OpenFile) {
 // ReadFile returns the bytes of a file of at most limit bytes.
 func (o *OpenFiles) ReadFile(ctx context.Context, name string, limit int64) (data []byte, err error) {
 	var file vfs.File
-	err = o.Spare(ctx, func() (err error) {
+	err = o.OpenEvicting(ctx, func() (err error) {
 		file, err = o.fs.Open(name)
 		return err
 	})

@@ -14,11 +14,11 @@ const maxLacking = 100_000
 // roomBackoff gives the pauses after which a full disk is tried again.
 var roomBackoff = objectstore.Backoff{Init: time.Second, Max: time.Minute}
 
-// Room remembers the paths whose copies did not fit on the disk, so that they aren't
+// UnfitPaths remembers the paths whose copies did not fit on the disk, so that they aren't
 // downloaded again by every call while nothing has changed. They are tried again after
 // a pause, when a copy is removed, and when one of them fits. Others are tried at any
 // time: a smaller object may fit. It may be used concurrently.
-type Room struct {
+type UnfitPaths struct {
 	clock Waiter
 
 	mu      sync.Mutex
@@ -30,7 +30,7 @@ type Room struct {
 
 // Check returns nil when a copy of path may be tried, and else an Error that is
 // marked Untried.
-func (r *Room) Check(path objectstore.Path) error {
+func (r *UnfitPaths) Check(path objectstore.Path) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, lacks := r.lacking[path]; !lacks || !r.clock.Now().Before(r.until) {
@@ -40,15 +40,15 @@ func (r *Room) Check(path objectstore.Path) error {
 }
 
 // Lacked reports whether the last copy of path did not fit.
-func (r *Room) Lacked(path objectstore.Path) bool {
+func (r *UnfitPaths) Lacked(path objectstore.Path) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, lacked := r.lacking[path]
 	return lacked
 }
 
-// Note records the outcome of making a copy of path.
-func (r *Room) Note(path objectstore.Path, err error) {
+// Record records the outcome of making a copy of path.
+func (r *UnfitPaths) Record(path objectstore.Path, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	failure, ok := errors.AsType[*Error](err)
@@ -76,7 +76,7 @@ func (r *Room) Note(path objectstore.Path, err error) {
 }
 
 // freed ends the pause: a copy was removed.
-func (r *Room) freed() {
+func (r *UnfitPaths) freed() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.until = time.Time{}

@@ -262,7 +262,7 @@ func (d *Dir) writeMeta(ctx context.Context, path objectstore.Path, of FileName,
 // writeFile makes a file of some bytes. After an error it is removed.
 func (d *Dir) writeFile(ctx context.Context, name string, data []byte) (info vfs.Info, err error) {
 	var w vfs.Writer
-	err = d.Files.Spare(ctx, func() (err error) {
+	err = d.Files.OpenEvicting(ctx, func() (err error) {
 		w, err = d.FS.Create(name)
 		return err
 	})

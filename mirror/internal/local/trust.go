@@ -38,15 +38,15 @@ func (x *Index) SetTrust(e *Entry, trust Trust) {
 	}
 }
 
-// Unsettle makes every copy of a path Suspect, later ones too, until Settle is called after a time.
-func (x *Index) Unsettle(path objectstore.Path, until time.Time) {
+// SuspectUntil makes every copy of a path Suspect, later ones too, until Settle is called after a time.
+func (x *Index) SuspectUntil(path objectstore.Path, until time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.unsettled[path] = until
 }
 
-// Settle ends the marks of Unsettle whose time has passed. Their copies need one more confirmation.
-func (x *Index) Settle(now time.Time) {
+// EndSuspicions ends the marks of Unsettle whose time has passed. Their copies need one more confirmation.
+func (x *Index) EndSuspicions(now time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for path, until := range x.unsettled {

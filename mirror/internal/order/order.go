@@ -119,9 +119,9 @@ func (o *Lines) Share(t *Turn, join func(Work) bool, needless func() bool) Work 
 	return work
 }
 
-// Settled reports whether nothing is in the line of a path and, at the same
+// IsIdle reports whether nothing is in the line of a path and, at the same
 // moment, a condition holds.
-func (o *Lines) Settled(path objectstore.Path, holds func() bool) bool {
+func (o *Lines) IsIdle(path objectstore.Path, holds func() bool) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.lines[path]) == 0 && holds()

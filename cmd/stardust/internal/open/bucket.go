@@ -34,7 +34,7 @@ func (o *Opener) UsesBucket(file string) bool {
 
 // openBucket opens the database at a URL, which must exist, through its replica in the user's cache.
 func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.Options) (*Database, error) {
-	at, err := FindPlace(text)
+	at, err := FindRemote(text)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.
 
 // openReplica connects a database to a bucket: through its File, or else through the cache. raw is the store
 // before from has unlocked it.
-func (o *Opener) openReplica(ctx context.Context, db *Database, at Place, raw objectstore.Store, from bucketdb.StoreFunc, options *stardust.Options) error {
+func (o *Opener) openReplica(ctx context.Context, db *Database, at Remote, raw objectstore.Store, from bucketdb.StoreFunc, options *stardust.Options) error {
 	log := o.ServiceLogger()
 	var plain atomic.Bool
 	noting := func(ctx context.Context, file *stardust.DB) (objectstore.Store, error) {
@@ -97,7 +97,7 @@ func checkBucket(ctx context.Context, store objectstore.Store) error {
 // CreateBucket makes an empty database at a URL, with the keys that the flags name. With plain, this
 // machine accepts a plain one there, also one that exists, although it knew the URL as encrypted.
 func (o *Opener) CreateBucket(ctx context.Context, text string, plain bool) error {
-	at, err := FindPlace(text)
+	at, err := FindRemote(text)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (o *Opener) CreateBucket(ctx context.Context, text string, plain bool) erro
 }
 
 // pushEmpty begins a database in a store with a file that is made for that alone.
-func (o *Opener) pushEmpty(ctx context.Context, at Place, store objectstore.Store, options *stardust.Options, plain bool) error {
+func (o *Opener) pushEmpty(ctx context.Context, at Remote, store objectstore.Store, options *stardust.Options, plain bool) error {
 	dir, err := os.MkdirTemp("", "stardust-")
 	if err != nil {
 		return err

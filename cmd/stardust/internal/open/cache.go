@@ -40,7 +40,7 @@ func hasCode(err error, code string) bool {
 }
 
 // Cache returns what this machine remembers of a bucket, whose store is given. Without a directory for caches, that is nothing.
-func (p Place) Cache(store objectstore.Store) *bucketdb.Cache {
+func (p Remote) Cache(store objectstore.Store) *bucketdb.Cache {
 	dir, errDir := ReplicasDir()
 	url, errURL := p.Absolute()
 	if errDir != nil || errURL != nil {
@@ -50,7 +50,7 @@ func (p Place) Cache(store objectstore.Store) *bucketdb.Cache {
 }
 
 // WithChoices adds to an error of lost commits what the owner can do. It returns any other as it is.
-func (p Place) WithChoices(err error) error {
+func (p Remote) WithChoices(err error) error {
 	if !errors.Is(err, bucketdb.ErrLostCommits) {
 		return err
 	}

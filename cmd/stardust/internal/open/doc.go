@@ -3,5 +3,5 @@
 //
 //   - An [Opener] has the flags, and the terminal at which it asks and tells.
 //   - A [Session] is an open database with the view that a command works on.
-//   - A [Place] is where push, clone and pull find the other database: a file or a store.
+//   - A [Remote] is where push, clone and pull find the other database: a file or a store.
 package open

@@ -26,7 +26,7 @@ func (o *Opener) KeyInUse() func() int {
 
 // WithKeyring calls fn with the keys of a database, nil for one that is not encrypted.
 func (o *Opener) WithKeyring(ctx context.Context, text string, write bool, fn func(Keyring) error) error {
-	at, err := FindPlace(text)
+	at, err := FindRemote(text)
 	if err != nil {
 		return err
 	}

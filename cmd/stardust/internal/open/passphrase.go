@@ -51,7 +51,7 @@ func firstLine(from string, data []byte) (passphrase, error) {
 // passphraseOf returns a passphrase that was typed or put into a variable, perhaps by
 // $(cat FILE), which leaves the file's mark and carriage return.
 func passphraseOf(from, raw string) passphrase {
-	return passphrase{from, strings.TrimRight(strings.TrimLeft(raw, parse.Mark), "\r\n"), raw}
+	return passphrase{from, strings.TrimRight(strings.TrimLeft(raw, parse.ByteOrderMark), "\r\n"), raw}
 }
 
 // forNewKey returns the text, unless nobody could type it once its file is lost.
@@ -79,7 +79,7 @@ func ReadPassphrase(file string) (string, error) {
 func (p passphrase) spellings() []string {
 	text := cmp.Or(p.text, p.raw)
 	var all []string
-	for _, one := range []string{text, p.raw, cmp.Or(strings.TrimSpace(text), text), norm.NFC.String(text), norm.NFD.String(text), parse.Mark + text} {
+	for _, one := range []string{text, p.raw, cmp.Or(strings.TrimSpace(text), text), norm.NFC.String(text), norm.NFD.String(text), parse.ByteOrderMark + text} {
 		if !slices.Contains(all, one) {
 			all = append(all, one)
 		}

@@ -15,24 +15,24 @@ import (
 	"github.com/stardustdb/stardust/objectstore/file"
 )
 
-// Place is where push, clone and pull find the other database: in a file, or in a
+// Remote is where push, clone and pull find the other database: in a file, or in a
 // store.
-type Place struct {
+type Remote struct {
 	Text string // as it was given
 	File string // of a database, or empty
 }
 
-// FindPlace tells files from stores: a URL is a store and so is a directory; every
+// FindRemote tells files from stores: a URL is a store and so is a directory; every
 // other path is a file.
-func FindPlace(text string) (Place, error) {
+func FindRemote(text string) (Remote, error) {
 	text = fileurl.Slashed(text)
 	if !fileurl.IsPath(text) {
 		if u, err := url.Parse(text); err == nil && len(u.Scheme) > 1 { // one letter is a drive
-			return Place{Text: text}, nil
+			return Remote{Text: text}, nil
 		}
 	}
 	if err := checkLocal(text); err != nil {
-		return Place{}, err
+		return Remote{}, err
 	}
 	info, err := os.Stat(text)
 	switch {
@@ -40,15 +40,15 @@ func FindPlace(text string) (Place, error) {
 		if !fileurl.IsPath(text) {
 			text = "./" + text
 		}
-		return Place{Text: text}, nil
+		return Remote{Text: text}, nil
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		return Place{}, ui.About(ui.Quote(text), err)
+		return Remote{}, ui.About(ui.Quote(text), err)
 	}
-	return Place{text, text}, nil
+	return Remote{text, text}, nil
 }
 
 // Absolute returns the place in a form that works from every directory.
-func (p Place) Absolute() (string, error) {
+func (p Remote) Absolute() (string, error) {
 	if p.File != "" || fileurl.IsPath(p.Text) {
 		return filepath.Abs(p.Text)
 	}
@@ -67,7 +67,7 @@ func (p Place) Absolute() (string, error) {
 
 // LocalDir returns the directory of a store on this machine, and nothing for any other place.
 func LocalDir(text string) string {
-	p, err := FindPlace(text)
+	p, err := FindRemote(text)
 	if text == "" || err != nil || p.File != "" {
 		return ""
 	}
@@ -83,7 +83,7 @@ func LocalDir(text string) string {
 }
 
 // CheckOther refuses a place that is the database itself.
-func (p Place) CheckOther(file string) error {
+func (p Remote) CheckOther(file string) error {
 	one, err := os.Stat(file)
 	if err != nil || p.File == "" {
 		return nil // opening it will say what is wrong
@@ -95,13 +95,13 @@ func (p Place) CheckOther(file string) error {
 }
 
 // InStore calls fn with the store.
-func (p Place) InStore(ctx context.Context, o *Opener, write bool, fn func(objectstore.Store) error) error {
+func (p Remote) InStore(ctx context.Context, o *Opener, write bool, fn func(objectstore.Store) error) error {
 	return o.WithPrefix(ctx, p.Text, write, fn)
 }
 
 // Connect opens the store for a caller that keeps it until it calls end, and tries again by itself. Only a
 // patient one waits for an outage as a job does. A local directory must exist: it may be a disk that is not mounted.
-func (p Place) Connect(ctx context.Context, o *Opener, patient bool) (_ objectstore.Store, end func() error, _ error) {
+func (p Remote) Connect(ctx context.Context, o *Opener, patient bool) (_ objectstore.Store, end func() error, _ error) {
 	own := Opener{Bandwidth: o.Bandwidth}
 	if patient {
 		own.Outage = o.Outage
@@ -111,7 +111,7 @@ func (p Place) Connect(ctx context.Context, o *Opener, patient bool) (_ objectst
 
 // InBucket is inStore for the database there, which is opened if it is encrypted; see
 // Opener.unlock.
-func (p Place) InBucket(ctx context.Context, o *Opener, db *stardust.DB, fn func(objectstore.Store) error) error {
+func (p Remote) InBucket(ctx context.Context, o *Opener, db *stardust.DB, fn func(objectstore.Store) error) error {
 	return p.InStore(ctx, o, false, func(store objectstore.Store) error {
 		store, err := o.unlock(ctx, store, db)
 		if err != nil {
@@ -125,7 +125,7 @@ func (p Place) InBucket(ctx context.Context, o *Opener, db *stardust.DB, fn func
 }
 
 // InFile calls fn with the database in the file, which must exist.
-func (p Place) InFile(ctx context.Context, o *Opener, write bool, fn func(*stardust.DB) error) error {
+func (p Remote) InFile(ctx context.Context, o *Opener, write bool, fn func(*stardust.DB) error) error {
 	run := func(s *Session) error { return fn(s.DB) }
 	if !write {
 		if _, err := os.Stat(p.File); errors.Is(err, fs.ErrNotExist) {

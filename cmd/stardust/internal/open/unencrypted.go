@@ -90,7 +90,7 @@ func opensPlain(ctx context.Context, store objectstore.Store) bool {
 
 // GuardPush returns the store as a push of a file will use it. It also returns bucketdb.ErrWasEncrypted,
 // unless plain says that a plain database is meant. db is nil if the file is yet to be made.
-func (o *Opener) GuardPush(ctx context.Context, to Place, store objectstore.Store, db *stardust.DB, plain bool) (_ objectstore.Store, err error) {
+func (o *Opener) GuardPush(ctx context.Context, to Remote, store objectstore.Store, db *stardust.DB, plain bool) (_ objectstore.Store, err error) {
 	if db != nil && db.Encrypted() && !plain {
 		store, err = bucketdb.Encrypt(ctx, store, &stardust.Encryption{Like: db})
 	}

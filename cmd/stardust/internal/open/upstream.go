@@ -277,7 +277,7 @@ func (o *Opener) readUpstream(ctx context.Context, file string, options *stardus
 		}
 		return o.unlock(ctx, impatient, file)
 	}
-	if err := o.openReplica(ctx, db, Place{Text: o.Upstream}, impatient, from, options); err != nil {
+	if err := o.openReplica(ctx, db, Remote{Text: o.Upstream}, impatient, from, options); err != nil {
 		return nil, errors.Join(o.upstreamFailure(file, err), db.Close())
 	}
 	opened.Store(true)
@@ -299,13 +299,13 @@ func (o *Opener) writeUpstream(ctx context.Context, file string, options *stardu
 	if err := o.checkNewSide(ctx, store, file, options); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	if err := o.openReplica(ctx, db, Place{Text: o.Upstream}, store, o.unlocking(store), options); err != nil {
+	if err := o.openReplica(ctx, db, Remote{Text: o.Upstream}, store, o.unlocking(store), options); err != nil {
 		return nil, errors.Join(o.upstreamFailure(file, err), db.Close())
 	}
 	if db.replica.Cloned {
 		o.Notice("made %s, a replica without content; stardust pull --keep all brings that", file)
 	}
-	o.RecordPush(db.DB, Place{Text: o.Upstream})
+	o.RecordPush(db.DB, Remote{Text: o.Upstream})
 	return db, nil
 }
 
@@ -362,7 +362,7 @@ func (o *Opener) audit(ctx context.Context, db *bucketdb.Replica) error {
 }
 
 // RecordPush notes a place in the file, so that push and pull remember it.
-func (o *Opener) RecordPush(db *stardust.DB, to Place) {
+func (o *Opener) RecordPush(db *stardust.DB, to Remote) {
 	name, err := to.Absolute()
 	if err == nil {
 		err = bucketdb.RecordPush(db, name)
