@@ -57,7 +57,7 @@ func TestTheSeriesCatchPlantedBugs(t *testing.T) {
 			File: "../internal/db/retain/series.go", Right: "			if j.puts() {", Wrong: "			if false {",
 		},
 		"a purge takes every former name": {
-			File: "../internal/db/tree/purge_notes.go", Right: "purged && !p.shared[name]", Wrong: "purged",
+			File: "../internal/db/tree/purge_annotations.go", Right: "purged && !p.shared[name]", Wrong: "purged",
 		},
 	} {
 		t.Run(name, func(t *testing.T) { bug.Check(t, "TestOnlyItsOwnJobShortensASeries") })
