@@ -435,7 +435,7 @@ func wholeCopy(t *testing.T, path string) (int64, error) {
 	return n, errOvertaken
 }
 
-// errOvertaken is a known limit (decision 0010): a copy opens, and reports content as damaged
+// errOvertaken is a known limit (docs/design/decisions/write-ahead-log.md): a copy opens, and reports content as damaged
 // that its source forgot while it was made.
 var errOvertaken = errors.New("the copy lacks content that was forgotten meanwhile")
 

@@ -226,7 +226,7 @@ func compactShortens(t *testing.T, path string) {
 	}
 }
 
-// The goal is 300 bytes among 200,000 (decision 0058). Among so few, the unused pages of the
+// The goal is 300 bytes among 200,000 (docs/design/decisions/small-files.md). Among so few, the unused pages of the
 // last extent add up to 52.
 func TestASmallFileTakesLittleSpace(t *testing.T) {
 	need.NoRace(t)

@@ -22,7 +22,7 @@ import (
 const maxProbed, minListed = 8, 128
 
 // rollbackCheck notices that a bucket has gone back under a live database, as when somebody restores it from an
-// older copy. A create-only PUT succeeds even if the batch before it is gone (decision 0072).
+// older copy. A create-only PUT succeeds even if the batch before it is gone (docs/design/decisions/bucket-log.md).
 type rollbackCheck struct {
 	bucket  *bucket.Bucket
 	lost    atomic.Pointer[error] // why writes are refused, or nil

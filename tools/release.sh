@@ -13,7 +13,7 @@ set -eu
 cd -- "$(dirname -- "$0")/.."
 go=${GO:-go}
 targets=${TARGETS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64}
-largest=46000000 # bytes of a program; docs/design/decisions/0040-the-size-of-the-program.md has the reason
+largest=46000000 # bytes of a program; docs/design/decisions/libraries.md has the reason
 version=$(tools/version.sh)
 host=$("$go" env GOHOSTOS)
 toolchain=$PWD/bin/_release
@@ -37,7 +37,7 @@ build_program() { # target, output, flags
 	GOOS=${1%/*} GOARCH=${1#*/} "$go" build "$3" -ldflags='-s -w' -o "$2" ./cmd/stardust
 	bytes=$(wc -c <"$2")
 	echo "the program for $1 has $bytes bytes"
-	[ "$bytes" -le $largest ] || fail "that is more than $largest: see decision 0040"
+	[ "$bytes" -le $largest ] || fail "that is more than $largest: see docs/design/decisions/libraries.md"
 }
 
 programs() {

@@ -18,7 +18,7 @@ import (
 )
 
 // No index leads from a chunk to its files, so a comparison walks the tree, within these
-// limits (decision 0086).
+// limits (docs/design/decisions/chunks.md).
 const (
 	maxOwnChunks = 8192    // of the file in question
 	maxCompared  = 100_000 // nodes and their chunks

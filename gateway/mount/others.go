@@ -18,7 +18,7 @@ import (
 
 // Other processes and machines write the database, too. The kernel has one size and one set of
 // pages for a node, so a version that they commit while the file is open here gets a new node, as
-// if it had been renamed into place. Decision 0070 has the rules.
+// if it had been renamed into place. docs/design/decisions/mounts.md has the rules.
 
 // errConflict says that a file was committed, but not under its name.
 var errConflict = fmt.Errorf("another writer changed the file, so this version is kept under another name: %w", syscall.ESTALE)

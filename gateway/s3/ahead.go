@@ -14,7 +14,7 @@ const (
 	// Verifying the data as it is read takes as long as sending it.
 	aheadLeast = 4 << 20
 	// Such a body goes through aheadDepth buffers of aheadBuffer bytes. With less, the
-	// reader and the sender spend their time waking each other (decision 0087).
+	// reader and the sender spend their time waking each other (docs/design/decisions/sidecar.md).
 	aheadDepth, aheadBuffer = 4, 512 << 10
 	// aheadBodies is how many bodies are read ahead at a time. Further ones take turns at
 	// reading and sending: so many keep the cores busy anyway.

@@ -10,7 +10,7 @@ import (
 )
 
 // Where nodes take each other's names in a ring, a commit removes one of them and makes it anew
-// (docs/design/decisions/0097-batches.md). A replay follows that node as one that has moved.
+// (docs/design/decisions/transactions.md). A replay follows that node as one that has moved.
 
 // swapped returns, for each node that some changes make anew, the removal of its former self.
 func swapped(changes []*change) map[*change]*change {

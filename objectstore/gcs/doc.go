@@ -1,7 +1,7 @@
 // Package gcs is an object store in a bucket of Google Cloud Storage.
 //
 // It speaks the JSON API over net/http and takes its credentials from
-// golang.org/x/oauth2/google; decision 0026 says why it does without Google's
+// golang.org/x/oauth2/google; docs/design/decisions/object-stores.md says why it does without Google's
 // own client. An object's ETag and Version are its generation, which every write
 // changes, so that each condition is one that the service itself checks.
 //

@@ -180,7 +180,7 @@ def _file_of(library: ctypes.CDLL) -> str | None:
 
 
 def _open_copy(file: str | None, forks: int) -> ctypes.CDLL:
-    """Loads the library again, since the threads of the parent's are gone. docs/design/decisions/0024-c-library.md says why that is sound."""
+    """Loads the library again, since the threads of the parent's are gone. docs/design/decisions/c-library.md says why that is sound."""
     refusal = "stardust was used before fork(), and its threads are gone: start workers by 'spawn'"
     create = file and getattr(ctypes.CDLL(None, use_errno=True), "memfd_create", None)  # some builds of Python lack os.memfd_create
     if not file or not create:

@@ -15,7 +15,7 @@ import (
 // confirm implements replica.Confirm.
 //
 // Rule 13: no chunk is evicted without this. The protocol deletes nothing that is needed, but people
-// empty buckets and restore them from older copies (decision 0072).
+// empty buckets and restore them from older copies (docs/design/decisions/bucket-log.md).
 func confirm(ctx context.Context, b *bucket.Bucket, w replica.Whereabouts) error {
 	there, err := holds(ctx, b, &w)
 	if err == nil && !there || errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, damage.Err) {

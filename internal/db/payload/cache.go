@@ -268,7 +268,7 @@ const blockSize = heap.BlockSize
 // a later read of a few bytes need not read all of it: its place, and a hash of
 // each block. The hashes are of the verified bytes, with a random seed that is not in
 // the file. So even another whole record with matching checksums is noticed at that
-// place. They are not cryptographic (decision 0074).
+// place. They are not cryptographic (docs/design/decisions/chunks.md).
 type vouched struct {
 	location heap.Location
 	blocks   []uint64

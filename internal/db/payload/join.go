@@ -11,7 +11,7 @@ import (
 )
 
 // Join makes a draft of published payloads, one after the other, out of the chunks that they
-// have (decision 0075). It reads them all, for the digest of the whole. The caller publishes
+// have (docs/design/decisions/chunks.md). It reads them all, for the digest of the whole. The caller publishes
 // the draft and settles it, or abandons it. It waits for memory as a waiting upload does.
 func (s *Store) Join(ctx context.Context, parts []catalog.Payload) (*Draft, error) {
 	if err := s.memory.canHold(chunk.Max+chunk.Min, "joining payloads"); err == nil {

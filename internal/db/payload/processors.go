@@ -15,7 +15,7 @@ const step = 128 << 10
 
 // processors makes large uploads leave one processor free while small payloads are being
 // read. With none idle, Go's runtime looks at the network only every 10 ms, and a request
-// of 0.1 ms takes 20 (decision 0071).
+// of 0.1 ms takes 20 (docs/design/decisions/memory-and-processors.md).
 type processors struct {
 	smallReads atomic.Int64
 	busy       chan struct{} // holds a token for each goroutine that works for a yielding upload

@@ -10,7 +10,7 @@ import (
 
 const remadePrefix = "stardust/remade/"
 
-// RemadeAnnotation names the note of a file that a swap of names has made anew (docs/design/decisions/0097-batches.md). Its
+// RemadeAnnotation names the note of a file that a swap of names has made anew (docs/design/decisions/transactions.md). Its
 // value is the entity that the file had first.
 func RemadeAnnotation(entity int64) string { return remadePrefix + strconv.FormatInt(entity, 10) }
 

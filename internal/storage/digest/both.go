@@ -7,7 +7,7 @@ import (
 
 // WriteBoth writes x to a and y to b, two different hashes made by sha256.New. Each round
 // of one hash waits for the round before it, which leaves much of the processor idle;
-// where [Interleaves] says so, the other hash runs in those gaps (decision 0073).
+// where [Interleaves] says so, the other hash runs in those gaps (docs/design/decisions/chunks.md).
 func WriteBoth(a hash.Hash, x []byte, b hash.Hash, y []byte) {
 	x, y = interleave(a, x, b, y)
 	a.Write(x)
