@@ -66,7 +66,7 @@ func usualCollecting() collecting { return collecting{keep: 24 * time.Hour, repa
 func (g *collecting) addFlags(cmd *cobra.Command, scope string) {
 	usual := usualCollecting()
 	cmd.Flags().BoolVarP(&g.dryRun, "dry-run", "n", false, scope+"only report what would be deleted")
-	cmd.Flags().DurationVar(&g.keep, "keep", usual.keep, scope+"spare what was forgotten or written less than this long ago")
+	ageVar(cmd.Flags(), &g.keep, "keep", usual.keep, scope+"spare what was forgotten or written less than this long ago")
 	cmd.Flags().StringVar(&g.repack, "repack", usual.repack, scope+"which `packs` to rewrite without their forgotten content: thin, all or none")
 	jsonFlag(cmd, &g.json)
 }
@@ -109,8 +109,7 @@ stays. --repack none reads no pack, which suits cold storage classes.
 Each batch of the old log leaves a tombstone, an object of 100 bytes. --keep-tombstones
 deletes tombstones once they have that age. It does so only for batches that are written
 after its first use. A replica that was away for longer may need a new clone.
-Warning: do not give this flag if release 0.5 or an earlier one uses the bucket. Those
-releases can then lose commits.
+If an older release uses the bucket, read docs/design/compatibility.md first.
 
 If a needed pack is missing, gc fails and deletes nothing. It also writes a spare copy
 of the tables, so that clone --salvage works after the loss of any one object.
@@ -139,8 +138,8 @@ the bucket has locked against deletion stay until a later gc.`,
 		ValidArgsFunction: complete(e, completeLocal),
 	}
 	g.addFlags(cmd, "")
-	cmd.Flags().BoolVar(&g.merge, "merge", false, "merge tiny packs and shorten the log also if nothing was forgotten; releases up to 0.2 cannot read the bucket then")
-	cmd.Flags().DurationVar(&g.tombstones, "keep-tombstones", 0, "delete the tombstones of batches after this long; unsafe if release 0.5 or earlier uses the bucket; without it they stay")
+	cmd.Flags().BoolVar(&g.merge, "merge", false, "merge tiny packs and shorten the log also if nothing was forgotten")
+	ageVar(cmd.Flags(), &g.tombstones, "keep-tombstones", 0, "delete the tombstones of batches after this long; without it they stay")
 	return cmd
 }
 

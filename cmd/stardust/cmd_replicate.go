@@ -89,8 +89,8 @@ With --gc-every it also frees the space of what FILE has forgotten, as stardust 
 	cmd.Flags().BoolVar(&r.consistent, "consistent", false, "with --live, let each read see every write that any machine has acknowledged")
 	cmd.Flags().Var(&r.keep, "keep", "with --live, how much content FILE caches: a size such as 20GB, or read (all that fits on the disk)")
 	cmd.Flags().DurationVar(&r.gcEvery, "gc-every", 0, "run gc at the start, and then with pauses of this length")
-	cmd.Flags().DurationVar(&r.gcKeep, "gc-keep", 24*time.Hour, "with --gc-every, spare what was forgotten less than this long ago")
-	cmd.Flags().DurationVar(&r.gcTombstones, "gc-keep-tombstones", 0, "with --gc-every, delete tombstones after this long; see gc --help for when that is safe")
+	ageVar(cmd.Flags(), &r.gcKeep, "gc-keep", 24*time.Hour, "with --gc-every, spare what was forgotten less than this long ago")
+	ageVar(cmd.Flags(), &r.gcTombstones, "gc-keep-tombstones", 0, "with --gc-every, delete tombstones after this long; see gc --help for when that is safe")
 	cmd.Flags().BoolVar(&e.Keys.Encrypt, "encrypt", false, "at a first start, encrypt the database with the passphrase or identity that is given")
 	return cmd
 }

@@ -128,7 +128,7 @@ SIGTERM, it finishes active requests and exits. See docs/serve.md.`,
 	flags.Var(&f.maxUpload, "max-upload", "largest file to accept, such as 10GiB (0: any)")
 	f.memory = defaultServeMemory
 	flags.Var(&f.memory, "memory", "memory target for the process; more than a third is for uploads and chunks")
-	flags.DurationVar(&f.keepUploads, "keep-uploads", 24*time.Hour, "how long to keep unfinished uploads in FILE"+uploadsSuffix+" so they can be resumed")
+	ageVar(flags, &f.keepUploads, "keep-uploads", 24*time.Hour, "how long to keep unfinished uploads in FILE"+uploadsSuffix+" so they can be resumed")
 	flags.IntVar(&f.perClient, "max-connections", 0, "maximum connections per client address (0: 256)")
 	flags.IntVar(&f.requests, "max-requests", 0, "maximum concurrent requests (0: 1024)")
 	flags.DurationVar(&f.stall, "stall", 0, "abort a request whose client sends or reads nothing for this long (0: 1m)")

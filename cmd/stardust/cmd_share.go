@@ -44,7 +44,7 @@ revokes all links.`,
 	list := cmd.Flags().Bool("list", false, "list the links: ID, end, maker and path")
 	cmd.Flags().StringVar(&server, "server", "http://127.0.0.1:8080", "the server's address")
 	cmd.Flags().Int64Var(&link.At, "at", 0, "pin the link to this revision")
-	cmd.Flags().DurationVar(&life, "expires", 7*24*time.Hour, "how long the link works")
+	ageVar(cmd.Flags(), &life, "expires", 7*24*time.Hour, "how long the link works")
 	cmd.Flags().StringVar(&link.Database, "database", "", "the database's name, when the server has several")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		people, err := accounts.Open(args[0], *revoke)

@@ -24,9 +24,8 @@ func useReaders(cmd *cobra.Command) {
 	replace := func(f *pflag.Flag) {
 		switch f.Value.Type() {
 		case "duration":
-			usual, _ := time.ParseDuration(f.DefValue) // pflag wrote it
-			f.Value = &durationFlag{Value: f.Value, long: usual >= 24*time.Hour}
-			if usual == 0 {
+			f.Value = &durationFlag{Value: f.Value, isAge: f.Annotations[ageAnnotation] != nil}
+			if f.DefValue == "0s" {
 				f.DefValue = "0" // which the help leaves out: a typed zero may mean something else than no flag
 			}
 		case "int", "int64":
@@ -38,6 +37,16 @@ func useReaders(cmd *cobra.Command) {
 	for _, below := range cmd.Commands() {
 		useReaders(below)
 	}
+}
+
+// ageAnnotation marks the flags that [ageVar] has defined.
+const ageAnnotation = "age"
+
+// ageVar defines a duration flag for the age at which something expires. Such an age is often
+// months, so the command says that it reads 6m as minutes.
+func ageVar(flags *pflag.FlagSet, age *time.Duration, name string, value time.Duration, usage string) {
+	flags.DurationVar(age, name, value, usage)
+	flags.Lookup(name).Annotations = map[string][]string{ageAnnotation: {}}
 }
 
 // integerFlag reads a whole number for the flag that it wraps.
@@ -54,8 +63,8 @@ func (f integerFlag) Set(text string) error {
 // durationFlag reads a duration for the flag that it wraps.
 type durationFlag struct {
 	pflag.Value
-	long bool // it is usually days, so 6m may have been meant as months
-	text string
+	isAge bool // 6m may have been meant as months
+	text  string
 }
 
 func (f *durationFlag) Set(text string) error {
@@ -68,7 +77,7 @@ func (f *durationFlag) Set(text string) error {
 }
 
 func (f *durationFlag) reading(time.Time) string {
-	if !f.long {
+	if !f.isAge {
 		return ""
 	}
 	return minutesReading(f.text)

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -95,15 +96,35 @@ func TestNoFlagBypassesItsReader(t *testing.T) {
 	})
 }
 
+func TestNoFlagForAnAgeTakes6mInSilence(t *testing.T) {
+	ages := 0
+	eachFlag(newRootCommand(newEnv()), func(name string, f *pflag.Flag) {
+		isTime := slices.Contains([]string{"duration", "period", "revision"}, kindOf(f))
+		if !isTime || !regexp.MustCompile(`keep|expire|since|older|newer`).MatchString(f.Name) {
+			return
+		}
+		ages++
+		refused := f.Value.Set("6m") != nil
+		explaining, canExplain := f.Value.(doubtful)
+		if !refused && (!canExplain || !strings.Contains(explaining.reading(time.Now()), "minutes")) {
+			t.Errorf("%s takes 6m without a word", name)
+		}
+	})
+	if ages < 7 {
+		t.Errorf("only %d flags were looked at", ages)
+	}
+}
+
 func TestADoubtfulValueIsNotReadInSilence(t *testing.T) {
 	for line, want := range map[string]string{
-		"gc ./none --keep 6m":        "--keep 6m is read as minutes (write 6min), not as months (write 6mo)",
-		"ls none --at 6m":            "--at 6m is read as minutes",
-		"ls none --at 2026":          "--at 2026 is read as a revision, not as a year (write 2026-12-31)",
-		"gc ./none --keep 1h30m":     "",
-		"ls none --at 1200":          "",
-		"ls none --lock-timeout 5m":  "",
-		"ls none --at 2026-12-26 -q": "",
+		"gc ./none --keep 6m":            "--keep 6m is read as minutes (write 6min), not as months (write 6mo)",
+		"gc ./none --keep-tombstones 6m": "--keep-tombstones 6m is read as minutes",
+		"ls none --at 6m":                "--at 6m is read as minutes",
+		"ls none --at 2026":              "--at 2026 is read as a revision, not as a year (write 2026-12-31)",
+		"gc ./none --keep 1h30m":         "",
+		"ls none --at 1200":              "",
+		"ls none --lock-timeout 5m":      "",
+		"ls none --at 2026-12-26 -q":     "",
 	} {
 		var said strings.Builder
 		e := newEnv()
