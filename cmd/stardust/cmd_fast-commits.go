@@ -14,8 +14,8 @@ func newFastCommitsCommand(e *env) *cobra.Command {
 		Long: `Show or change the file's option fast_commits. With it, a small commit flushes the
 disk once instead of twice, and is as durable.
 
-Release 0.7 refuses the file until it is off again. It cannot be turned on while a
-process of that release has the file open.`,
+The option raises the format of the tables while it is on. If an older release uses the
+file, read docs/design/compatibility.md first.`,
 		Example: `  stardust fast-commits photos.stardust on`,
 		Args:    arguments(1, 2),
 		GroupID: groupCare,

@@ -20,7 +20,7 @@ func newSlateDBDuCommand(e *env) *cobra.Command {
 retained (in active checkpoints only), in flight (output of running compactions),
 garbage (all others, which a collector may delete once they are old enough), and
 external (other databases' SSTs that it borrows). A mirror's volume needs room for
-live, retained and in-flight SSTs.`,
+all five.`,
 		Example: `  stardust slatedb du s3://bucket/db`,
 		Args:    arguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

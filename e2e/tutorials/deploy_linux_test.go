@@ -88,7 +88,6 @@ func TestMachinesOfTheLastReleaseAreUpgradedInTurnAndLoseNothing(t *testing.T) {
 	f := newFleet(t)
 	old := kit.Release(t, "b3226886")
 	f.run("cd '" + old + "' && go build -buildvcs=false ./cmd/stardust && python3 -m pip install -q --no-index --target site ./bindings/python")
-	f.run("sed -i /fast_commits/d *.py") // the service is written for that release
 	f.fillBucket()
 	for i := range f.machines {
 		m := &machine{dir: t.TempDir(), address: peertest.Address(t)}
