@@ -31,9 +31,9 @@ func runIn(t *testing.T, dir string, line ...string) {
 	}
 }
 
-// buildWorkers returns the worker as this source builds it, and as release 39de5140 does.
-func buildWorkers(t *testing.T) (current, released string) {
-	dir := kit.Release(t, "39de5140")
+// buildWorkers returns the worker as this source builds it, and as the commit of a release does.
+func buildWorkers(t *testing.T, release string) (current, released string) {
+	dir := kit.Release(t, release)
 	must(t, os.CopyFS(filepath.Join(dir, "worker"), os.DirFS("worker")))
 	current, released = filepath.Join(dir, "current"), filepath.Join(dir, "released")
 	runIn(t, ".", "go", "build", "-buildvcs=false", "-o", current, "./worker")

@@ -5,6 +5,7 @@
 //
 // Each of its callers counts in a file of its own below /NAME, and prints the path and each count that
 // was acknowledged. The first failure ends the worker with status 1. SIGTERM ends it with status 0.
+// With the variable WORKER_TAKES_TURNS, some writes are exclusive transactions.
 package main
 
 import (
@@ -70,15 +71,24 @@ func count(ctx context.Context, tree stardust.Tree, path string) error {
 	return nil
 }
 
+// exclusive is a tree of release 0.7 or later.
+type exclusive interface {
+	Exclusively(func(*stardust.Batch) error) (stardust.BatchResult, error)
+}
+
 // write is mostly a small put. Now and then it is a larger one, or a batch.
 func write(tree stardust.Tree, path string, count int, options *stardust.PutOptions) (err error) {
 	text := fmt.Appendln(nil, count, path)
 	if count%7 == 0 {
 		text = bytes.Repeat(text, 20_000)
 	}
-	if count%5 == 0 {
-		_, err = tree.Transact(func(b *stardust.Batch) error { return b.WriteFile(path, text, options) })
-	} else {
+	edit := func(b *stardust.Batch) error { return b.WriteFile(path, text, options) }
+	switch {
+	case count%3 == 0 && os.Getenv("WORKER_TAKES_TURNS") != "":
+		_, err = any(tree).(exclusive).Exclusively(edit)
+	case count%5 == 0:
+		_, err = tree.Transact(edit)
+	default:
 		_, err = tree.WriteFile(path, text, options)
 	}
 	return err
