@@ -29,7 +29,7 @@ func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err err
 	if slices.ContainsFunc(c.Drafts, e.isForeign) {
 		return r, errReplaced()
 	}
-	if c.Bytes != nil && (e.guest == nil || len(c.Bytes) > payload.MostHeld) {
+	if c.Bytes != nil && (e.guest == nil || len(c.Bytes) > payload.MaxInlineSize) {
 		if err := e.draftBytes(ctx, c); err != nil {
 			return r, err
 		}

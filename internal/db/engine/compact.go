@@ -211,7 +211,7 @@ func (c *compaction) reuse() error {
 		needed, err := c.engine.stillRead(v)
 		if err == nil {
 			c.unread = slices.DeleteFunc(c.departed, needed.Has)
-			c.withheld = c.engine.Payloads.Reuse(needed.Chunks)
+			c.withheld = c.engine.Payloads.FreeForgottenRecords(needed.Chunks)
 		}
 		return err
 	})

@@ -160,7 +160,7 @@ func (u *inUse) awaits(v *catalog.View, p *catalog.Payload, held bool) (waits, t
 }
 
 func (e *Engine) republish(tx *catalog.Tx, p *catalog.Payload, temporary bool) error {
-	redraft, err := e.Payloads.Redraft(&tx.View, p)
+	redraft, err := e.Payloads.PrepareRepublish(&tx.View, p)
 	if err != nil {
 		return err
 	}

@@ -82,7 +82,7 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		Pace: Pace{StepRows: stepRows}, options: o, inUse: new(inUse), needs: new(needs),
 		checking: make(chan struct{}, 1), compacting: make(chan struct{}, 1), proving: make(chan struct{}, 1),
 	}
-	e.Payloads.SetPins(func(row int64, change int) { c.CountPin(container.PinOpen, row, change) })
+	e.Payloads.SetPinCounter(func(row int64, change int) { c.CountPin(container.PinOpen, row, change) })
 	if o.ReadOnly && tables.IsLive() {
 		e.content = newHeldContent(c)
 		e.Payloads.SetUpstream(e.content)

@@ -111,8 +111,8 @@ func (g *guest) addToDraft(ctx context.Context, m *message) (answer *message, er
 	return answer, err
 }
 
-// Keep implements payload.Holder.
-func (g *guest) Keep(ctx context.Context, draft uint64, name digest.Digest, data []byte) (int64, error) {
+// StoreChunk implements payload.Holder.
+func (g *guest) StoreChunk(ctx context.Context, draft uint64, name digest.Digest, data []byte) (int64, error) {
 	m, err := g.addToDraft(ctx, &message{Op: opKeep, Draft: draft, Digest: name, Data: data})
 	if err != nil {
 		return 0, err

@@ -158,7 +158,7 @@ func (l *link) tell(m *message) {
 	to := l.holder
 	l.mu.Unlock()
 	if !to.Ended() {
-		to.Tell(m)
+		to.SendOneWay(m)
 	}
 }
 

@@ -34,7 +34,7 @@ func (e *Engine) AcceptGuests(admits container.Rank, explain func(error) error) 
 	})
 	if err == nil {
 		server.Drain = func() { drain(lending) }
-		server.GuestsOutlast = e.options.Shared || admits == container.RankShared
+		server.GuestsReconnect = e.options.Shared || admits == container.RankShared
 	}
 	return server, err
 }
@@ -110,7 +110,7 @@ func (v *visit) take(number uint64) *payload.Draft {
 // addToDraft obeys an opKeep or an opComplete.
 func addToDraft(ctx context.Context, d *payload.Draft, m *message) (stored int64, err error) {
 	if m.Op == opComplete {
-		return 0, d.Arrange(ctx, m.Outline)
+		return 0, d.Assemble(ctx, m.Outline)
 	}
 	return d.Receive(ctx, m.Digest, m.Data)
 }

@@ -56,7 +56,7 @@ func newHeldContent(file *container.Container) *heldContent {
 		holder: noPeer(),
 		find:   func(_ container.Rank, dial func(context.Context) error) error { return dial(context.Background()) },
 		dial: func(ctx context.Context, _ container.Rank) (*peer, error) {
-			conn, err := holder.DialToRead[message](ctx, file, liveVersion)
+			conn, err := holder.DialAsReader[message](ctx, file, liveVersion)
 			return &peer{Conn: conn}, err
 		},
 	}}

@@ -15,7 +15,7 @@ func TestACallKnowsWhetherAnyOfItWasSent(t *testing.T) {
 	for _, read := range []int64{0, 1} {
 		near, far := net.Pipe()
 		conn := newConn[string](near)
-		conn.work.Go(func() { conn.receive(nil) })
+		conn.work.Go(func() { conn.receiveLoop(nil) })
 		call, err := conn.Call(t.Context(), new("write"))
 		kit.Must(t, err)
 		_, err = io.CopyN(io.Discard, far, read)

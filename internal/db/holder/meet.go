@@ -13,13 +13,14 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// meetTimeout bounds each proof.
-const meetTimeout = 5 * time.Second
+// proofTimeout limits each of the two proofs in a handshake.
+const proofTimeout = 5 * time.Second
 
-// ErrNoHolder says that no process accepts this one as a guest.
+// ErrNoHolder means that no process accepts this process as a guest.
 var ErrNoHolder = errors.New("no holder accepts this process as a guest")
 
-// File is the database's file, as [container.Container] has it.
+// File has the methods of [container.Container] that a holder and its guests use to find and authenticate each
+// other.
 type File interface {
 	Announce(address int64, admits container.Rank) (withdraw func(), err error)
 	Announced(rank container.Rank) (address int64, admits container.Rank, found bool)
@@ -32,10 +33,11 @@ type File interface {
 	SocketAsked() bool
 }
 
-// listen binds a random address, and only then announces it, so that nobody else can have it.
+// listen binds a socket at a random address, and announces the address by a lock on the database file. It binds
+// first, so that no other process can take the announced address.
 func listen(file File, admits container.Rank) (s socket, address int64, withdraw func(), err error) {
 	var random [8]byte
-	_, _ = rand.Read(random[:]) // it never fails
+	_, _ = rand.Read(random[:]) // rand.Read never fails
 	address = int64(binary.BigEndian.Uint64(random[:]) % uint64(container.Addresses))
 	s, err = listenAt(socketName(address))
 	if err != nil {
@@ -48,44 +50,45 @@ func listen(file File, admits container.Rank) (s socket, address int64, withdraw
 	return s, address, withdraw, err
 }
 
-// meeting is the exchange of proofs on a new connection.
-type meeting struct {
+// handshake is the mutual authentication on a new connection. Each process sends a random nonce. The peer answers
+// by taking a lock on the database file that is derived from the nonce.
+type handshake struct {
 	conn    net.Conn
 	file    File
 	address int64
-	version int // of the messages; with another, no proof fits
+	version int // version of the messages; a peer with another version fails the proof
 }
 
-// The roles are part of a challenge, so that neither side can hand the other its own.
+// A challenge includes the prover's role, so that a process cannot pass its own challenge back to its peer.
 const (
-	asGuest  = "guest"
-	asHolder = "holder"
-	asReader = "reader" // may read the file, and has its key
+	roleGuest  = "guest"
+	roleHolder = "holder"
+	roleReader = "reader" // a process that may read the database file, and has the file's key
 )
 
-// limit ends the connection unless stop is called in time.
-func (m meeting) limit() (stop func() bool) {
-	return time.AfterFunc(meetTimeout, func() { _ = m.conn.Close() }).Stop // the next step reports it
+// startTimeout closes the connection after proofTimeout, unless stop is called first.
+func (m handshake) startTimeout() (stop func() bool) {
+	return time.AfterFunc(proofTimeout, func() { _ = m.conn.Close() }).Stop // the next read or write then fails
 }
 
-// enter is the guest's side.
-func (m meeting) enter(role string) error {
-	if err := m.answer(role); err != nil {
+// runAsClient runs the handshake on the dialing end: it proves the given role, and then verifies the holder.
+func (m handshake) runAsClient(role string) error {
+	if err := m.proveToPeer(role); err != nil {
 		return err
 	}
-	_, err := m.ask(asHolder)
+	_, err := m.verifyPeer(roleHolder)
 	return err
 }
 
-func (m meeting) challenge(role string, nonce [16]byte) []byte {
+func (m handshake) challenge(role string, nonce [16]byte) []byte {
 	return fmt.Appendf(nil, "%s %d %x %x", role, m.version, m.address, nonce)
 }
 
-// ask has the other side prove itself, and returns the first of some roles that it has.
-func (m meeting) ask(roles ...string) (string, error) {
-	defer m.limit()()
+// verifyPeer challenges the peer, and returns the first of roles that the peer proves.
+func (m handshake) verifyPeer(roles ...string) (string, error) {
+	defer m.startTimeout()()
 	var nonce [16]byte
-	_, _ = rand.Read(nonce[:]) // it never fails
+	_, _ = rand.Read(nonce[:]) // rand.Read never fails
 	if _, err := m.conn.Write(nonce[:]); err != nil {
 		return "", err
 	}
@@ -94,7 +97,7 @@ func (m meeting) ask(roles ...string) (string, error) {
 	}
 	for _, role := range roles {
 		proved := m.file.Proved
-		if role == asReader {
+		if role == roleReader {
 			proved = m.file.ProvedReading
 		}
 		if proved(m.challenge(role, nonce)) {
@@ -105,15 +108,15 @@ func (m meeting) ask(roles ...string) (string, error) {
 	return "", fmt.Errorf("the %s gave no proof", roles[0])
 }
 
-// answer proves this side.
-func (m meeting) answer(role string) error {
-	defer m.limit()()
+// proveToPeer answers the peer's challenge, to prove that this process has the given role.
+func (m handshake) proveToPeer(role string) error {
+	defer m.startTimeout()()
 	var nonce [16]byte
 	if _, err := io.ReadFull(m.conn, nonce[:]); err != nil {
 		return err
 	}
 	prove := m.file.Prove
-	if role == asReader {
+	if role == roleReader {
 		prove = m.file.ProveReading
 	}
 	end, err := prove(m.challenge(role, nonce))
@@ -128,15 +131,15 @@ func (m meeting) answer(role string) error {
 	return err
 }
 
-// Dial connects to the file's holder, if that admits a rank and has the same version of the messages.
-// Every error wraps ErrNoHolder.
+// Dial connects to the holder of a database file as a guest. The holder must accept guests of the given rank, and
+// must use the same message version. Every error wraps ErrNoHolder.
 func Dial[M any](ctx context.Context, file File, rank container.Rank, version int) (*Conn[M], error) {
-	return dialAs[M](ctx, asGuest, file, rank, version)
+	return dialAs[M](ctx, roleGuest, file, rank, version)
 }
 
-// DialToRead is Dial for a process that need not be allowed to write the file.
-func DialToRead[M any](ctx context.Context, file File, version int) (*Conn[M], error) {
-	return dialAs[M](ctx, asReader, file, container.RankAny, version)
+// DialAsReader connects to the holder like Dial, but proves only that this process may read the database file.
+func DialAsReader[M any](ctx context.Context, file File, version int) (*Conn[M], error) {
+	return dialAs[M](ctx, roleReader, file, container.RankAny, version)
 }
 
 func dialAs[M any](ctx context.Context, role string, file File, rank container.Rank, version int) (*Conn[M], error) {
@@ -148,18 +151,19 @@ func dialAs[M any](ctx context.Context, role string, file File, rank container.R
 	if err != nil {
 		return nil, errors.Join(ErrNoHolder, err)
 	}
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // the meeting reports it
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // the handshake then fails
 	defer stop()
-	if err := (meeting{conn, file, address, version}).enter(role); err != nil {
+	if err := (handshake{conn, file, address, version}).runAsClient(role); err != nil {
 		return nil, errors.Join(ErrNoHolder, err, conn.Close())
 	}
 	c := newConn[M](conn)
 	c.Admits, c.address = admits, address
-	c.work.Go(func() { c.receive(nil) })
+	c.work.Go(func() { c.receiveLoop(nil) })
 	return c, nil
 }
 
-// IsAnnounced reports whether a guest's holder still accepts guests. If so, no other process has taken over yet.
+// IsAnnounced reports whether the holder of this guest connection still announces its address. If so, no other
+// process has taken over as the holder yet.
 func (c *Conn[M]) IsAnnounced(file File) bool {
 	address, _, found := file.Announced(c.Admits)
 	return found && address == c.address

@@ -92,7 +92,7 @@ func TestAProcessThatMayOnlyReadGetsOnlyWhatIsForReaders(t *testing.T) {
 			return answer, func() {}
 		})
 		kit.Must(t, err)
-		conn, err := DialToRead[string](t.Context(), c.file, 1)
+		conn, err := DialAsReader[string](t.Context(), c.file, 1)
 		if (err == nil) != c.meet {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -11,70 +11,74 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// acceptRetry is the pause after a failed accept, as when descriptors are short.
+// acceptRetry is the pause after a failed accept, for example when file descriptors have run out.
 const acceptRetry = 100 * time.Millisecond
 
-// Server accepts guests.
+// Server accepts the connections of guests in the holder process.
 type Server struct {
-	// Drain, unless it is nil, is called by Shutdown before it disconnects the guests. Set it before that.
+	// Drain, if not nil, is called by Shutdown before the guests are disconnected. Set Drain before calling
+	// Shutdown.
 	Drain func()
-	// GuestsOutlast says that every guest goes on with the next holder. New ones are then admitted during Drain, too.
-	GuestsOutlast bool
+	// GuestsReconnect is true if every guest will reconnect to the next holder. The server then accepts new guests
+	// even during Drain.
+	GuestsReconnect bool
 
-	withdraw func()
-	stop     context.CancelFunc
-	work     sync.WaitGroup
-	ending   sync.Once
+	withdrawAnnouncement func()
+	stop                 context.CancelFunc
+	work                 sync.WaitGroup
+	stopOnce             sync.Once
 
-	mu     sync.Mutex
-	guests int
-	idle   chan struct{} // closed when the guests that are there have left
-	full   bool          // no more are admitted
+	mu        sync.Mutex
+	guests    int
+	idle      chan struct{} // closed when the number of guests drops to zero
+	isClosing bool          // Shutdown has stopped waiting for guests; new guests are refused unless GuestsReconnect is set
 }
 
-// Welcome is called for each guest. It returns the handler of its calls, and what to do after the
-// last. After a call of excuse, [Server.Shutdown] does not wait for this guest.
-type Welcome[M any] func(excuse func()) (_ Handler[M], leave func())
+// StartSession is called for each new guest. It returns the handler for the guest's calls, and a function to run
+// after the last call. Once skipShutdownWait has been called, [Server.Shutdown] does not wait for this guest.
+type StartSession[M any] func(skipShutdownWait func()) (_ Handler[M], endSession func())
 
-// Listen accepts the guests of a file that this process writes, from a rank on. readers, unless it is nil, answers
-// the calls of those who come by [DialToRead]. Shutdown does not wait for them.
-func Listen[M any](file File, admits container.Rank, version int, readers Handler[M], welcome Welcome[M]) (*Server, error) {
+// Listen starts a server for a database file that this process has open for writing. The server accepts guests
+// whose rank is at least admits. readers, if not nil, handles the calls of processes that connect with
+// [DialAsReader]. Shutdown does not wait for those processes.
+func Listen[M any](file File, admits container.Rank, version int, readers Handler[M], startSession StartSession[M]) (*Server, error) {
 	first, address, withdraw, err := listen(file, admits)
 	if err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	s := &Server{withdraw: withdraw, stop: stop}
-	roles := []string{asGuest}
+	s := &Server{withdrawAnnouncement: withdraw, stop: stop}
+	roles := []string{roleGuest}
 	if readers != nil {
-		roles = append(roles, asReader)
+		roles = append(roles, roleReader)
 	}
 	serve := func(conn net.Conn) {
-		m := meeting{conn, file, address, version}
-		// A stranger gets no proof, and cannot delay a shutdown.
-		role, err := m.ask(roles...)
-		if err != nil || !s.arrive() {
+		m := handshake{conn, file, address, version}
+		// Verify the peer first. So an unauthenticated process gets no proof from the holder, and cannot delay a
+		// shutdown.
+		role, err := m.verifyPeer(roles...)
+		if err != nil || !s.addGuest() {
 			return
 		}
-		depart := sync.OnceFunc(s.depart)
-		defer depart()
-		if m.answer(asHolder) != nil {
+		removeGuest := sync.OnceFunc(s.removeGuest)
+		defer removeGuest()
+		if m.proveToPeer(roleHolder) != nil {
 			return
 		}
-		handle, leave := readers, func() {}
-		if role == asReader {
-			depart()
+		handle, endSession := readers, func() {}
+		if role == roleReader {
+			removeGuest()
 		} else {
-			handle, leave = welcome(depart)
+			handle, endSession = startSession(removeGuest)
 		}
-		defer leave()
+		defer endSession()
 		c := newConn[M](conn)
 		defer c.Close()
-		c.receive(handle)
+		c.receiveLoop(handle)
 	}
 	s.work.Go(func() { s.accept(ctx, first, serve) })
 	s.work.Go(func() {
-		second, ok := listenWhenAsked(ctx, file, address)
+		second, ok := listenOnRequest(ctx, file, address)
 		if ok {
 			s.accept(ctx, second, serve)
 		}
@@ -82,7 +86,7 @@ func Listen[M any](file File, admits container.Rank, version int, readers Handle
 	return s, nil
 }
 
-// accept serves a socket until ctx ends, and closes it.
+// accept serves the connections of a listener until ctx ends, and then closes the listener.
 func (s *Server) accept(ctx context.Context, listener socket, serve func(net.Conn)) {
 	s.work.Go(func() {
 		<-ctx.Done()
@@ -93,7 +97,7 @@ func (s *Server) accept(ctx context.Context, listener socket, serve func(net.Con
 		switch {
 		case err == nil:
 			s.work.Go(func() {
-				hangUp := func() { _ = conn.Close() } // nothing is buffered
+				hangUp := func() { _ = conn.Close() } // no data is buffered, so the error does not matter
 				defer hangUp()
 				defer context.AfterFunc(ctx, hangUp)()
 				serve(conn)
@@ -104,10 +108,11 @@ func (s *Server) accept(ctx context.Context, listener socket, serve func(net.Con
 	}
 }
 
-func (s *Server) arrive() bool {
+// addGuest counts a new guest. It reports false if the server is closing and refuses the guest.
+func (s *Server) addGuest() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.full && !s.GuestsOutlast {
+	if s.isClosing && !s.GuestsReconnect {
 		return false
 	}
 	if s.guests++; s.guests == 1 {
@@ -116,7 +121,7 @@ func (s *Server) arrive() bool {
 	return true
 }
 
-func (s *Server) depart() {
+func (s *Server) removeGuest() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.guests--; s.guests == 0 {
@@ -124,27 +129,27 @@ func (s *Server) depart() {
 	}
 }
 
-// Shutdown waits until there are no guests, or disconnects them when ctx ends, and stops the
-// server. It may be called again, and concurrently.
+// Shutdown waits until all guests have left or ctx ends, disconnects the remaining guests, and stops the server. It
+// may be called again, and concurrently.
 func (s *Server) Shutdown(ctx context.Context) {
-	for full := false; !full; {
+	for isClosing := false; !isClosing; {
 		s.mu.Lock()
-		s.full = s.full || s.guests == 0 || ctx.Err() != nil
+		s.isClosing = s.isClosing || s.guests == 0 || ctx.Err() != nil
 		idle := s.idle
-		full = s.full
+		isClosing = s.isClosing
 		s.mu.Unlock()
-		if !full {
+		if !isClosing {
 			select {
 			case <-idle:
 			case <-ctx.Done():
 			}
 		}
 	}
-	s.ending.Do(func() {
+	s.stopOnce.Do(func() {
 		if s.Drain != nil {
 			s.Drain()
 		}
-		s.withdraw()
+		s.withdrawAnnouncement()
 		s.stop()
 		s.work.Wait()
 	})

@@ -15,16 +15,17 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// A holder listens under a name outside the file's directory, which every release knows. On Linux that name
-// belongs to a network namespace. A guest that cannot reach it asks, by a lock, for a second socket beside the
-// file. That one is made only then, since it would trouble programs that copy the directory.
+// A holder always listens on a socket outside the database's directory, whose name every release knows. On Linux
+// that name is visible only within one network namespace. A guest that cannot reach the socket takes a lock to
+// request a second socket next to the database file. The second socket is created only on request, since a socket
+// file would trouble programs that copy the directory.
 const (
-	askInterval = 50 * time.Millisecond // between a holder's looks at that lock
-	askTimeout  = 2 * time.Second
+	socketRequestPoll    = 50 * time.Millisecond // how often a holder checks for the lock that requests the second socket
+	socketRequestTimeout = 2 * time.Second
 )
 
-// socketName returns a short name whatever the file's path. Linux has names outside the
-// file system, which end with their process.
+// socketName returns the name of the holder's main socket. The name is short, however long the database's path is.
+// On Linux it is an abstract name, which has no file and disappears with the process.
 func socketName(address int64) string {
 	if runtime.GOOS == "linux" {
 		return fmt.Sprintf("@stardust-%014x", address)
@@ -32,13 +33,14 @@ func socketName(address int64) string {
 	return fmt.Sprintf("/tmp/stardust-%014x.socket", address)
 }
 
-// socketPaths returns where the socket beside the file may be. A kill leaves it behind, and the next
-// holder takes its path. If that one may not remove it, it takes the second path.
+// socketPaths returns the two possible paths of the socket next to the database file. A killed holder leaves its
+// socket file behind, and the next holder replaces the file. If the next holder may not remove the file, it uses
+// the second path.
 func socketPaths(file File, address int64) []string {
 	return []string{file.SocketPath(), fmt.Sprintf("%s-%014x", file.SocketPath(), address)}
 }
 
-// withShortName calls use with a name for a path that fits the 108 bytes of a socket's address.
+// withShortName calls use with a name for path that fits in the 108 bytes of a Unix socket address.
 func withShortName(path string, use func(name string) error) error {
 	const longest = 107
 	if len(path) <= longest {
@@ -52,17 +54,17 @@ func withShortName(path string, use func(name string) error) error {
 	return use(fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(path)))
 }
 
-// socket is one name that a holder listens under.
+// socket is one Unix socket on which a holder listens.
 type socket struct {
 	*net.UnixListener
-	path string // empty unless it is in the file system
+	path string // the socket's file; empty for an abstract socket
 }
 
 func (s socket) close() {
 	if s.path != "" {
-		_ = os.Remove(s.path) // or else the next holder does
+		_ = os.Remove(s.path) // on failure, the next holder removes the file
 	}
-	_ = s.Close() // it only stops listening
+	_ = s.Close() // closing a listener loses no data
 }
 
 func listenAt(name string) (socket, error) {
@@ -76,23 +78,24 @@ func listenAt(name string) (socket, error) {
 	}
 	s.SetUnlinkOnClose(false)
 	s.path = name
-	if err := os.Chmod(name, 0o666); err != nil { // the proofs decide who gets in
+	if err := os.Chmod(name, 0o666); err != nil { // the handshake controls access, not the file mode
 		s.close()
 		return s, err
 	}
 	return s, nil
 }
 
-// listenWhenAsked waits until a guest asks for the socket beside the file, and makes it.
-func listenWhenAsked(ctx context.Context, file File, address int64) (socket, bool) {
-	for runtime.GOOS == "linux" && clock.Sleep(ctx, askInterval) == nil {
+// listenOnRequest waits until a guest requests the socket next to the database file, and then creates the socket.
+// It reports false if ctx ends first, and on systems other than Linux.
+func listenOnRequest(ctx context.Context, file File, address int64) (socket, bool) {
+	for runtime.GOOS == "linux" && clock.Sleep(ctx, socketRequestPoll) == nil {
 		if !file.SocketAsked() {
 			continue
 		}
 		for _, path := range socketPaths(file, address) {
 			info, err := os.Lstat(path)
 			if err == nil && info.Mode().Type() == fs.ModeSocket {
-				_ = os.Remove(path) // binding tells whether that worked
+				_ = os.Remove(path) // if the removal fails, listenAt fails too
 			}
 			s, err := listenAt(path)
 			if err == nil {
@@ -103,7 +106,8 @@ func listenWhenAsked(ctx context.Context, file File, address int64) (socket, boo
 	return socket{}, false
 }
 
-// connect returns a connection to the holder that has announced an address.
+// connect returns a connection to the holder that has announced address. If the main socket is unreachable on
+// Linux, connect requests and dials the socket next to the database file.
 func connect(ctx context.Context, file File, admits container.Rank, address int64) (net.Conn, error) {
 	conn, err := dialAny(ctx, socketName(address))
 	if err == nil || runtime.GOOS != "linux" {
@@ -114,18 +118,18 @@ func connect(ctx context.Context, file File, admits container.Rank, address int6
 		return nil, err
 	}
 	defer end()
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, socketRequestTimeout)
 	defer cancel()
 	for {
 		conn, err := dialAny(ctx, socketPaths(file, address)...)
 		announced, _, found := file.Announced(admits)
-		if err == nil || !found || announced != address || clock.Sleep(ctx, askInterval/10) != nil {
+		if err == nil || !found || announced != address || clock.Sleep(ctx, socketRequestPoll/10) != nil {
 			return conn, err
 		}
 	}
 }
 
-// dialAny returns a connection to the first socket that answers.
+// dialAny tries the named sockets in order, and returns the first connection that succeeds.
 func dialAny(ctx context.Context, names ...string) (conn net.Conn, failures error) {
 	for _, name := range names {
 		err := withShortName(name, func(short string) (err error) {

@@ -16,29 +16,29 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/heap"
 )
 
-// cache holds per-chunk values by row, the most recently used first. Its values are
-// immutable, so a reader may keep using evicted ones. Its memory is reserved by the
-// callers of put, and returned by evict.
+// cache is an LRU cache of per-chunk values, keyed by row id. The values are immutable, so a reader may keep using
+// a value after its eviction. The cache does no budget accounting: callers reserve memory before put, and release
+// the memory of each value that is removed.
 type cache[V any] struct {
-	cost func(V) int64 // in bytes
-	hold func(V)       // keeps a value that get returns from being used again
+	cost   func(V) int64 // returns a value's memory use in bytes
+	retain func(V)       // called by get, so that the value's memory is not recycled while it is in use
 
 	mu     sync.Mutex
 	items  map[int64]*list.Element
-	recent *list.List // of cached[V]
+	recent *list.List // of cacheEntry[V], the most recently used first
 	bytes  int64
 }
 
-type cached[V any] struct {
+type cacheEntry[V any] struct {
 	row   int64
 	value V
 }
 
-func newCache[V any](cost func(V) int64, hold func(V)) *cache[V] {
-	return &cache[V]{cost: cost, hold: hold, items: make(map[int64]*list.Element), recent: list.New()}
+func newCache[V any](cost func(V) int64, retain func(V)) *cache[V] {
+	return &cache[V]{cost: cost, retain: retain, items: make(map[int64]*list.Element), recent: list.New()}
 }
 
-// get returns what is kept for a row, held, and whether there is anything.
+// get returns the value cached for a row, after calling retain on the value. ok is false if the row is not cached.
 func (c *cache[V]) get(row int64) (v V, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,19 +47,19 @@ func (c *cache[V]) get(row int64) (v V, ok bool) {
 		return v, false
 	}
 	c.recent.MoveToFront(e)
-	v = e.Value.(cached[V]).value
-	c.hold(v)
+	v = e.Value.(cacheEntry[V]).value
+	c.retain(v)
 	return v, true
 }
 
-// has reports whether anything is kept for a row. That does not count as a use.
+// has reports whether a row is cached, without changing the LRU order.
 func (c *cache[V]) has(row int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.items[row] != nil
 }
 
-// take is evict for the value of a row.
+// take removes and returns the value cached for a row. The caller releases the value's memory.
 func (c *cache[V]) take(row int64) (old V, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -69,21 +69,21 @@ func (c *cache[V]) take(row int64) (old V, ok bool) {
 	return old, false
 }
 
-// put takes over a value, with the memory reserved for it. It returns the row's
-// previous value, if any.
+// put caches a value whose memory the caller has reserved. It returns the row's previous value, if any, whose
+// memory the caller releases.
 func (c *cache[V]) put(row int64, v V) (old V, replaced bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e, ok := c.items[row]; ok {
 		old, replaced = c.remove(e), true
 	}
-	c.items[row] = c.recent.PushFront(cached[V]{row, v})
+	c.items[row] = c.recent.PushFront(cacheEntry[V]{row, v})
 	c.bytes += c.cost(v)
 	return old, replaced
 }
 
-// evict forgets the least recently used value, and reports false when there is
-// none. The caller gives back what put and evict return.
+// evict removes and returns the least recently used value, or reports false if the cache is empty. The caller
+// releases the value's memory.
 func (c *cache[V]) evict() (old V, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -95,7 +95,7 @@ func (c *cache[V]) evict() (old V, ok bool) {
 }
 
 func (c *cache[V]) remove(e *list.Element) V {
-	item := c.recent.Remove(e).(cached[V])
+	item := c.recent.Remove(e).(cacheEntry[V])
 	delete(c.items, item.row)
 	c.bytes -= c.cost(item.value)
 	return item.value
@@ -107,81 +107,89 @@ func (c *cache[V]) size() int64 {
 	return c.bytes
 }
 
-// loads are the chunks on their way into the cache. Reads that need one at the same time
-// wait for it, so that it is hashed once.
-type loads struct {
-	// bytes makes callers queue for half of the budget. A burst of them would otherwise take all
-	// of it, and with it the hashes of verified blocks.
-	bytes *semaphore.Weighted
+// pendingLoads tracks the chunks that are being read into the cache. Concurrent reads of one chunk wait for a
+// single load, so that the chunk is hashed only once.
+type pendingLoads struct {
+	// budget limits concurrent loads to half of the memory budget. A burst of loads would otherwise take the whole
+	// budget, and evict the cached block hashes.
+	budget *semaphore.Weighted
 
-	mu    sync.Mutex
-	ended map[int64]chan struct{} // by row
+	mu   sync.Mutex
+	done map[int64]chan struct{} // by row id; closed when the chunk's load ends
 }
 
-// begin returns nil if the caller is to load a chunk and then call end. Otherwise it
-// returns a channel that is closed when the load under way has succeeded or failed.
-func (l *loads) begin(row int64) <-chan struct{} {
+// begin returns nil if no other goroutine is loading the chunk. The caller must then load the chunk and call end.
+// Otherwise begin returns a channel that is closed when the other load has succeeded or failed.
+func (l *pendingLoads) begin(row int64) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	other := l.ended[row]
+	other := l.done[row]
 	if other == nil {
-		l.ended[row] = make(chan struct{})
+		l.done[row] = make(chan struct{})
 	}
 	return other
 }
 
-func (l *loads) end(row int64) {
+func (l *pendingLoads) end(row int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	close(l.ended[row])
-	delete(l.ended, row)
+	close(l.done[row])
+	delete(l.done, row)
 }
 
-// load reads a chunk into an empty buffer, verifies it and puts it into the cache. The
-// caller drops the buffer, also after an error.
+// load reads a chunk into the empty buffer b, verifies the chunk, and caches it. The caller must call
+// releaseBuffer, even after an error.
 func (s *Store) load(ctx context.Context, at span, b *buffer) error {
 	row, err := s.readChunk(ctx, at, b.use(at.size))
 	if err == nil {
-		s.loaded(&row, b)
+		s.cacheVerified(&row, b)
 	}
 	return err
 }
 
-// loaded puts a chunk that was just verified into the cache.
-func (s *Store) loaded(row *catalog.Chunk, b *buffer) {
+// cacheVerified caches a chunk that was just verified. For a chunk in the database file, it also caches the block
+// hashes.
+func (s *Store) cacheVerified(row *catalog.Chunk, b *buffer) {
 	if row.Local() {
-		s.vouch(row, b.data)
+		s.cacheBlockHashes(row, b.data)
 	}
-	s.keepChunk(row.ID, b)
+	s.addToCache(row.ID, b)
 }
 
-// A payload of one chunk enters the cache of verified chunks when it is read whole for the second time.
-// So a single pass over many files copies nothing more, and evicts nothing. Streams pass such entries by.
+// Caching of whole-payload reads.
 //
-// The cache is asked only for a chunk that a lookup has just found, so it never shows what was forgotten.
+// A payload of one chunk enters the chunk cache when it is read whole for the second time. So a single pass over
+// many files makes no extra copies, and evicts nothing. Streaming reads ignore these cache entries.
+//
+// The cache is consulted only for a chunk that a catalog lookup has just found. So the cache never returns content
+// that a forget has deleted.
 
 const (
-	// seenRows is how many chunk rows the store tells apart. A row that is taken for another is only cached early.
-	seenRows = 1 << 20
-	// mostSeen is after how many first reads the store forgets them all, which keeps such mistakes rare.
-	mostSeen = seenRows / 4
+	// firstReadBits is the number of bits in a firstReadFilter. If two chunks share a bit, one of them is merely
+	// cached a read too early.
+	firstReadBits = 1 << 20
+	// firstReadsPerReset is the number of first reads after which a firstReadFilter is cleared, to keep collisions
+	// rare.
+	firstReadsPerReset = firstReadBits / 4
 )
 
-// seen has a bit for each chunk that was read whole, and is not in the cache.
-type seen struct {
-	bits  [seenRows / 32]atomic.Uint32
+// firstReadFilter remembers, approximately, which chunks have been read whole once and are not cached yet. It has
+// one bit per row id, modulo firstReadBits.
+type firstReadFilter struct {
+	bits  [firstReadBits / 32]atomic.Uint32
 	count atomic.Int64
 }
 
-// again notes a read of a chunk, and reports whether it is the second. The next counts as a first one.
-func (s *seen) again(row int64) bool {
-	at := uint64(row) % seenRows
+// isSecondRead records a read of a chunk, and reports whether it is the chunk's second read. A third read counts as
+// a first read again.
+func (s *firstReadFilter) isSecondRead(row int64) bool {
+	at := uint64(row) % firstReadBits
 	word, bit := &s.bits[at/32], uint32(1)<<(at%32)
 	if word.Load()&bit != 0 {
 		word.And(^bit)
 		return true
 	}
-	if s.count.Add(1)%mostSeen == 0 {
+	if s.count.Add(1)%firstReadsPerReset == 0 {
 		for i := range s.bits {
 			s.bits[i].Store(0)
 		}
@@ -190,27 +198,28 @@ func (s *seen) again(row int64) bool {
 	return false
 }
 
-// NewWholeReader is NewReader for a caller that reads all of the payload at once. If that has one chunk, the
-// caller must use [Reader.ReadAll], whose bytes may come from memory.
+// NewWholeReader opens a payload like NewReader, for a caller that reads the whole payload at once. If the payload
+// has one chunk, the caller must use [Reader.ReadAll], which may serve the bytes from the cache.
 func (s *Store) NewWholeReader(l *catalog.Lookup, c *catalog.Content) (*Reader, error) {
 	b, cached := s.cache.get(c.Only.ID)
 	if cached && int64(len(b.data)) == c.Size {
-		s.noteRead(c.Size)
-		s.used(c.Only.ID)
-		return &Reader{store: s, payload: c.Payload, only: &c.Only, cached: b}, nil // which needs no pin
+		s.countSmallRead(c.Size)
+		s.reportUse(c.Only.ID)
+		return &Reader{store: s, payload: c.Payload, onlyChunk: &c.Only, cached: b}, nil // a reader of cached bytes needs no pin
 	}
 	if cached {
-		s.drop(b)
+		s.releaseBuffer(b)
 	}
 	r, err := s.NewReader(l, c)
 	if err != nil {
 		return nil, err
 	}
-	r.whole = true
+	r.readsWhole = true
 	return r, nil
 }
 
-// isAppended reports whether the payload is small, and has several chunks because an append has cut it.
+// isAppended reports whether the payload would fit in one chunk, but has several because it was written by an
+// append.
 func (r *Reader) isAppended() bool {
 	if r.payload.Size > chunk.Max || r.segment == nil || len(r.segment.Entries) < 2 {
 		return false
@@ -219,7 +228,8 @@ func (r *Reader) isAppended() bool {
 	return bits.OnesCount64(uint64(lastButOne.Size)) == 1
 }
 
-// readAppended fills data with such a payload. It is cached like one of a single chunk.
+// readAppended fills data with a payload for which isAppended is true. Each chunk is cached on its second read,
+// like a payload of one chunk.
 func (r *Reader) readAppended(ctx context.Context, data []byte) error {
 	for offset := int64(0); offset < r.payload.Size; {
 		at, err := r.locate(ctx, offset)
@@ -228,98 +238,98 @@ func (r *Reader) readAppended(ctx context.Context, data []byte) error {
 		}
 		offset = at.end()
 		if r.store.readCached(at.row, at.size, data[at.start:offset], 0) {
-			r.store.used(at.row)
-		} else if err := r.readRepeated(ctx, at, data[at.start:offset]); err != nil {
+			r.store.reportUse(at.row)
+		} else if err := r.readAndCacheIfRepeated(ctx, at, data[at.start:offset]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// readRepeated fills data with a chunk that the cache lacks, and adds it there if this is its second read.
-func (r *Reader) readRepeated(ctx context.Context, at span, data []byte) error {
+// readAndCacheIfRepeated fills data with a chunk that is not cached. On the chunk's second whole-payload read, it
+// also caches the chunk.
+func (r *Reader) readAndCacheIfRepeated(ctx context.Context, at span, data []byte) error {
 	s := r.store
-	s.expect(ctx, at)
+	s.announceReads(ctx, at)
 	var b *buffer
-	if r.whole && at.check() == nil && s.seen.again(at.row) {
-		b = s.memory.getSpare(at.size)
+	if r.readsWhole && at.checkSize() == nil && s.firstReads.isSecondRead(at.row) {
+		b = s.memory.getForCache(at.size)
 	}
 	if b == nil {
 		at.byChecksum = r.byChecksum.Load()
 		_, err := s.readChunk(ctx, at, data)
 		return err
 	}
-	defer s.drop(b)
-	// The cache's own copy is verified, since the caller can change data at any time.
+	defer s.releaseBuffer(b)
+	// Read and verify into the cache's buffer, not into data, since the caller can change data at any time.
 	_, err := s.readChunk(ctx, at, b.use(at.size))
 	if err != nil {
 		return err
 	}
 	copy(data, b.data)
-	b.repeated = true
-	s.keepChunk(at.row, b)
+	b.isForWholeReads = true
+	s.addToCache(at.row, b)
 	return nil
 }
 
-// blockSize is how many bytes of a chunk a random read reads and checks at least.
+// blockSize is the unit, in bytes, in which a random read reads and checks a part of a chunk.
 const blockSize = heap.BlockSize
 
-// vouched is what a store remembers of a chunk that matched its digest, so that
-// a later read of a few bytes need not read all of it: its place, and a hash of
-// each block. The hashes are of the verified bytes, with a random seed that is not in
-// the file. So even another whole record with matching checksums is noticed at that
-// place. They are not cryptographic (docs/design/decisions/chunks.md).
-type vouched struct {
+// blockHashes has the location of a chunk that matched its digest, and a hash of each block of the chunk. With
+// these, a later read of a few bytes need not read and verify the whole chunk. The hashes are computed from the
+// verified bytes, with a random seed that is not stored in the database file. So a read notices even another valid
+// record, with matching checksums, at that location. The hashes are not cryptographic
+// (docs/design/decisions/chunks.md).
+type blockHashes struct {
 	location heap.Location
 	blocks   []uint64
 }
 
-// cost is what a vouched chunk takes of the memory budget, with its place in the
-// cache.
-func (v *vouched) cost() int64 {
+// cost returns how many bytes of the memory budget the hashes use, including their cache entry.
+func (v *blockHashes) cost() int64 {
 	const entry = 128 // overhead of the map, list and slices
 	return int64(unsafe.Sizeof(*v)) + 8*int64(cap(v.blocks)) + entry
 }
 
-// vouch remembers the blocks of a chunk whose bytes have just been verified, while
-// there is room.
-func (s *Store) vouch(c *catalog.Chunk, data []byte) {
-	v := &vouched{
+// cacheBlockHashes computes and caches the block hashes of a chunk whose bytes have just been verified. It caches
+// nothing if the memory budget is exhausted.
+func (s *Store) cacheBlockHashes(c *catalog.Chunk, data []byte) {
+	v := &blockHashes{
 		location: RecordLocation(c),
 		blocks:   make([]uint64, 0, (len(data)+blockSize-1)/blockSize),
 	}
 	for rest := data; len(rest) > 0; {
 		n := min(blockSize, len(rest))
-		v.blocks = append(v.blocks, xxh3.HashSeed(rest[:n], s.seed))
+		v.blocks = append(v.blocks, xxh3.HashSeed(rest[:n], s.hashSeed))
 		rest = rest[n:]
 	}
 	if !s.memory.reserve(v.cost()) {
 		return
 	}
-	s.memory.keep(v.cost())
-	if old, replaced := s.vouched.put(c.ID, v); replaced {
-		s.memory.evicted(old.cost())
+	s.memory.addCacheBytes(v.cost())
+	if old, replaced := s.blockHashes.put(c.ID, v); replaced {
+		s.memory.releaseCacheBytes(old.cost())
 	}
-	for s.vouched.size() > s.memory.limit/vouchedShare && s.forgetVouched() {
+	for s.blockHashes.size() > s.memory.limit/blockHashBudgetDivisor && s.evictBlockHashes() {
 	}
 }
 
-// forgetVouched forgets the least recently read chunk.
-func (s *Store) forgetVouched() bool {
-	v, ok := s.vouched.evict()
+// evictBlockHashes evicts the block hashes of the least recently read chunk. It reports false if there are none.
+func (s *Store) evictBlockHashes() bool {
+	v, ok := s.blockHashes.evict()
 	if ok {
-		s.memory.evicted(v.cost())
+		s.memory.releaseCacheBytes(v.cost())
 	}
 	return ok
 }
 
-// vouchedShare is the part of the memory budget that the hashes of blocks may take:
-// with 1/8 of 256 MiB they cover about 100 GiB.
-const vouchedShare = 8
+// Block hashes may use 1/blockHashBudgetDivisor of the memory budget. With a budget of 256 MiB, they cover about
+// 100 GiB of content.
+const blockHashBudgetDivisor = 8
 
-// readBlocks fills p from an offset of a chunk, by the blocks that hold it. It reports
-// false when a block has changed; the whole chunk must then be verified.
-func (s *Store) readBlocks(p []byte, v *vouched, offset int64) (bool, error) {
+// readBlocks fills p from an offset of a chunk. It reads only the blocks that overlap p, and checks each block
+// against its hash in v. It reports false if a block has changed; the caller must then verify the whole chunk.
+func (s *Store) readBlocks(p []byte, v *blockHashes, offset int64) (bool, error) {
 	var scratch *[blockSize]byte
 	for len(p) > 0 {
 		begin := offset / blockSize * blockSize
@@ -330,13 +340,13 @@ func (s *Store) readBlocks(p []byte, v *vouched, offset int64) (bool, error) {
 			block = p[:size]
 		} else {
 			if scratch == nil {
-				scratch = s.scratch.Get().(*[blockSize]byte)
-				defer s.scratch.Put(scratch)
+				scratch = s.blockBuffers.Get().(*[blockSize]byte)
+				defer s.blockBuffers.Put(scratch)
 			}
 			block = scratch[:size]
 		}
 		err := s.heap.ReadRaw(v.location, block, begin)
-		if IsDamage(err) || err == nil && xxh3.HashSeed(block, s.seed) != v.blocks[begin/blockSize] {
+		if IsDamage(err) || err == nil && xxh3.HashSeed(block, s.hashSeed) != v.blocks[begin/blockSize] {
 			return false, nil
 		}
 		if err != nil {

@@ -15,84 +15,85 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/heap"
 )
 
-// Published is a payload that a commit made readable.
+// Published describes a payload that a commit has made readable.
 type Published struct {
 	Digest digest.Digest
 	Size   int64 // in bytes
-	// Deduplicated says that an equal payload was published already.
+	// Deduplicated is true if the database already had an equal payload.
 	Deduplicated bool
 }
 
-// Draft is a payload whose chunks are stored but that is not published yet. Its
-// life: an upload begins it, its chunks are stored, a commit publishes it, and
-// Settle or Abandon ends it. Its methods belong to one goroutine at a time.
+// Draft is a staged payload: its chunks are stored, but no commit has published it yet. An upload creates the draft
+// and stores the chunks. A commit then calls Publish. Finally EndPublished or Abandon ends the draft. Only one
+// goroutine may use a draft at a time.
 //
-// Its list of chunks does not count toward the memory budget, which would otherwise limit the size
-// of a payload. docs/reference/objects.md says what the list takes.
+// A draft's list of chunks does not count toward the memory budget, since the budget would then limit the size of a
+// payload. docs/reference/objects.md gives the list's memory use.
 type Draft struct {
-	store     *Store
-	published Published
-	surplus   []heap.Location // records that the last Publish did not need
-	ended     atomic.Bool
-	number    uint64 // by which a holder knows it
-	content   []byte // see Held
-	recovered bool   // see recover
+	store              *Store
+	published          Published
+	unusedRecords      []heap.Location // the draft's records that the last Publish did not need
+	ended              atomic.Bool
+	number             uint64 // identifies the draft in a guest's messages to the holder
+	content            []byte // the whole payload, if Store.Hold keeps the draft in memory; otherwise nil
+	hasRecoveredChunks bool   // recoverForgottenChunks has appended records
 
-	releaseUpload func() // nil until Prepare has uploaded it
+	releaseUpload func() // nil until Store.Prepare has uploaded the draft to the upstream
 
-	newBytes atomic.Int64 // see NewBytes
+	newBytes atomic.Int64 // total size of the chunks that the database did not have yet
 
-	held atomic.Int64          // bytes that count toward Spill.Held
-	pool atomic.Pointer[Draft] // that it last spilled into, or nil
+	unspilledBytes atomic.Int64          // the draft's bytes that count toward Spill.Held
+	spillPool      atomic.Pointer[Draft] // the spiller's pool that last took a chunk of this draft, or nil
 
-	mu     sync.Mutex
-	order  []uint32 // the payload's chunks as positions in chunks
-	chunks []draftChunk
-	known  map[digest.Digest]uint32 // position in chunks
-	relies []int64                  // offsets of the stored records that it found
-	shared map[int64]*sharedRecord  // by offset; see rewrite.go
+	mu              sync.Mutex
+	order           []uint32 // the payload's chunks in order, as indexes into chunks
+	chunks          []draftChunk
+	chunkIndex      map[digest.Digest]uint32 // maps a digest to its index in chunks
+	retainedOffsets []int64                  // offsets of the records that retainRecord protects from reuse
+	sharedRecords   map[int64]*sharedRecord  // the records shared with another draft, by offset; see OfferRecords
 }
 
-// draftChunk is a chunk of a draft. It is stored already, or has a new record in
-// the heap, or both when the stored one is damaged and the record heals it.
+// draftChunk is one distinct chunk of a draft. The chunk is either stored already, or has a new record in the heap.
+// It is both if the stored record is damaged and the new record will replace it.
 type draftChunk struct {
-	first    int // the position at which the chunk first arrived, which stores it
-	digest   digest.Digest
-	stored   stored
-	location heap.Location // of the new record, unless the stored one is intact
-	size     int64
-	heals    bool // it is not one of the draft's own, but of an equal payload
-	isNew    bool // it had no row
-	spilled  bool // see Spill; it has no record and no row here
+	firstPosition     int // the position in Draft.order whose add call stores the chunk
+	digest            digest.Digest
+	existing          existingChunk
+	location          heap.Location // the new record; unset if the existing record is intact
+	size              int64
+	healsEqualPayload bool // the chunk is not part of the draft; it repairs a stored payload with equal content
+	isNew             bool // the catalog had no row for the chunk
+	spilled           bool // the spiller's pool stores the chunk, so location and existing.row are unset
 }
 
-// fresh reports whether the chunk has a record of the draft's own.
-func (c *draftChunk) fresh() bool { return c.size > 0 && c.stored.state != intact }
+// hasOwnRecord reports whether the draft has a new record for the chunk, because no intact record existed.
+func (c *draftChunk) hasOwnRecord() bool { return c.size > 0 && c.existing.state != chunkIntact }
 
 func newDraft(s *Store) *Draft {
-	return &Draft{store: s, number: s.drafts.Add(1), known: make(map[digest.Digest]uint32)}
+	return &Draft{store: s, number: s.lastDraftNumber.Add(1), chunkIndex: make(map[digest.Digest]uint32)}
 }
 
 // Digest returns the payload's digest.
 func (d *Draft) Digest() digest.Digest { return d.published.Digest }
 
-// Number returns what a guest's holder knows the draft by.
+// Number returns the number that identifies the draft in a guest's messages to the holder.
 func (d *Draft) Number() uint64 { return d.number }
 
-// IsOf reports whether a store has made the draft.
+// IsOf reports whether the draft belongs to store s.
 func (d *Draft) IsOf(s *Store) bool { return d.store == s }
 
 // Size returns the payload's size in bytes.
 func (d *Draft) Size() int64 { return d.published.Size }
 
-// NewBytes returns the size of its chunks so far that the database did not know. It may be called at any time.
+// NewBytes returns the total size of the draft's chunks so far that the database did not have yet. It may be called
+// concurrently with any other method.
 func (d *Draft) NewBytes() int64 { return d.newBytes.Load() }
 
 // RecordBytes returns the size of the records that a complete draft has added to the file.
 func (d *Draft) RecordBytes() (bytes int64) {
 	for i := range d.chunks {
 		c := &d.chunks[i]
-		if c.fresh() {
+		if c.hasOwnRecord() {
 			bytes += d.store.heap.End(c.location) - c.location.Offset
 		}
 	}
@@ -102,20 +103,21 @@ func (d *Draft) RecordBytes() (bytes int64) {
 // Deduplicated reports whether Publish has found an equal payload.
 func (d *Draft) Deduplicated() bool { return d.published.Deduplicated }
 
-// whole stores a payload that is all in memory.
-func (d *Draft) whole(ctx context.Context, data []byte) error {
+// storeWhole cuts a payload that is entirely in memory into chunks, stores them, and sets the draft's size and
+// digest.
+func (d *Draft) storeWhole(ctx context.Context, data []byte) error {
 	d.published.Size = int64(len(data))
 	whole := sha256.New()
 	for rest := data; len(rest) > 0; {
-		n := cutOf(ctx)(rest, true)
-		sum := whole // the first chunk needs no second hash
+		n := cutFuncFor(ctx)(rest, true)
+		sum := whole // the first chunk's digest is the payload's hash so far, so it needs no hash of its own
 		if len(rest) == len(data) {
 			whole.Write(rest[:n])
 		} else {
 			sum = sha256.New()
 			digest.WriteBoth(whole, rest[:n], sum, rest[:n])
 		}
-		if err := d.add(ctx, d.reserve(), digest.Digest(sum.Sum(nil)), rest[:n]); err != nil {
+		if err := d.add(ctx, d.reservePosition(), digest.Digest(sum.Sum(nil)), rest[:n]); err != nil {
 			return err
 		}
 		rest = rest[n:]
@@ -124,110 +126,112 @@ func (d *Draft) whole(ctx context.Context, data []byte) error {
 	return nil
 }
 
-// reserve returns the next position in the payload's order.
-func (d *Draft) reserve() int {
+// reservePosition appends a slot to the payload's chunk order, and returns the slot's index.
+func (d *Draft) reservePosition() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.order = append(d.order, 0)
 	return len(d.order) - 1
 }
 
-// add makes sure that a chunk is in the file and puts it in its place.
+// add puts a chunk at position seq of the payload, and stores the chunk unless the draft already has it.
 func (d *Draft) add(ctx context.Context, seq int, name digest.Digest, data []byte) error {
-	i, first := d.claim(seq, name)
+	i, first := d.assignPosition(seq, name)
 	if !first {
 		return nil
 	}
-	c, err := d.keep(ctx, name, data)
+	c, err := d.storeChunk(ctx, name, data)
 	if err != nil {
 		return err
 	}
 	if c.isNew {
 		d.newBytes.Add(c.size)
 	}
-	c.first = seq
+	c.firstPosition = seq
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.chunks[i] = c
 	return nil
 }
 
-// addStored appends a chunk that has a row and was just verified. Nothing else may be adding.
+// addStored appends a chunk that already has a row and was just verified. It must not run concurrently with other
+// additions to the draft.
 func (d *Draft) addStored(row *catalog.Chunk) {
-	seq := d.reserve()
-	i, first := d.claim(seq, row.Digest)
+	seq := d.reservePosition()
+	i, first := d.assignPosition(seq, row.Digest)
 	if first {
-		d.chunks[i] = draftChunk{first: seq, digest: row.Digest, size: row.Size, stored: stored{*row, intact}}
+		d.chunks[i] = draftChunk{firstPosition: seq, digest: row.Digest, size: row.Size, existing: existingChunk{*row, chunkIntact}}
 	}
 }
 
-// keep gives a chunk a new record, unless the file has an intact one.
-func (d *Draft) keep(ctx context.Context, name digest.Digest, data []byte) (draftChunk, error) {
+// storeChunk writes a new record for a chunk, unless the database file has an intact one. In a guest the holder
+// does the storing, and with a Spill the spiller does.
+func (d *Draft) storeChunk(ctx context.Context, name digest.Digest, data []byte) (draftChunk, error) {
 	if d.store.holder != nil {
-		return d.keepAtHolder(ctx, name, data)
+		return d.storeChunkAtHolder(ctx, name, data)
 	}
 	uploader := d.store.uploader.Load()
 	if uploader != nil {
 		(*uploader).MakeWay()
 	}
 	if p := d.store.spiller.Load(); p != nil {
-		return p.keep(ctx, d, name, data)
+		return p.storeChunk(ctx, d, name, data)
 	}
-	return d.keepOwn(ctx, name, data)
+	return d.storeOwnChunk(ctx, name, data)
 }
 
-// keepOwn is keep with a record that the draft owns.
-func (d *Draft) keepOwn(ctx context.Context, name digest.Digest, data []byte) (c draftChunk, err error) {
+// storeOwnChunk appends a record that this draft owns, unless the database file has an intact record of the chunk.
+func (d *Draft) storeOwnChunk(ctx context.Context, name digest.Digest, data []byte) (c draftChunk, err error) {
 	c = draftChunk{digest: name, size: int64(len(data))}
-	if c.stored, err = d.store.lookUp(ctx, name, data, d.rely); err == nil && c.fresh() {
-		c.isNew = c.stored.state == absent
+	if c.existing, err = d.store.findExistingChunk(ctx, name, data, d.retainRecord); err == nil && c.hasOwnRecord() {
+		c.isNew = c.existing.state == chunkAbsent
 		c.location, err = d.newRecord(name, data)
 	}
 	return c, err
 }
 
-// claim records a chunk at its position and reports whether this is its first
-// occurrence.
-func (d *Draft) claim(seq int, name digest.Digest) (i uint32, first bool) {
+// assignPosition puts a chunk at position seq of the payload, and returns the chunk's index in d.chunks. first is
+// true if the chunk was first added at this position; the caller must then store the chunk.
+func (d *Draft) assignPosition(seq int, name digest.Digest) (i uint32, first bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	i, known := d.known[name]
+	i, known := d.chunkIndex[name]
 	if !known {
 		i = uint32(len(d.chunks))
-		d.chunks = append(d.chunks, draftChunk{first: seq})
-		d.known[name] = i
+		d.chunks = append(d.chunks, draftChunk{firstPosition: seq})
+		d.chunkIndex[name] = i
 	}
 	d.order[seq] = i
-	return i, d.chunks[i].first == seq
+	return i, d.chunks[i].firstPosition == seq
 }
 
-// Publish writes the rows of the draft's chunks and payload. It may run more than
-// once, when a commit is tried again: the last run counts.
+// Publish writes the rows of the draft's chunks and payload. It may run again when a commit is retried; only the
+// last run counts.
 func (d *Draft) Publish(tx *catalog.Tx) error {
 	if d.store.holder != nil {
 		return d.publishAtHolder(tx)
 	}
 	err := d.publish(tx)
 	if errors.Is(err, ErrGone) {
-		if err = d.recover(&tx.View); err == nil {
+		if err = d.recoverForgottenChunks(&tx.View); err == nil {
 			err = d.publish(tx)
 		}
 	}
-	if err == nil && d.recovered { // the commit has not counted on those records
+	if err == nil && d.hasRecoveredChunks { // the commit's own sync does not cover the recovered records
 		return d.store.heap.Sync()
 	}
 	return err
 }
 
 func (d *Draft) publish(tx *catalog.Tx) error {
-	d.surplus = d.surplus[:0]
+	d.unusedRecords = d.unusedRecords[:0]
 	_, found, err := tx.Payload(d.published.Digest)
 	if err != nil {
 		return err
 	}
 	d.published.Deduplicated = found
 	put, hasRow := tx.PutChunk, found
-	if len(d.order) == 1 { // if that chunk is new, both rows are added together
+	if len(d.order) == 1 { // if the only chunk is new, PutSingle adds the chunk's and the payload's rows together
 		put = func(c *catalog.Chunk) error {
 			hasRow = true
 			return tx.PutSingle(c)
@@ -239,8 +243,8 @@ func (d *Draft) publish(tx *catalog.Tx) error {
 		if err != nil {
 			return err
 		}
-		if d.chunks[i].fresh() && !used {
-			d.surplus = append(d.surplus, d.chunks[i].location)
+		if d.chunks[i].hasOwnRecord() && !used {
+			d.unusedRecords = append(d.unusedRecords, d.chunks[i].location)
 		}
 		rows[i] = row
 	}
@@ -257,36 +261,37 @@ func (d *Draft) publish(tx *catalog.Tx) error {
 	})
 }
 
-// publish returns the row of a chunk, and whether it references the draft's own record.
-// What was seen when the chunk was stored may have changed: the row is looked up again.
-// If the payload exists, perhaps cut in other places, it only heals and adds no row.
+// publish adds or repairs the chunk's row. It returns the row id, and whether the row references the draft's own
+// record. It looks the row up again, since the row may have changed after the chunk was stored. If exists is true,
+// an equal payload exists already, perhaps with other chunk boundaries. publish then only repairs a damaged chunk,
+// and adds no row.
 func (c *draftChunk) publish(tx *catalog.Tx, exists bool, put func(*catalog.Chunk) error) (row int64, used bool, err error) {
-	there, found, err := tx.ChunkByDigest(c.digest)
+	current, found, err := tx.ChunkByDigest(c.digest)
 	switch {
 	case err != nil:
 		return 0, false, err
-	case !found && (exists || c.heals):
+	case !found && (exists || c.healsEqualPayload):
 		return 0, false, nil
-	case !found && !c.fresh():
-		return 0, false, fail(ErrGone, "chunk %v was already in the file when it was uploaded, but is no longer; upload the payload again", c.digest)
+	case !found && !c.hasOwnRecord():
+		return 0, false, newError(ErrGone, "chunk %v was already in the file when it was uploaded, but is no longer; upload the payload again", c.digest)
 	case !found:
 		fresh := catalog.Chunk{Digest: c.digest, Offset: c.location.Offset, Size: c.size, Stored: c.location.Stored}
 		err = put(&fresh)
 		return fresh.ID, true, err
-	case c.fresh() && there.Offset == c.location.Offset: // by an earlier commit of this draft
-		return there.ID, true, nil
-	case c.stored.state == damaged && there.Offset == c.stored.row.Offset:
-		return there.ID, true, tx.MoveChunk(there.ID, c.location.Offset, c.location.Stored)
+	case c.hasOwnRecord() && current.Offset == c.location.Offset: // an earlier commit of this draft added the row
+		return current.ID, true, nil
+	case c.existing.state == chunkDamaged && current.Offset == c.existing.row.Offset:
+		return current.ID, true, tx.MoveChunk(current.ID, c.location.Offset, c.location.Stored)
 	}
-	return there.ID, false, nil
+	return current.ID, false, nil
 }
 
-// EndPublished ends a draft that is published. Records that turned out to be stored already
-// become free space.
-func (d *Draft) EndPublished() { d.end(d.surplus) }
+// EndPublished ends a draft after its commit has succeeded. It frees the draft's records that turned out to be
+// duplicates.
+func (d *Draft) EndPublished() { d.end(d.unusedRecords) }
 
-// Abandon ends a draft that is not to be published. Its records become free space. Free space
-// at the file's end goes back to the disk, which it may have filled.
+// Abandon ends a draft that will not be published, and frees the draft's records. It also truncates free space at
+// the end of the database file, since the draft may have filled the disk.
 func (d *Draft) Abandon() {
 	if d.ended.Load() || d.content != nil {
 		d.end(nil)
@@ -297,7 +302,7 @@ func (d *Draft) Abandon() {
 	}
 	var records []heap.Location
 	for i := range d.chunks {
-		if d.chunks[i].fresh() {
+		if d.chunks[i].hasOwnRecord() {
 			records = append(records, d.chunks[i].location)
 		}
 	}
@@ -305,13 +310,13 @@ func (d *Draft) Abandon() {
 	_ = d.store.heap.Shrink() // on failure the space stays free within the file
 }
 
-// end gives back some of the draft's records, once.
+// end releases the draft's resources, and frees the given records. Later calls do nothing.
 func (d *Draft) end(records []heap.Location) {
 	if d.ended.Swap(true) {
 		return
 	}
 	if d.content != nil {
-		d.store.memory.letGo(d.Size() + entryCost)
+		d.store.memory.releaseInline(d.Size() + entryCost)
 		return
 	}
 	if d.store.holder != nil {
@@ -321,37 +326,37 @@ func (d *Draft) end(records []heap.Location) {
 		d.releaseUpload()
 	}
 	if p := d.store.spiller.Load(); p != nil {
-		p.leave(d)
+		p.removeDraft(d)
 	}
-	for _, offset := range d.relies {
-		d.store.relied.add(offset, -1)
+	for _, offset := range d.retainedOffsets {
+		d.store.recordRefs.add(offset, -1)
 	}
 	for _, record := range records {
-		d.free(record)
+		d.releaseRecord(record)
 	}
 }
 
-// NewReader returns a reader of a complete draft. It fails once the draft has ended. It keeps the
-// chunk that it read last, which does not count toward the memory budget.
+// NewReader returns a reader of a complete draft. Reads fail once the draft has ended. The reader buffers the chunk
+// that it read last, outside the memory budget.
 func (d *Draft) NewReader() *Reader {
-	content := &draftContent{draft: d, loaded: -1}
+	content := &draftContent{draft: d, loadedIndex: -1}
 	var end int64
 	for _, i := range d.order {
 		end += d.chunks[i].size
 		content.chunks, content.ends = append(content.chunks, d.chunks[i].digest), append(content.ends, end)
 	}
-	return &Reader{store: d.store, payload: catalog.Payload{Digest: d.Digest(), Size: d.Size()}, waits: true, draft: content}
+	return &Reader{store: d.store, payload: catalog.Payload{Digest: d.Digest(), Size: d.Size()}, waitsForMemory: true, draft: content}
 }
 
-// draftContent is the bytes of a draft. It may be used concurrently.
+// draftContent reads the verified bytes of a draft for a Reader. It may be used concurrently.
 type draftContent struct {
 	draft  *Draft
 	chunks []digest.Digest
-	ends   []int64 // of each
+	ends   []int64 // the payload offset at which each chunk ends
 
-	mu     sync.Mutex
-	loaded int // the chunk that data has
-	data   []byte
+	mu          sync.Mutex
+	loadedIndex int // index of the chunk that data holds, or -1
+	data        []byte
 }
 
 func (c *draftContent) readAt(ctx context.Context, p []byte, offset int64) (n int, err error) {
@@ -363,37 +368,38 @@ func (c *draftContent) readAt(ctx context.Context, p []byte, offset int64) (n in
 		if i == len(c.ends) {
 			return n, io.EOF
 		}
-		if i != c.loaded {
-			c.loaded = -1
+		if i != c.loadedIndex {
+			c.loadedIndex = -1
 			c.data, err = c.draft.Chunk(ctx, c.chunks[i])
 			if err != nil {
 				return n, err
 			}
-			c.loaded = i
+			c.loadedIndex = i
 		}
 		n += copy(p[n:], c.data[int64(len(c.data))-(c.ends[i]-at):])
 	}
 	return n, nil
 }
 
-// Chunk returns the verified bytes of one of the draft's chunks. It may be called at any time.
+// Chunk returns the verified bytes of one of the draft's chunks. It may be called concurrently with any other
+// method.
 func (d *Draft) Chunk(ctx context.Context, name digest.Digest) ([]byte, error) {
 	s := d.store
 	c, found := d.find(name)
 	switch {
 	case !found:
-		return nil, fail(ErrClosed, "the content was not committed when it was opened, and its batch has ended; open the file again")
+		return nil, newError(ErrClosed, "the content was not committed when it was opened, and its batch has ended; open the file again")
 	case d.content != nil:
 		return d.content, nil
 	case s.holder != nil:
 		return s.holder.Read(ctx, d.number, name)
 	}
 	data := make([]byte, c.size)
-	if c.fresh() {
+	if c.hasOwnRecord() {
 		return data, s.heap.Read(c.location, name, data)
 	}
 	if !c.spilled {
-		return data, s.heap.Read(RecordLocation(&c.stored.row), name, data) // which the draft relies on
+		return data, s.heap.Read(RecordLocation(&c.existing.row), name, data) // retainRecord protects this record from reuse
 	}
 	var row catalog.Chunk
 	err := d.commitSpilled(ctx)
@@ -409,30 +415,30 @@ func (d *Draft) Chunk(ctx context.Context, name digest.Digest) ([]byte, error) {
 	return data, s.ReadChunk(ctx, row.ID, data)
 }
 
-// find returns a chunk of a draft that has not ended.
+// find returns the draft's chunk with a digest. It reports false if there is no such chunk, or the draft has ended.
 func (d *Draft) find(name digest.Digest) (draftChunk, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.ended.Load() {
 		return draftChunk{}, false
 	}
-	if d.known == nil { // a complete draft drops it
-		d.known = make(map[digest.Digest]uint32)
+	if d.chunkIndex == nil { // Upload.Detach has freed the index, so rebuild it
+		d.chunkIndex = make(map[digest.Digest]uint32)
 		for i := range d.chunks {
-			d.known[d.chunks[i].digest] = uint32(i)
+			d.chunkIndex[d.chunks[i].digest] = uint32(i)
 		}
 	}
-	i, found := d.known[name]
+	i, found := d.chunkIndex[name]
 	if !found {
 		return draftChunk{}, false
 	}
 	return d.chunks[i], true
 }
 
-// Redraft prepares to publish a payload again that a transaction is about to remove. v is that
-// transaction's view. The function that it returns makes the draft, and must be called before the
-// removed records can be reused. Publishing fails with ErrGone if the file lacks a chunk.
-func (s *Store) Redraft(v *catalog.View, p *catalog.Payload) (func() *Draft, error) {
+// PrepareRepublish prepares to publish payload p again after the transaction with view v has removed p. The
+// returned function creates the draft, and must be called before the removed records can be reused. Publishing the
+// draft fails with ErrGone if the database file lacks one of the chunks.
+func (s *Store) PrepareRepublish(v *catalog.View, p *catalog.Payload) (func() *Draft, error) {
 	var rows []catalog.Chunk
 	for at := int64(0); at < p.Size; {
 		chunks, _, err := Run(v, p, at)
@@ -448,17 +454,18 @@ func (s *Store) Redraft(v *catalog.View, p *catalog.Payload) (func() *Draft, err
 		d := newDraft(s)
 		d.published = Published{Digest: p.Digest, Size: p.Size}
 		for i := range rows {
-			d.rely(&rows[i])
+			d.retainRecord(&rows[i])
 			d.addStored(&rows[i])
 		}
 		return d
 	}, nil
 }
 
-// heal adds to a complete draft the damaged chunks of an equal payload that is cut in other
-// places, because one of the two was joined or appended to. Chunks that both have were compared as they were
-// added. buffer has chunk.Max bytes, or is nil to take memory when it is needed.
-func (d *Draft) heal(ctx context.Context, buffer []byte) error {
+// healEqualPayload lets a complete draft repair a stored payload with the same digest but other chunk boundaries.
+// The boundaries differ if one of the two was made by a join or an append. The draft gets a new record for each
+// damaged chunk of the stored payload. Chunks that the two have in common were already compared when they were
+// added to the draft. buffer has chunk.Max bytes; if it is nil, memory is taken from the budget as needed.
+func (d *Draft) healEqualPayload(ctx context.Context, buffer []byte) error {
 	s := d.store
 	if s.holder != nil {
 		return d.completeAtHolder(ctx)
@@ -466,7 +473,7 @@ func (d *Draft) heal(ctx context.Context, buffer []byte) error {
 	if d.published.Size <= chunk.MinAppended || s.catalog.Lacks(d.published.Digest) {
 		return nil
 	}
-	var equal catalog.Payload // empty if there is none
+	var equal catalog.Payload // zero if no equal payload is stored
 	err := s.catalog.ReadFew(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		equal, _, err = v.Payload(d.published.Digest)
 		return err
@@ -477,7 +484,7 @@ func (d *Draft) heal(ctx context.Context, buffer []byte) error {
 	}
 	own := draftReader{draft: d}
 	err = s.eachChunk(ctx, &equal, func(c *catalog.Chunk, start int64) error {
-		if _, both := d.known[c.Digest]; both {
+		if _, both := d.chunkIndex[c.Digest]; both {
 			return nil
 		}
 		data := buffer
@@ -492,25 +499,26 @@ func (d *Draft) heal(ctx context.Context, buffer []byte) error {
 		return d.healChunk(ctx, c, data[:c.Size], &own, start)
 	})
 	if IsDamage(err) {
-		return nil // a manifest that is damaged, or was just forgotten: no chunk can mend that
+		return nil // the manifest is damaged or was just deleted, which no new chunk can repair
 	}
 	return err
 }
 
-// healChunk gives the draft a new record for a chunk, if the stored one is damaged or missing.
+// healChunk gives the draft a new record for chunk c of an equal payload, if c's record is damaged or missing. It
+// reads the chunk's bytes from offset start of the draft.
 func (d *Draft) healChunk(ctx context.Context, c *catalog.Chunk, data []byte, own *draftReader, start int64) error {
 	if err := own.read(ctx, data, start); errors.Is(err, ErrNotLocal) {
-		return nil // the file has a bucket, which heals it
+		return nil // the database has a bucket, from which a damaged chunk is read instead
 	} else if err != nil {
 		return err
 	}
 	if digest.Of(data) != c.Digest {
-		return fail(ErrDamaged, "manifest of payload %v: chunk %v is not at byte %d", d.published.Digest, c.Digest, start)
+		return newError(ErrDamaged, "manifest of payload %v: chunk %v is not at byte %d", d.published.Digest, c.Digest, start)
 	}
-	other, err := d.keep(ctx, c.Digest, data)
-	if err == nil && other.fresh() {
-		other.heals = true
-		d.known[c.Digest] = uint32(len(d.chunks))
+	other, err := d.storeChunk(ctx, c.Digest, data)
+	if err == nil && other.hasOwnRecord() {
+		other.healsEqualPayload = true
+		d.chunkIndex[c.Digest] = uint32(len(d.chunks))
 		d.chunks = append(d.chunks, other)
 	}
 	return err
@@ -519,8 +527,8 @@ func (d *Draft) healChunk(ctx context.Context, c *catalog.Chunk, data []byte, ow
 // draftReader reads the bytes of a complete draft, unverified, at ascending offsets.
 type draftReader struct {
 	draft *Draft
-	seq   int   // of the current chunk
-	start int64 // and where it begins
+	seq   int   // position of the current chunk in draft.order
+	start int64 // payload offset at which the current chunk begins
 }
 
 func (r *draftReader) read(ctx context.Context, p []byte, offset int64) (err error) {
@@ -536,10 +544,10 @@ func (r *draftReader) read(ctx context.Context, p []byte, offset int64) (err err
 			return ErrNotLocal
 		}
 		part := p[:min(int64(len(p)), c.size-within)]
-		if c.fresh() {
+		if c.hasOwnRecord() {
 			err = d.store.heap.ReadRaw(c.location, part, within)
 		} else {
-			_, err = d.store.withChunk(ctx, span{row: c.stored.row.ID, size: c.size}, func(h *heap.Heap, row *catalog.Chunk) error {
+			_, err = d.store.withChunk(ctx, span{row: c.existing.row.ID, size: c.size}, func(h *heap.Heap, row *catalog.Chunk) error {
 				return h.ReadRaw(RecordLocation(row), part, within)
 			})
 		}
@@ -548,42 +556,43 @@ func (r *draftReader) read(ctx context.Context, p []byte, offset int64) (err err
 	return err
 }
 
-// relied counts the drafts that found a record in the file and so have no copy of their own.
-type relied struct {
-	// finding is shared from before a row is read until its record is counted, so that the
-	// record is not reused in between.
-	finding sync.RWMutex
+// recordRefs counts, for each existing record, the drafts that deduplicated against it and so have no copy of their
+// own. A record with references must not be reused.
+type recordRefs struct {
+	// lookupMu is read-locked from before a chunk's row is read until the chunk's record is counted.
+	// FreeForgottenRecords takes the write lock, so the record cannot be freed in between.
+	lookupMu sync.RWMutex
 
-	mu      sync.Mutex
-	records map[int64]int // by offset
+	mu     sync.Mutex
+	counts map[int64]int // number of references, by the record's offset
 }
 
-func (r *relied) add(offset int64, n int) {
+func (r *recordRefs) add(offset int64, n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.records == nil {
-		r.records = make(map[int64]int)
+	if r.counts == nil {
+		r.counts = make(map[int64]int)
 	}
-	if r.records[offset] += n; r.records[offset] == 0 {
-		delete(r.records, offset)
+	if r.counts[offset] += n; r.counts[offset] == 0 {
+		delete(r.counts, offset)
 	}
 }
 
-// rely keeps the record of a stored chunk in place until the draft ends.
-func (d *Draft) rely(row *catalog.Chunk) {
-	d.store.relied.add(row.Offset, 1)
+// retainRecord protects the record of a stored chunk from reuse until the draft ends.
+func (d *Draft) retainRecord(row *catalog.Chunk) {
+	d.store.recordRefs.add(row.Offset, 1)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.relies = append(d.relies, row.Offset)
+	d.retainedOffsets = append(d.retainedOffsets, row.Offset)
 }
 
-// recover gives the draft its own record of each chunk that it relied on and that was
-// forgotten since.
-func (d *Draft) recover(v *catalog.View) error {
+// recoverForgottenChunks handles the chunks that the draft deduplicated against, and whose rows a forget has since
+// deleted. It copies each of their retained records into a new record that the draft owns.
+func (d *Draft) recoverForgottenChunks(v *catalog.View) error {
 	var data []byte
 	for i := range d.chunks {
 		c := &d.chunks[i]
-		if c.fresh() || c.heals || !c.stored.row.Local() {
+		if c.hasOwnRecord() || c.healsEqualPayload || !c.existing.row.Local() {
 			continue
 		}
 		if _, found, err := v.ChunkByDigest(c.digest); err != nil {
@@ -594,8 +603,8 @@ func (d *Draft) recover(v *catalog.View) error {
 		if int64(cap(data)) < c.size {
 			data = make([]byte, c.size)
 		}
-		if err := d.store.heap.Read(RecordLocation(&c.stored.row), c.digest, data[:c.size]); IsDamage(err) {
-			continue // publishing it says so
+		if err := d.store.heap.Read(RecordLocation(&c.existing.row), c.digest, data[:c.size]); IsDamage(err) {
+			continue // publish then reports ErrGone for this chunk
 		} else if err != nil {
 			return err
 		}
@@ -604,41 +613,43 @@ func (d *Draft) recover(v *catalog.View) error {
 			return err
 		}
 		d.mu.Lock()
-		c.stored, c.location, d.recovered = stored{}, location, true
+		c.existing, c.location, d.hasRecoveredChunks = existingChunk{}, location, true
 		d.mu.Unlock()
 	}
 	return nil
 }
 
-// Reuse frees the records of forgotten chunks, except those that are still read and those that an
-// upload needs. It reports whether there are such.
-func (s *Store) Reuse(read []catalog.Chunk) (withheld bool) {
-	s.relied.finding.Lock()
-	defer s.relied.finding.Unlock()
+// FreeForgottenRecords frees the records of deleted chunks for reuse. It skips the chunks in stillRead, and the
+// records that a draft references. It reports whether it skipped any record.
+func (s *Store) FreeForgottenRecords(stillRead []catalog.Chunk) (withheld bool) {
+	s.recordRefs.lookupMu.Lock()
+	defer s.recordRefs.lookupMu.Unlock()
 	needed := make(map[int64]bool)
-	for i := range read {
-		needed[read[i].Offset] = true
+	for i := range stillRead {
+		needed[stillRead[i].Offset] = true
 	}
-	s.relied.mu.Lock()
-	for offset := range s.relied.records {
+	s.recordRefs.mu.Lock()
+	for offset := range s.recordRefs.counts {
 		needed[offset] = true
 	}
-	s.relied.mu.Unlock()
+	s.recordRefs.mu.Unlock()
 	return s.heap.Reuse(func(loc heap.Location) bool { return needed[loc.Offset] })
 }
 
 const (
-	// MostHeld is the size in bytes up to which a draft can stay in memory.
-	MostHeld = 64 << 10
-	// heldShare is the part of the memory budget that such drafts have together.
-	heldShare = 8
+	// MaxInlineSize is the largest size, in bytes, of a draft that stays in memory so that a guest can send it
+	// inline with its commit.
+	MaxInlineSize = 64 << 10
+	// All in-memory drafts together may use 1/inlineBudgetDivisor of the memory budget.
+	inlineBudgetDivisor = 8
 )
 
-// Hold returns a draft whose content stays in memory, or nil if there is no room for it. It never waits.
-// Such a draft cannot be published: store its [Draft.Held] first.
+// Hold returns a draft that keeps a copy of data in memory instead of storing it. It returns nil if data exceeds
+// MaxInlineSize or does not fit in the memory budget, and never waits. An in-memory draft cannot be published:
+// first store the bytes that [Draft.Held] returns.
 func (s *Store) Hold(data []byte) *Draft {
 	size := int64(len(data))
-	if size > MostHeld || !s.memory.hold(size+entryCost) {
+	if size > MaxInlineSize || !s.memory.reserveInline(size+entryCost) {
 		return nil
 	}
 	name := digest.Of(data)
@@ -647,9 +658,10 @@ func (s *Store) Hold(data []byte) *Draft {
 	return d
 }
 
-// Hold is [Store.Hold] of all that was written. Unless it returns nil, it ends the upload.
+// Hold ends the upload, and returns its content as an in-memory draft; see [Store.Hold]. If that is not possible,
+// Hold returns nil and the upload stays open.
 func (u *Upload) Hold() (d *Draft) {
-	all, ok := u.holdable()
+	all, ok := u.inlineContent()
 	if ok {
 		d = u.store.Hold(all)
 	}
@@ -659,32 +671,36 @@ func (u *Upload) Hold() (d *Draft) {
 	return d
 }
 
-// holdable returns all that was written, if that is still in memory and small enough to stay there.
-func (u *Upload) holdable() (all []byte, ok bool) {
-	if u.err != nil || u.draft != nil || u.spool == nil || u.Size() > MostHeld {
+// inlineContent returns the bytes written so far, if they are still in the spool's memory and at most
+// MaxInlineSize.
+func (u *Upload) inlineContent() (all []byte, ok bool) {
+	if u.err != nil || u.draft != nil || u.spool == nil || u.Size() > MaxInlineSize {
 		return nil, false
 	}
 	return u.spool.Bytes()
 }
 
-// Held returns the content of a draft that stays in memory, and nil for any other. It must not be changed.
+// Held returns the content of an in-memory draft made by Hold, and nil for any other draft. The caller must not
+// modify the bytes.
 func (d *Draft) Held() []byte { return d.content }
 
-// hold takes some bytes for a draft, and reports whether they were to spare.
-func (m *memory) hold(n int64) bool {
+// reserveInline reserves n bytes for an in-memory draft. It reports false if others wait for memory, or if the
+// budget or its share for such drafts is exhausted.
+func (m *memory) reserveInline(n int64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.waiting > 0 || m.drafts+n > m.limit/heldShare || !m.fits(n) {
+	if m.waiters > 0 || m.inlineBytes+n > m.limit/inlineBudgetDivisor || !m.reserveLocked(n) {
 		return false
 	}
-	m.drafts += n
+	m.inlineBytes += n
 	return true
 }
 
-func (m *memory) letGo(n int64) {
+// releaseInline releases n bytes that reserveInline reserved.
+func (m *memory) releaseInline(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.drafts -= n
+	m.inlineBytes -= n
 	m.used -= n
 	m.wake()
 }

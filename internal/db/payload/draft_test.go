@@ -17,21 +17,21 @@ import (
 // the file already, and publishes it where no row names the chunk any more. That
 // takes a copy of the record, and fails without the record.
 func TestPublishingLooksAtTheRowsThatAreThereThen(t *testing.T) {
-	p, other := newPlace(t, 64<<20), newPlace(t, 64<<20)
+	p, other := newFixture(t, 64<<20), newFixture(t, 64<<20)
 	data := noise.Bytes(1, 1000)
 	p.upload(t, data)
 	other.upload(t, noise.Bytes(2, 1000)) // takes the row that the first place had
 	d, late := p.draft(t, data), p.draft(t, data)
 	defer d.Abandon()
 	defer late.Abandon()
-	old := d.chunks[0].stored.row
-	if err := other.catalog.Write(t.Context(), d.Publish); err != nil || !d.chunks[0].fresh() || d.chunks[0].location.Offset == old.Offset {
+	old := d.chunks[0].existing.row
+	if err := other.catalog.Write(t.Context(), d.Publish); err != nil || !d.chunks[0].hasOwnRecord() || d.chunks[0].location.Offset == old.Offset {
 		t.Errorf("publish without the row: record at %d, %v", d.chunks[0].location.Offset, err)
 	}
 	if err := p.file.WriteAt(old.Offset, make([]byte, old.Stored)); err != nil {
 		t.Fatal(err)
 	}
-	if err := newPlace(t, 64<<20).catalog.Write(t.Context(), late.Publish); !errors.Is(err, ErrGone) {
+	if err := newFixture(t, 64<<20).catalog.Write(t.Context(), late.Publish); !errors.Is(err, ErrGone) {
 		t.Errorf("publish without the chunk: %v", err)
 	}
 }
@@ -40,7 +40,7 @@ func TestPublishingLooksAtTheRowsThatAreThereThen(t *testing.T) {
 // that of a partly written chunk.
 func TestAnUploadThatFilledTheDiskGivesItBack(t *testing.T) {
 	full := false
-	p := newPlaceOn(t, 64<<20, func(op container.Op, do func() error) error {
+	p := newFixtureOn(t, 64<<20, func(op container.Op, do func() error) error {
 		err := do()
 		if full && op.Kind == container.OpWrite {
 			return syscall.ENOSPC
@@ -75,7 +75,7 @@ func TestAnUploadThatFilledTheDiskGivesItBack(t *testing.T) {
 // TestADraftPublishedTwiceKeepsItsRecords publishes a draft in a commit that succeeds
 // but reports failure, then publishes it again.
 func TestADraftPublishedTwiceKeepsItsRecords(t *testing.T) {
-	p := newPlace(t, 64<<20)
+	p := newFixture(t, 64<<20)
 	data := noise.Bytes(1, 1000)
 	d := p.draft(t, data)
 	for range 2 {
@@ -93,7 +93,7 @@ func TestADraftPublishedTwiceKeepsItsRecords(t *testing.T) {
 // TestOfTwoDraftsOfOneChunkOneRecordStays publishes equal payloads that were stored
 // at the same time.
 func TestOfTwoDraftsOfOneChunkOneRecordStays(t *testing.T) {
-	p := newPlace(t, 64<<20)
+	p := newFixture(t, 64<<20)
 	empty := p.taken()
 	data := noise.Bytes(1, 100_000)
 	first, second := p.draft(t, data), p.draft(t, data)
@@ -126,12 +126,12 @@ func TestOfTwoDraftsOfOneChunkOneRecordStays(t *testing.T) {
 func TestTheBudgetDoesNotLimitAPayloadsSize(t *testing.T) {
 	const scale, chunkSize = 128, 1 << 20
 	const size int64 = 4 << 40 / scale
-	p := newPlace(t, 256<<20/scale)
+	p := newFixture(t, 256<<20/scale)
 	d := newDraft(p.Store)
 	d.published = Published{Digest: digest.Of(nil), Size: size}
 	for at := int64(0); at < size; at += chunkSize {
 		name := digest.Of(fmt.Append(nil, at))
-		i, _ := d.claim(d.reserve(), name)
+		i, _ := d.assignPosition(d.reservePosition(), name)
 		d.chunks[i] = draftChunk{digest: name, size: chunkSize, location: heap.Location{Offset: at + 1, Size: chunkSize, Stored: chunkSize}}
 	}
 	if held := p.Held(); held != 0 {

@@ -7,44 +7,47 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Holder stores the drafts of a process that has the file open for reading only. That process
-// cuts and hashes; the holder has a draft of its own under the same number.
+// Holder is how a guest, which has the database file open only for reading, stores its drafts through the holder
+// process. The guest cuts and hashes the chunks. The holder keeps a matching draft under the same number.
 type Holder interface {
-	// Keep calls [Draft.Receive].
-	Keep(ctx context.Context, draft uint64, name digest.Digest, data []byte) (stored int64, err error)
-	// Complete calls [Draft.Arrange].
+	// StoreChunk sends a chunk to the holder, which calls [Draft.Receive].
+	StoreChunk(ctx context.Context, draft uint64, name digest.Digest, data []byte) (stored int64, err error)
+	// Complete sends a draft's outline to the holder, which calls [Draft.Assemble].
 	Complete(ctx context.Context, draft uint64, o *Outline) error
-	// Read calls [Draft.Chunk].
+	// Read returns the bytes of one of a draft's chunks, like [Draft.Chunk].
 	Read(ctx context.Context, draft uint64, name digest.Digest) ([]byte, error)
-	// Publish adds the draft to the write that is being planned. After the commit it may call [Draft.SetDeduplicated].
+	// Publish adds the draft to the write that is being planned. After the commit, the implementation may call
+	// [Draft.SetDeduplicated].
 	Publish(d *Draft)
-	// OfferRecords calls [Draft.OfferRecords].
+	// OfferRecords makes the holder call [Draft.OfferRecords] on its matching draft.
 	OfferRecords(ctx context.Context, draft uint64)
-	// Abandon calls [Draft.Abandon].
+	// Abandon makes the holder call [Draft.Abandon] on its matching draft.
 	Abandon(draft uint64)
-	// Release is told that the draft has ended, in whichever way.
+	// Release is called when the draft has ended, whether it was published or abandoned.
 	Release(draft uint64)
 }
 
-// Outline says how chunks make a payload.
+// Outline describes a payload by its digest, its size, and the digests of its chunks in order.
 type Outline struct {
 	Digest digest.Digest
 	Size   int64
 	Chunks []digest.Digest
 }
 
-// SetHolder sends all drafts to a holder. Call it before the first.
+// SetHolder makes the store send the chunks of all drafts to a holder. Call it before the first draft is created.
 func (s *Store) SetHolder(h Holder) { s.holder = h }
 
-// keepAtHolder is keep for a guest, which has no record of its own to free.
-func (d *Draft) keepAtHolder(ctx context.Context, name digest.Digest, data []byte) (c draftChunk, err error) {
-	c = draftChunk{digest: name, size: int64(len(data)), stored: stored{state: intact}}
-	c.location.Stored, err = d.store.holder.Keep(ctx, d.number, name, data)
+// storeChunkAtHolder sends a guest's chunk to the holder. The result counts as an intact existing chunk, since the
+// guest has no record of its own to free.
+func (d *Draft) storeChunkAtHolder(ctx context.Context, name digest.Digest, data []byte) (c draftChunk, err error) {
+	c = draftChunk{digest: name, size: int64(len(data)), existing: existingChunk{state: chunkIntact}}
+	c.location.Stored, err = d.store.holder.StoreChunk(ctx, d.number, name, data)
 	c.isNew = c.location.Stored > 0
 	return c, err
 }
 
-// completeAtHolder is heal for a guest.
+// completeAtHolder sends the outline of a guest's draft to the holder, which assembles the payload and heals any
+// equal payload.
 func (d *Draft) completeAtHolder(ctx context.Context) error {
 	o := &Outline{d.Digest(), d.Size(), make([]digest.Digest, len(d.order))}
 	for seq, i := range d.order {
@@ -53,7 +56,8 @@ func (d *Draft) completeAtHolder(ctx context.Context) error {
 	return d.store.holder.Complete(ctx, d.number, o)
 }
 
-// publishAtHolder is Publish for a guest.
+// publishAtHolder is Publish in a guest. It adds the draft to the write that the holder will commit, and counts the
+// draft's chunks in tx.
 func (d *Draft) publishAtHolder(tx *catalog.Tx) (err error) {
 	d.store.holder.Publish(d)
 	if _, d.published.Deduplicated, err = tx.Payload(d.Digest()); err != nil || d.published.Deduplicated {
@@ -67,38 +71,39 @@ func (d *Draft) publishAtHolder(tx *catalog.Tx) (err error) {
 	return nil
 }
 
-// SetDeduplicated records what the holder found when it published a guest's draft. An upload takes
-// no turn, so an equal payload may arrive between its plan and its commit.
+// SetDeduplicated records whether the holder found an equal payload when it published a guest's draft. The guest's
+// own lookup can be outdated: an upload takes no turn (write lock), so an equal payload may be committed between
+// the plan and the commit.
 func (d *Draft) SetDeduplicated(found bool) { d.published.Deduplicated = found }
 
-// NewGuestDraft returns the holder's side of a guest's draft. The caller publishes and settles
-// it, or abandons it.
+// NewGuestDraft returns an empty draft in which the holder collects the chunks of a guest's draft. The caller must
+// either publish the draft and call EndPublished, or call Abandon.
 func (s *Store) NewGuestDraft() *Draft { return newDraft(s) }
 
-// Receive stores a chunk that the draft does not have yet, and returns how many bytes that
-// added to the file. It may be called concurrently.
+// Receive stores a chunk that a guest has sent, and that the draft does not have yet. It returns how many bytes it
+// added to the database file. It may be called concurrently.
 func (d *Draft) Receive(ctx context.Context, name digest.Digest, data []byte) (stored int64, err error) {
-	c, err := d.keep(ctx, name, data)
+	c, err := d.storeChunk(ctx, name, data)
 	if err != nil {
 		return 0, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.known[name] = uint32(len(d.chunks))
+	d.chunkIndex[name] = uint32(len(d.chunks))
 	d.chunks = append(d.chunks, c)
 	return c.location.Stored, nil
 }
 
-// Arrange makes the received chunks a payload, ready to be published.
-func (d *Draft) Arrange(ctx context.Context, o *Outline) error {
+// Assemble puts the received chunks in the order of the outline, which makes the draft ready to be published.
+func (d *Draft) Assemble(ctx context.Context, o *Outline) error {
 	d.published.Digest, d.published.Size = o.Digest, o.Size
 	d.order = make([]uint32, len(o.Chunks))
 	for seq, name := range o.Chunks {
-		i, ok := d.known[name]
+		i, ok := d.chunkIndex[name]
 		if !ok {
-			return fail(ErrArgument, "chunk %v of payload %v was not sent", name, o.Digest)
+			return newError(ErrArgument, "chunk %v of payload %v was not sent", name, o.Digest)
 		}
 		d.order[seq] = i
 	}
-	return d.heal(ctx, nil)
+	return d.healEqualPayload(ctx, nil)
 }

@@ -10,17 +10,18 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Join makes a draft of published payloads, one after the other, out of the chunks that they
-// have (docs/design/decisions/chunks.md). It reads them all, for the digest of the whole. The caller publishes
-// the draft and settles it, or abandons it. It waits for memory as a waiting upload does.
+// Join returns a draft of the concatenation of published payloads. The draft reuses their chunks
+// (docs/design/decisions/chunks.md). Join reads every part, to compute the digest of the whole. It waits for memory
+// that other callers hold, as a waiting upload does. The caller must either publish the draft and call
+// EndPublished, or call Abandon.
 func (s *Store) Join(ctx context.Context, parts []catalog.Payload) (*Draft, error) {
-	if err := s.memory.canHold(chunk.Max+chunk.Min, "joining payloads"); err == nil {
+	if err := s.memory.checkWithinLimit(chunk.Max+chunk.Min, "joining payloads"); err == nil {
 		ctx = withWaiting(ctx)
 	}
-	if err := s.draining.take(ctx); err != nil {
+	if err := s.drainingSlots.take(ctx); err != nil {
 		return nil, err
 	}
-	defer s.draining.release()
+	defer s.drainingSlots.release()
 	b, err := s.memory.get(ctx, chunk.Max, "joining payloads")
 	if err != nil {
 		return nil, err
@@ -31,7 +32,7 @@ func (s *Store) Join(ctx context.Context, parts []catalog.Payload) (*Draft, erro
 		return nil, err
 	}
 	defer s.memory.put(short)
-	j := joiner{draft: newDraft(s), whole: sha256.New(), short: short.data[:0]}
+	j := joiner{draft: newDraft(s), payloadHash: sha256.New(), remainder: short.data[:0]}
 	if err = j.join(ctx, parts, b.data[:chunk.Max]); err != nil {
 		j.draft.Abandon()
 		return nil, err
@@ -39,11 +40,11 @@ func (s *Store) Join(ctx context.Context, parts []catalog.Payload) (*Draft, erro
 	return j.draft, nil
 }
 
-// joiner is one Join under way.
+// joiner holds the state of one call of Store.Join.
 type joiner struct {
-	draft *Draft
-	whole hash.Hash
-	short []byte // too few bytes for a chunk, unless they are the last
+	draft       *Draft
+	payloadHash hash.Hash
+	remainder   []byte // pending bytes, fewer than chunk.Min; only the payload's last chunk may be so short
 }
 
 func (j *joiner) join(ctx context.Context, parts []catalog.Payload, buffer []byte) error {
@@ -56,46 +57,47 @@ func (j *joiner) join(ctx context.Context, parts []catalog.Payload, buffer []byt
 			return j.add(ctx, c, buffer[:c.Size])
 		})
 		if err != nil {
-			return s.gone(ctx, &parts[i], err)
+			return s.explainIfForgotten(ctx, &parts[i], err)
 		}
 		j.draft.published.Size += parts[i].Size
 	}
-	j.whole.Sum(j.draft.published.Digest[:0])
+	j.payloadHash.Sum(j.draft.published.Digest[:0])
 	if err := j.flush(ctx); err != nil {
 		return err
 	}
-	return j.draft.heal(ctx, buffer)
+	return j.draft.healEqualPayload(ctx, buffer)
 }
 
-// add takes a chunk as it is, unless it is short or must fill up a short one before it.
+// add appends a part's chunk to the draft. The chunk is reused unchanged, unless it is shorter than chunk.Min or
+// must fill up j.remainder.
 func (j *joiner) add(ctx context.Context, c *catalog.Chunk, data []byte) error {
-	j.whole.Write(data)
-	if len(j.short) == 0 && len(data) >= chunk.Min {
-		if j.draft.store.holder != nil { // which knows only the chunks that it was sent
-			return j.draft.add(ctx, j.draft.reserve(), c.Digest, data)
+	j.payloadHash.Write(data)
+	if len(j.remainder) == 0 && len(data) >= chunk.Min {
+		if j.draft.store.holder != nil { // the holder's draft can use only chunks that were sent to it
+			return j.draft.add(ctx, j.draft.reservePosition(), c.Digest, data)
 		}
 		j.draft.addStored(c)
 		return nil
 	}
-	if missing := chunk.Min - len(j.short); len(data) >= missing {
-		j.short, data = append(j.short, data[:missing]...), data[missing:]
+	if missing := chunk.Min - len(j.remainder); len(data) >= missing {
+		j.remainder, data = append(j.remainder, data[:missing]...), data[missing:]
 		if err := j.flush(ctx); err != nil {
 			return err
 		}
 	}
 	if len(data) < chunk.Min {
-		j.short = append(j.short, data...)
+		j.remainder = append(j.remainder, data...)
 		return nil
 	}
-	return j.draft.add(ctx, j.draft.reserve(), digest.Of(data), data)
+	return j.draft.add(ctx, j.draft.reservePosition(), digest.Of(data), data)
 }
 
-// flush makes a chunk of the short bytes, if there are any.
+// flush adds j.remainder to the draft as a chunk, unless the remainder is empty.
 func (j *joiner) flush(ctx context.Context) error {
-	if len(j.short) == 0 {
+	if len(j.remainder) == 0 {
 		return nil
 	}
-	data := j.short
-	j.short = j.short[:0]
-	return j.draft.add(ctx, j.draft.reserve(), digest.Of(data), data)
+	data := j.remainder
+	j.remainder = j.remainder[:0]
+	return j.draft.add(ctx, j.draft.reservePosition(), digest.Of(data), data)
 }

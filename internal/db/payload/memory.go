@@ -13,61 +13,61 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/chunk"
 )
 
-// idleKept is how much memory of unused buffers a store keeps when nobody holds
-// any: enough for the next large upload.
-const idleKept = 16 << 20
+// maxIdleBytes is the most memory that a store retains in idle buffers while no buffer is in use. It is enough for
+// the next large upload.
+const maxIdleBytes = 16 << 20
 
-// leastIdle is the size from which buffers are kept for reuse.
-const leastIdle = 64 << 10
+// minReusableSize is the smallest size of a buffer that is retained for reuse.
+const minReusableSize = 64 << 10
 
-// memory counts what uploads, chunks being read and the caches take, in bytes, and
-// keeps the sum within a limit. What is counted is what is allocated: buffers come from
-// here and go back here, where they wait for reuse.
+// memory enforces a store's memory budget. It counts the bytes used by uploads, chunk reads and the caches, and
+// keeps the sum within limit. It also allocates the buffers and pools them for reuse, so the count equals the
+// memory that is really allocated.
 type memory struct {
 	limit int64
-	fixed int64 // the part of the budget that is permanently in use, and not in limit
-	// reclaim gives back something that nobody needs, by put or evicted,
-	// and reports false when there is nothing left. It is called without mu.
+	fixed int64 // bytes reserved permanently; already subtracted from limit
+	// reclaim evicts one cache entry or read-ahead chunk, and releases its memory through put or releaseCacheBytes.
+	// It reports false if nothing is left to evict. It is called without mu held.
 	reclaim func() bool
 
-	mu      sync.Mutex
-	used    int64 // by everything, the idle buffers and the caches included
-	idle    idleBuffers
-	medium  slabs // cut into buffers of mediumBuffer
-	small   slabs // cut into buffers of smallBuffer
-	kept    int64 // part of used held by the caches, which give it back on request
-	ahead   int64 // part of used held briefly by work in progress
-	drafts  int64 // part of used held by drafts that stay in memory
-	waiting int   // callers waiting for such work
-	dropped int64 // buffers that are no longer counted, but not collected yet
-	changes int64 // counts the calls of wake
-	changed chan struct{}
+	mu              sync.Mutex
+	used            int64 // all counted bytes, including idle buffers and the caches
+	idle            idleBuffers
+	medium          slabs // slabs that are divided into buffers of size mediumBuffer
+	small           slabs // slabs that are divided into buffers of size smallBuffer
+	cacheBytes      int64 // the part of used that the caches hold, and reclaim can free
+	backgroundBytes int64 // the part of used that background work holds, and will soon release
+	inlineBytes     int64 // the part of used that in-memory drafts hold
+	waiters         int   // number of callers blocked in await
+	garbageBytes    int64 // size of discarded buffers that are not in used, and not yet garbage collected
+	changes         int64 // counts the calls of wake
+	changed         chan struct{}
 }
 
 func newMemory(limit int64, reclaim func() bool) *memory {
 	return &memory{limit: limit, reclaim: reclaim, changed: make(chan struct{})}
 }
 
-// takeForGood reserves n bytes permanently.
-func (m *memory) takeForGood(n int64) {
+// reservePermanently takes n bytes out of the budget for the life of the store.
+func (m *memory) reservePermanently(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.limit -= n
 	m.fixed += n
 }
 
-// held returns how many bytes are in use other than by the caches.
-func (m *memory) held() int64 {
+// inUse returns how many bytes are in use, not counting the caches and idle buffers.
+func (m *memory) inUse() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.used - m.kept - m.idle.bytes
+	return m.used - m.cacheBytes - m.idle.bytes
 }
 
-// fits makes room for n bytes, if others can give theirs up, and takes them.
-// m.mu is held, but released in between.
-func (m *memory) fits(n int64) bool {
+// reserveLocked reserves n bytes, and reports whether they fit. To free memory it discards idle buffers and calls
+// reclaim. The caller holds m.mu, which is released temporarily.
+func (m *memory) reserveLocked(n int64) bool {
 	for m.used+n > m.limit {
-		if b := m.idle.choose(m.used + n - m.limit); b != nil {
+		if b := m.idle.removeBestFit(m.used + n - m.limit); b != nil {
 			m.drop(b)
 			continue
 		}
@@ -82,21 +82,21 @@ func (m *memory) fits(n int64) bool {
 	return true
 }
 
-// drop leaves a buffer to the garbage collector. m.mu is held.
+// drop releases a buffer's bytes from the budget, and leaves the buffer to the garbage collector. m.mu is held.
 func (m *memory) drop(b *buffer) {
 	m.used -= b.size()
-	if b.size() < leastIdle {
+	if b.size() < minReusableSize {
 		return
 	}
-	m.dropped += b.size()
+	m.garbageBytes += b.size()
 	runtime.AddCleanup(b, func(n int64) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.dropped -= n
+		m.garbageBytes -= n
 	}, b.size())
 }
 
-// recycle keeps a buffer for reuse. m.mu is held.
+// recycle returns a buffer to its slab or to the idle pool, or drops the buffer if it is small. m.mu is held.
 func (m *memory) recycle(b *buffer) {
 	if b.slab != nil && cap(b.data) == smallBuffer {
 		b = m.small.put(b)
@@ -106,7 +106,7 @@ func (m *memory) recycle(b *buffer) {
 	}
 	switch {
 	case b == nil:
-	case b.size() < leastIdle:
+	case b.size() < minReusableSize:
 		m.drop(b)
 	default:
 		m.idle.add(b)
@@ -114,122 +114,123 @@ func (m *memory) recycle(b *buffer) {
 	m.wake()
 }
 
-// reserve takes n bytes and reports whether they fit. It does not wait.
+// reserve reserves n bytes of the budget, and reports whether they fit. It does not wait.
 func (m *memory) reserve(n int64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.fits(n)
+	return m.reserveLocked(n)
 }
 
-// rowsShare is the part of the memory budget that the catalog's cache may take.
-const rowsShare = 4
+// The catalog's row cache may use 1/catalogBudgetDivisor of the memory budget.
+const catalogBudgetDivisor = 4
 
 // Lend implements catalog.Budget.
 func (m *memory) Lend(has, more int64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	free := m.limit - (m.used - m.kept - m.idle.bytes) // or in caches
-	if m.waiting > 0 || has+more > min(m.limit/rowsShare, free) || !m.fits(more) {
+	free := m.limit - (m.used - m.cacheBytes - m.idle.bytes) // counts the caches and idle buffers as free
+	if m.waiters > 0 || has+more > min(m.limit/catalogBudgetDivisor, free) || !m.reserveLocked(more) {
 		return false
 	}
-	m.kept += more
+	m.cacheBytes += more
 	return true
 }
 
 // Return implements catalog.Budget.
-func (m *memory) Return(bytes int64) { m.evicted(bytes) }
+func (m *memory) Return(bytes int64) { m.releaseCacheBytes(bytes) }
 
-// balanced checks that nobody gave back more than was taken. m.mu is held.
-func (m *memory) balanced() {
-	invariants.Check(m.kept >= 0 && m.used >= m.kept, "memory in use is %d bytes, of which the caches have %d", m.used, m.kept)
+// checkAccounting asserts that no more memory was released than was reserved. m.mu is held.
+func (m *memory) checkAccounting() {
+	invariants.Check(m.cacheBytes >= 0 && m.used >= m.cacheBytes, "memory in use is %d bytes, of which the caches have %d", m.used, m.cacheBytes)
 }
 
-// evicted gives back n bytes held by a cache.
-func (m *memory) evicted(n int64) {
+// releaseCacheBytes releases n bytes that a cache held.
+func (m *memory) releaseCacheBytes(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.kept -= n
+	m.cacheBytes -= n
 	m.used -= n
-	m.balanced()
+	m.checkAccounting()
 	m.wake()
 }
 
-// keep notes that n bytes, taken already, belong to a cache from now on.
-func (m *memory) keep(n int64) {
+// addCacheBytes records that n bytes, which are already reserved, now belong to a cache. n is negative for bytes
+// that leave the cache.
+func (m *memory) addCacheBytes(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.kept += n
+	m.cacheBytes += n
 }
 
-// wake makes waiters check again. m.mu is held.
+// wake makes the callers that wait for memory try again. If no buffer is in use, it also trims the idle buffers to
+// maxIdleBytes. m.mu is held.
 func (m *memory) wake() {
 	m.changes++
-	if m.waiting > 0 {
+	if m.waiters > 0 {
 		close(m.changed)
 		m.changed = make(chan struct{})
 	}
-	if m.used == m.kept+m.idle.bytes {
-		for m.idle.bytes > idleKept {
-			m.drop(m.idle.choose(chunk.Max))
+	if m.used == m.cacheBytes+m.idle.bytes {
+		for m.idle.bytes > maxIdleBytes {
+			m.drop(m.idle.removeBestFit(chunk.Max))
 		}
 	}
 }
 
-// get returns a buffer with room for size bytes, at most chunk.Max. If the memory is
-// held only by work that will release it unprompted, get waits for that or until ctx is
-// done. The error names what the buffer was for.
+// get returns a buffer with capacity for size bytes, at most chunk.Max. If the budget is exhausted but background
+// work holds memory, get waits for that work or until ctx is done. what names the buffer's purpose in the error
+// message.
 func (m *memory) get(ctx context.Context, size int64, what string) (*buffer, error) {
-	return m.await(ctx, what, size, func() *buffer { return m.whole(size) })
+	return m.await(ctx, what, size, func() *buffer { return m.takeWhole(size) })
 }
 
-// working is get for an upload's buffer, in one of the upload buffer sizes. A smaller
-// one is a piece of a larger one where there is room for that, and otherwise just as
-// large as needed.
-func (m *memory) working(ctx context.Context, size int64, what string) (*buffer, error) {
+// getUploadBuffer returns a buffer for an upload, and waits like get. size is smallBuffer, mediumBuffer or
+// workingBuffer. A small or medium buffer is a piece of a slab if the budget allows a slab, and otherwise is
+// allocated alone.
+func (m *memory) getUploadBuffer(ctx context.Context, size int64, what string) (*buffer, error) {
 	large := func() *buffer {
-		if m.used-m.kept-m.idle.bytes+workingBuffer > m.limit {
+		if m.used-m.cacheBytes-m.idle.bytes+workingBuffer > m.limit {
 			return m.idle.take(workingBuffer)
 		}
-		return m.whole(workingBuffer)
+		return m.takeWhole(workingBuffer)
 	}
 	medium := func() *buffer {
-		if b := m.piece(&m.medium, large); b != nil {
+		if b := m.takePiece(&m.medium, large); b != nil {
 			return b
 		}
-		return m.whole(mediumBuffer)
+		return m.takeWhole(mediumBuffer)
 	}
 	return m.await(ctx, what, size, func() *buffer {
 		switch size {
 		case smallBuffer:
-			if b := m.piece(&m.small, medium); b != nil {
+			if b := m.takePiece(&m.small, medium); b != nil {
 				return b
 			}
 		case mediumBuffer:
 			return medium()
 		}
-		return m.whole(size)
+		return m.takeWhole(size)
 	})
 }
 
-// whole returns a buffer outside any slab, or nil when there is no room. m.mu
-// is held.
-func (m *memory) whole(size int64) *buffer {
+// takeWhole returns a buffer that is not a piece of a slab, or nil if the budget is exhausted. m.mu is held.
+func (m *memory) takeWhole(size int64) *buffer {
 	if b := m.reuse(size); b != nil {
 		return b
 	}
-	if m.fits(classSize(size)) {
+	if m.reserveLocked(classSize(size)) {
 		return newBuffer(size)
 	}
 	return nil
 }
 
-// reuse returns an idle buffer for size bytes, or nil. While the cache fills the budget, a
-// few of its chunks are evicted in search of one: otherwise each chunk that is read would
-// allocate a buffer and leave another to the collector. m.mu is held, but released in between.
+// reuse returns an idle buffer for size bytes, or nil. While the cache fills the budget, reuse evicts a few cached
+// chunks to find a suitable buffer. Otherwise each chunk read would allocate one buffer and leave another to the
+// garbage collector. The caller holds m.mu, which is released temporarily.
 func (m *memory) reuse(size int64) *buffer {
 	b := m.idle.take(size)
-	for more := size >= leastIdle; b == nil && more; b = m.idle.take(size) {
-		if m.used+classSize(size) <= m.limit || m.kept < m.limit/4 || m.idle.bytes >= min(m.limit/8, idleKept-chunk.Max) {
+	for more := size >= minReusableSize; b == nil && more; b = m.idle.take(size) {
+		if m.used+classSize(size) <= m.limit || m.cacheBytes < m.limit/4 || m.idle.bytes >= min(m.limit/8, maxIdleBytes-chunk.Max) {
 			break
 		}
 		before := m.idle.bytes
@@ -241,19 +242,21 @@ func (m *memory) reuse(size int64) *buffer {
 	return b
 }
 
-// piece returns a piece of a slab, existing or new, or nil. m.mu is held.
-func (m *memory) piece(of *slabs, slab func() *buffer) *buffer {
+// takePiece returns a free piece of an existing slab, or else of a new slab that the function slab supplies. It
+// returns nil if neither is available. m.mu is held.
+func (m *memory) takePiece(of *slabs, slab func() *buffer) *buffer {
 	if b := of.take(); b != nil {
 		return b
 	}
 	if b := slab(); b != nil {
-		return of.begin(b)
+		return of.addSlab(b)
 	}
 	return nil
 }
 
-// await tries until there is a buffer, or nothing to wait for. A waiting call also waits for what
-// other callers hold, up to LongestWait.
+// await calls try until try returns a buffer. It fails with ErrNoMemory once no background work is left that could
+// release memory. With a context from withWaiting, it also waits for memory that other callers hold, for up to
+// LongestWait.
 func (m *memory) await(ctx context.Context, what string, size int64, try func() *buffer) (*buffer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -264,17 +267,17 @@ func (m *memory) await(ctx context.Context, what string, size int64, try func() 
 			return b, nil
 		}
 		waits := !expired && isWaiting(ctx) && classSize(size) <= m.limit
-		if m.ahead == 0 && !waits {
-			return nil, m.noRoom(size, what)
+		if m.backgroundBytes == 0 && !waits {
+			return nil, m.outOfMemoryError(size, what)
 		}
 		if waits && deadline == nil {
 			deadline = time.After(LongestWait)
 		}
-		if waits && changes != m.changes { // try has released mu
+		if waits && changes != m.changes { // memory was released while try had unlocked m.mu
 			continue
 		}
 		changed := m.changed
-		m.waiting++
+		m.waiters++
 		m.mu.Unlock()
 		select {
 		case <-changed:
@@ -283,38 +286,39 @@ func (m *memory) await(ctx context.Context, what string, size int64, try func() 
 		case <-ctx.Done():
 		}
 		m.mu.Lock()
-		m.waiting--
+		m.waiters--
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// noRoom is the error for a buffer that does not fit. m.mu is held.
-func (m *memory) noRoom(size int64, what string) error {
-	return fail(ErrNoMemory,
+// outOfMemoryError returns the error for a buffer that does not fit in the budget. m.mu is held.
+func (m *memory) outOfMemoryError(size int64, what string) error {
+	return newError(ErrNoMemory,
 		"%s of %d bytes does not fit: %d bytes of the memory budget of %d are in use; close streams or raise Options.MemoryBudget",
-		what, size, m.fixed+m.used-m.kept-m.idle.bytes, m.fixed+m.limit)
+		what, size, m.fixed+m.used-m.cacheBytes-m.idle.bytes, m.fixed+m.limit)
 }
 
-// canHold returns that error for a buffer that would not even fit alone.
-func (m *memory) canHold(size int64, what string) error {
+// checkWithinLimit returns an ErrNoMemory error if a buffer of size bytes is larger than the whole budget.
+func (m *memory) checkWithinLimit(size int64, what string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if classSize(size) > m.limit {
-		return m.noRoom(size, what)
+		return m.outOfMemoryError(size, what)
 	}
 	return nil
 }
 
-// offer tells those who wait that a cache has more to give back.
-func (m *memory) offer() {
+// wakeWaiters makes the callers that wait for memory try again. Call it when a cache has gained an entry that they
+// can evict.
+func (m *memory) wakeWaiters() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.wake()
 }
 
-// extend makes a working buffer larger without copying, if it can be.
+// extend grows an upload's buffer to its whole slab, without copying. It returns nil if that is not possible.
 func (m *memory) extend(b *buffer) *buffer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -324,90 +328,92 @@ func (m *memory) extend(b *buffer) *buffer {
 	return m.medium.extend(b)
 }
 
-// getAhead returns a buffer for work ahead, which is under way until settled or
-// put, or nil when there is no room without taking work ahead from others, or
-// others wait for memory.
-func (m *memory) getAhead(size int64) *buffer {
+// getForBackground returns a buffer for optional background work, such as read-ahead. The buffer counts toward
+// backgroundBytes until endBackground or putFromBackground. It returns nil if other callers wait for memory, or if
+// the buffer would fit only by discarding other read-ahead.
+func (m *memory) getForBackground(size int64) *buffer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.waiting > 0 {
+	if m.waiters > 0 {
 		return nil
 	}
 	b := m.reuse(size)
 	if b == nil {
-		if n := classSize(size); m.used+m.dropped-m.idle.bytes-m.kept+n > m.limit || !m.fits(n) {
+		if n := classSize(size); m.used+m.garbageBytes-m.idle.bytes-m.cacheBytes+n > m.limit || !m.reserveLocked(n) {
 			return nil
 		}
 		b = newBuffer(size)
 	}
-	m.ahead += b.size()
+	m.backgroundBytes += b.size()
 	return b
 }
 
-// getSpare returns a buffer for the cache, or nil if others need the memory. A small one has just that size.
-func (m *memory) getSpare(size int64) *buffer {
+// getForCache returns a buffer for a new cache entry, or nil if others need the memory. A buffer below
+// smallestBuffer has exactly the requested size.
+func (m *memory) getForCache(size int64) *buffer {
 	if size >= smallestBuffer {
-		b := m.getAhead(size)
+		b := m.getForBackground(size)
 		if b != nil {
-			m.settle(b.size())
+			m.endBackground(b.size())
 		}
 		return b
 	}
 	b := &buffer{data: make([]byte, 0, size)}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.waiting > 0 || m.used-m.idle.bytes-m.kept+b.size() > m.limit || !m.fits(b.size()) {
+	if m.waiters > 0 || m.used-m.idle.bytes-m.cacheBytes+b.size() > m.limit || !m.reserveLocked(b.size()) {
 		return nil
 	}
 	return b
 }
 
-// settle notes that n bytes of work ahead are no longer under way.
-func (m *memory) settle(n int64) {
+// endBackground records that the background work on n bytes has finished. The bytes stay reserved, but waiters can
+// no longer expect their release.
+func (m *memory) endBackground(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.ahead -= n
+	m.backgroundBytes -= n
 	m.wake()
 }
 
-// putAhead takes back a buffer of work ahead that was under way.
-func (m *memory) putAhead(b *buffer) {
+// putFromBackground releases a buffer that still counts toward backgroundBytes.
+func (m *memory) putFromBackground(b *buffer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.ahead -= b.size()
+	m.backgroundBytes -= b.size()
 	m.recycle(b)
 }
 
-// put takes back a buffer that nobody uses any more.
+// put releases a buffer that is no longer in use, so that it can be reused.
 func (m *memory) put(b *buffer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.recycle(b)
 }
 
-// buffer is memory for one chunk, or for the bytes of an upload that are on their
-// way into chunks.
+// buffer is memory for one chunk, or for bytes of an upload that are not yet stored as chunks.
 type buffer struct {
 	data []byte
-	// refs counts the users of the data besides its owner.
+	// refs counts the references to data, such as those of readers, the cache and chunks in a pipeline.
 	refs atomic.Int32
-	// repeated says that it was cached for reads of a whole payload.
-	repeated bool
+	// isForWholeReads is true if the buffer was cached by a whole-payload read. Streaming reads ignore such an
+	// entry.
+	isForWholeReads bool
 
-	slab  *buffer // the slab that this buffer is a piece of
-	piece int     // index within the slab
-	taken uint16  // of a slab, which pieces are in use
+	slab       *buffer // the slab that this buffer is a piece of, or nil
+	piece      int     // this buffer's index within the slab
+	usedPieces uint16  // if this buffer is a slab, a bit for each piece that is in use
 }
 
-// use gives an empty buffer its first user, and returns its data, of a size.
+// use sets an empty buffer's reference count to one, and returns its data resliced to size bytes.
 func (b *buffer) use(size int64) []byte {
 	b.refs.Store(1)
 	b.data = b.data[:size]
 	return b.data
 }
 
-// size returns what the buffer takes of the memory budget. A piece takes nothing;
-// its slab does.
+// size returns how many bytes of the memory budget the buffer uses. A piece of a slab uses none, since the slab is
+// counted.
 func (b *buffer) size() int64 {
 	if b.slab != nil {
 		return 0
@@ -418,47 +424,47 @@ func (b *buffer) size() int64 {
 	return int64(cap(b.data))
 }
 
-// entryCost is the memory of a buffer's place in the cache, which matters for those that have no class.
+// entryCost is the memory overhead of a cache entry, in bytes. It is counted only for buffers below smallestBuffer,
+// and for in-memory drafts.
 const entryCost = 256
 
 func newBuffer(size int64) *buffer { return &buffer{data: make([]byte, 0, classSize(size))} }
 
-// Buffers come in classes, eight for each power of two, from smallestBuffer to
-// chunk.Max.
+// Buffers come in size classes, eight for each power of two, from smallestBuffer to chunk.Max.
 const (
 	smallestBuffer = 4 << 10
 	stepBits       = 3
 )
 
-// class returns the class of the buffers that hold size bytes, at most chunk.Max.
-func class(size int64) int {
+// sizeClass returns the index of the smallest size class that holds size bytes. size is at most chunk.Max.
+func sizeClass(size int64) int {
 	n := uint64(max(size, smallestBuffer) - 1)
 	shift := bits.Len64(n) - 1 - stepBits
 	least := bits.Len64(smallestBuffer-1) - 1 - stepBits
 	return (shift-least)<<stepBits + int(n>>shift) - (1<<(stepBits+1) - 1)
 }
 
-// classSize returns how large the buffers of size's class are.
+// classSize rounds size up to the capacity of its size class.
 func classSize(size int64) int64 {
 	n := uint64(max(size, smallestBuffer) - 1)
 	shift := bits.Len64(n) - 1 - stepBits
 	return int64((n>>shift + 1) << shift)
 }
 
-// idleBuffers are buffers available for reuse.
+// idleBuffers is a pool of buffers that are available for reuse, by size class.
 type idleBuffers struct {
 	classes [][]*buffer
 	bytes   int64
 }
 
-// reach is how many classes above its own a size may take a buffer from, so that
-// at most a third of it goes unused.
-const reach = 3
+// maxExtraClasses is by how many size classes a reused buffer may be larger than needed. So at most a third of the
+// buffer is wasted.
+const maxExtraClasses = 3
 
-// take returns an empty buffer for size bytes, or nil.
+// take removes and returns an empty buffer for size bytes, or nil if the pool has none that fits.
 func (i *idleBuffers) take(size int64) *buffer {
-	from := class(size)
-	for c := from; c < len(i.classes) && c <= from+reach; c++ {
+	from := sizeClass(size)
+	for c := from; c < len(i.classes) && c <= from+maxExtraClasses; c++ {
 		if n := len(i.classes[c]); n > 0 {
 			return i.remove(c)
 		}
@@ -473,27 +479,27 @@ func (i *idleBuffers) remove(class int) *buffer {
 	i.classes[class] = list[:len(list)-1]
 	i.bytes -= b.size()
 	b.data = b.data[:0]
-	b.repeated = false
+	b.isForWholeReads = false
 	return b
 }
 
 func (i *idleBuffers) add(b *buffer) {
 	if i.classes == nil {
-		i.classes = make([][]*buffer, class(chunk.Max)+1)
+		i.classes = make([][]*buffer, sizeClass(chunk.Max)+1)
 	}
-	c := class(b.size())
+	c := sizeClass(b.size())
 	i.classes[c] = append(i.classes[c], b)
 	i.bytes += b.size()
 }
 
-// choose removes the smallest buffer of at least n bytes, or the largest when none
-// is, or returns nil.
-func (i *idleBuffers) choose(n int64) *buffer {
+// removeBestFit removes and returns the smallest idle buffer of at least n bytes, or the largest if all are
+// smaller. It returns nil if the pool is empty.
+func (i *idleBuffers) removeBestFit(n int64) *buffer {
 	best := -1
 	for c := range i.classes {
 		if len(i.classes[c]) > 0 {
 			best = c
-			if c >= class(min(n, chunk.Max)) {
+			if c >= sizeClass(min(n, chunk.Max)) {
 				break
 			}
 		}
@@ -513,8 +519,8 @@ type Buffer struct {
 	inner *buffer
 }
 
-// Buffer returns memory of size bytes, at most chunk.Max, or an error that wraps
-// ErrNoMemory and names what it is for. The caller releases it.
+// Buffer takes a buffer of size bytes, at most chunk.Max, from the memory budget. The caller must release the
+// buffer. If the budget is exhausted, the error wraps ErrNoMemory and names the purpose given in what.
 func (s *Store) Buffer(ctx context.Context, size int64, what string) (*Buffer, error) {
 	b, err := s.memory.get(ctx, size, what)
 	if err != nil {
@@ -523,63 +529,63 @@ func (s *Store) Buffer(ctx context.Context, size int64, what string) (*Buffer, e
 	return &Buffer{Data: b.data[:size], store: s, inner: b}, nil
 }
 
-// Release gives the memory back. Data must not be used afterwards.
+// Release returns the buffer's memory to the budget. Data must not be used afterwards.
 func (b *Buffer) Release() {
 	b.Data = nil
 	b.store.memory.put(b.inner)
 }
 
-// An upload's buffer has one of three sizes: it begins small, as many uploads
-// are small, and ends as large as the largest chunk, since a cut may be that
-// far away. Each smaller size is a sixteenth of the next, and cut out of it: a
-// buffer with any piece in use is a slab, and whole again when none is. So no
-// garbage is left when the needs of uploads change.
+// An upload's buffer has one of three sizes. It starts small, since many uploads are small. It grows to the size of
+// the largest chunk, since the next chunk boundary may be that far away. Each smaller size is a sixteenth of the
+// next, and is a piece of a buffer of the next size. A buffer with any piece in use is a slab; it becomes an
+// ordinary buffer again when all pieces are free. So no garbage is left when uploads change the sizes that they
+// need.
 const (
-	smallBuffer   = workingBuffer / pieces / pieces
-	mediumBuffer  = workingBuffer / pieces
+	smallBuffer   = workingBuffer / piecesPerSlab / piecesPerSlab
+	mediumBuffer  = workingBuffer / piecesPerSlab
 	workingBuffer = chunk.Max
 
-	pieces   = 16
-	allTaken = 1<<pieces - 1
+	piecesPerSlab = 16
+	allPiecesUsed = 1<<piecesPerSlab - 1
 )
 
-// slabs are those of one size that have both used and free pieces.
+// slabs lists the slabs of one size that have both used and free pieces.
 type slabs []*buffer
 
-// take returns a free piece, or nil.
+// take returns a free piece of one of the slabs, or nil if the list is empty.
 func (s *slabs) take() *buffer {
 	if len(*s) == 0 {
 		return nil
 	}
 	slab := (*s)[len(*s)-1]
-	b := slab.cut()
-	if slab.taken == allTaken {
+	b := slab.takePiece()
+	if slab.usedPieces == allPiecesUsed {
 		*s = (*s)[:len(*s)-1]
 	}
 	return b
 }
 
-// begin makes a whole buffer a slab and returns its first piece.
-func (s *slabs) begin(slab *buffer) *buffer {
+// addSlab adds an unused buffer to the list as a slab, and returns the slab's first piece.
+func (s *slabs) addSlab(slab *buffer) *buffer {
 	*s = append(*s, slab)
-	return slab.cut()
+	return slab.takePiece()
 }
 
-// cut takes a free piece.
-func (b *buffer) cut() *buffer {
-	i := bits.TrailingZeros16(^b.taken)
-	b.taken |= 1 << i
-	size := cap(b.data) / pieces
+// takePiece marks the first free piece of slab b as used, and returns that piece.
+func (b *buffer) takePiece() *buffer {
+	i := bits.TrailingZeros16(^b.usedPieces)
+	b.usedPieces |= 1 << i
+	size := cap(b.data) / piecesPerSlab
 	return &buffer{data: b.data[:cap(b.data)][i*size : i*size : (i+1)*size], slab: b, piece: i}
 }
 
-// put takes back a piece, and returns its slab when that is whole again.
+// put frees the piece b. If that was the last used piece of its slab, put returns the slab; otherwise nil.
 func (s *slabs) put(b *buffer) *buffer {
 	slab := b.slab
-	full := slab.taken == allTaken
-	slab.taken &^= 1 << b.piece
+	full := slab.usedPieces == allPiecesUsed
+	slab.usedPieces &^= 1 << b.piece
 	switch {
-	case slab.taken == 0:
+	case slab.usedPieces == 0:
 		s.remove(slab)
 		return slab
 	case full:
@@ -588,15 +594,15 @@ func (s *slabs) put(b *buffer) *buffer {
 	return nil
 }
 
-// extend turns a piece that is alone in its slab, at its beginning, into the
-// whole slab, with the bytes that it has. Otherwise it returns nil.
+// extend turns the piece b into its whole slab, and keeps b's bytes. It returns nil unless b is the slab's first
+// piece and the only one in use.
 func (s *slabs) extend(b *buffer) *buffer {
 	slab := b.slab
-	if slab == nil || slab.taken != 1 || b.piece != 0 {
+	if slab == nil || slab.usedPieces != 1 || b.piece != 0 {
 		return nil
 	}
 	s.remove(slab)
-	slab.taken = 0
+	slab.usedPieces = 0
 	slab.data = slab.data[:len(b.data)]
 	return slab
 }

@@ -32,9 +32,9 @@ func TestBufferClasses(t *testing.T) {
 		if got < size || got > smallestBuffer && got > size+size/8+1 {
 			t.Fatalf("%d bytes get %d", size, got)
 		}
-		c := class(size)
-		if c < last || c > last+1 || class(got) != c {
-			t.Fatalf("%d bytes are of class %d after %d; the buffer of %d is of class %d", size, c, last, got, class(got))
+		c := sizeClass(size)
+		if c < last || c > last+1 || sizeClass(got) != c {
+			t.Fatalf("%d bytes are of class %d after %d; the buffer of %d is of class %d", size, c, last, got, sizeClass(got))
 		}
 		last = c
 	}
@@ -47,7 +47,7 @@ func TestBufferClasses(t *testing.T) {
 // no room, and measures their actual memory use.
 func TestReadersKeepToTheBudget(t *testing.T) {
 	const budget = 32 << 20
-	p := newPlace(t, budget)
+	p := newFixture(t, budget)
 	readers := make([]*Reader, 160)
 	for i := range readers {
 		readers[i] = p.open(t, p.upload(t, noise.Bytes(uint64(i), 260<<10)))
@@ -76,7 +76,7 @@ func TestReadersKeepToTheBudget(t *testing.T) {
 func TestManyUploadsKeepToTheBudget(t *testing.T) {
 	need.SlowUnderWine(t)
 	const budget = 64 << 20
-	p := newPlace(t, budget)
+	p := newFixture(t, budget)
 	data := noise.Bytes(1, 8<<20)
 	runtime.GC()
 	watch := &heapWatch{before: heapObjects(), limit: budget + slack}
@@ -129,7 +129,7 @@ func (w *heapWatch) look() {
 }
 
 // tryDraft stores a payload in small writes, and looks at the heap after each.
-func (p *place) tryDraft(t *testing.T, data []byte, watch *heapWatch) (*Draft, error) {
+func (p *fixture) tryDraft(t *testing.T, data []byte, watch *heapWatch) (*Draft, error) {
 	watch.running.RLock()
 	defer watch.running.RUnlock()
 	u, err := p.NewUpload(t.Context())
@@ -151,7 +151,7 @@ func (p *place) tryDraft(t *testing.T, data []byte, watch *heapWatch) (*Draft, e
 // TestIdleWorkAheadStarvesNobody has as many large uploads under way as the budget
 // has working buffers for, although each may take four while there is room.
 func TestIdleWorkAheadStarvesNobody(t *testing.T) {
-	p := newPlace(t, 4*workingBuffer+mediumBuffer) // one that grows has both buffers for a moment
+	p := newFixture(t, 4*workingBuffer+mediumBuffer) // one that grows has both buffers for a moment
 	data := noise.Bytes(1, 12<<20)
 	for i := range 4 {
 		u, err := p.NewUpload(t.Context())
@@ -171,7 +171,7 @@ func TestIdleWorkAheadStarvesNobody(t *testing.T) {
 // chunk. Their read-ahead memory is reclaimed when others need it.
 func TestIdleReadAheadStarvesNobody(t *testing.T) {
 	const budget = 16 << 20
-	p := newPlace(t, budget)
+	p := newFixture(t, budget)
 	published := p.upload(t, noise.Bytes(1, 12<<20))
 	current := int64(0)
 	var readers []*Reader
@@ -206,7 +206,7 @@ func TestIdleReadAheadStarvesNobody(t *testing.T) {
 
 // TestSmallUploadsTakeLittle holds thousands of uploads of ten bytes open.
 func TestSmallUploadsTakeLittle(t *testing.T) {
-	p := newPlace(t, 64<<20)
+	p := newFixture(t, 64<<20)
 	for i := range 4000 {
 		u, err := p.NewUpload(t.Context())
 		if err != nil {
@@ -222,7 +222,7 @@ func TestSmallUploadsTakeLittle(t *testing.T) {
 // TestASmallUploadNeedsLittleRoom starts an upload with less memory free than a large
 // upload's buffer needs.
 func TestASmallUploadNeedsLittleRoom(t *testing.T) {
-	p := newPlace(t, 2*workingBuffer+mediumBuffer/2)
+	p := newFixture(t, 2*workingBuffer+mediumBuffer/2)
 	for range 2 {
 		large, err := p.NewUpload(t.Context())
 		if err != nil {
@@ -248,7 +248,7 @@ func TestASmallUploadNeedsLittleRoom(t *testing.T) {
 // TestNoBufferIsHeldDuringACommit looks at the memory in use while uploads are
 // being published.
 func TestNoBufferIsHeldDuringACommit(t *testing.T) {
-	p := newPlace(t, 64<<20)
+	p := newFixture(t, 64<<20)
 	for _, size := range []int{10, 3 << 20, 20 << 20} {
 		u, err := p.NewUpload(t.Context())
 		if err != nil {

@@ -13,117 +13,116 @@ import (
 )
 
 const (
-	// pipelineBuffers is how many buffers a large upload fills while earlier
-	// ones are hashed and stored. All but one are work ahead, and taken only
-	// while the memory budget has room.
+	// pipelineBuffers is the most buffers that a large upload uses, so that it can fill one while earlier ones are
+	// hashed and stored. All but one count as background work, and are taken only while the memory budget allows.
 	pipelineBuffers = 4
-	// pipelineWorkers bounds the goroutines that hash and store chunks. One
-	// core spends as long on that as another on cutting and the payload's
-	// own hash.
+	// pipelineWorkers limits the goroutines that hash and store chunks. That work takes one core about as long as
+	// cutting and hashing the whole payload takes another core.
 	pipelineWorkers = 4
 )
 
-// pipeline hashes and stores the chunks of a large upload while the caller
-// fills the next buffer and cuts it. One goroutine hashes the payload, and with it
-// the chunks where that is cheaper; a few hash the other chunks and store them all.
-// The upload's goroutine calls all methods.
+// pipeline hashes and stores the chunks of a large upload, while the caller fills and cuts the next buffer. One
+// goroutine hashes the whole payload. It also hashes the chunks, on processors where computing two hashes together
+// is cheaper. Otherwise the workers hash the chunks; they always store them. Only the upload's goroutine calls
+// flush, finish and close.
 //
-// The pipeline holds one buffer for as long as it lives. The others go back to
-// the store as soon as nobody reads them.
+// The pipeline holds one buffer for as long as it lives. Every other buffer returns to the memory budget as soon as
+// its chunks are stored.
 //
-// A chunk that could not be stored waits, and keeps its buffer, until the next
-// call tries again.
+// A chunk that could not be stored keeps its buffer, and is retried by the next call of flush or finish.
 type pipeline struct {
-	store *Store
-	draft *Draft
-	share *share
-	cut   func(window []byte, final bool) int
-	// interrupt makes the storing of chunks fail from now on. A guest's may be waiting for its holder.
+	store    *Store
+	draft    *Draft
+	throttle *uploadThrottle
+	cut      func(window []byte, final bool) int
+	// interrupt cancels the storing of chunks from now on. It unblocks a guest that is waiting for its holder.
 	interrupt context.CancelFunc
 
-	whole  chan piece // for the payload's hash, in order
-	chunks chan piece // to be stored
-	work   sync.WaitGroup
+	toHash  chan pendingChunk // chunks for hashPayload, in payload order
+	toStore chan pendingChunk // chunks for the storeChunks workers
+	work    sync.WaitGroup
 
-	// After a flush that failed half-way: the buffer was added, and this is the rest.
-	added bool
-	rest  []byte
-	lent  bool // and it was released, so that it can come back as free
-	final bool // the last buffer was added
+	// isFlushPending is true if a flush failed after it had sent the current buffer's chunks. rest then has the
+	// buffer's uncut bytes.
+	isFlushPending   bool
+	rest             []byte
+	isBufferReleased bool // the current buffer was released, so that it can come back in free
+	hasLastBuffer    bool // finish has sent the chunks of the last buffer
 
-	mu      sync.Mutex
-	changed sync.Cond
-	buffers int     // number of buffers
-	wanted  bool    // the upload waits for a buffer
-	free    *buffer // the buffer that the upload gets
-	pending int     // chunks under way
-	failed  []piece
-	err     error // of the first of these
-	closing bool  // skip what is left
+	mu          sync.Mutex
+	changed     sync.Cond
+	buffers     int     // number of buffers that the pipeline holds
+	wantsBuffer bool    // the upload is waiting for a buffer
+	free        *buffer // a released buffer that is reserved for the upload, or nil
+	pending     int     // number of chunks that are being hashed or stored
+	failed      []pendingChunk
+	err         error // the error of the first chunk in failed
+	closing     bool  // the upload was abandoned, so the remaining chunks are skipped
 }
 
-// piece is a chunk in a buffer, on its way through the pipeline.
-type piece struct {
-	data []byte
-	sum  hash.Hash // of data; nil until it is hashed
-	seq  int
-	from *buffer
+// pendingChunk is a chunk on its way through the pipeline. Its data is a slice of its buffer.
+type pendingChunk struct {
+	data   []byte
+	sum    hash.Hash // the hash of data; nil until it is computed
+	seq    int
+	buffer *buffer
 }
 
-// newPipeline starts a pipeline whose first buffer is the upload's own. It goes on
-// storing after the call that ctx belongs to has returned.
+// newPipeline starts a pipeline whose first buffer is the upload's current buffer. The pipeline ignores the
+// cancellation of ctx, since it continues after the current call has returned.
 func (s *Store) newPipeline(ctx context.Context, first *buffer) *pipeline {
 	p := &pipeline{
-		store: s, draft: newDraft(s), share: s.processors.newShare(), cut: cutOf(ctx), buffers: 1,
-		whole:  make(chan piece, 4*pipelineBuffers),
-		chunks: make(chan piece, 4*pipelineBuffers),
+		store: s, draft: newDraft(s), throttle: s.cpuLimiter.newThrottle(), cut: cutFuncFor(ctx), buffers: 1,
+		toHash:  make(chan pendingChunk, 4*pipelineBuffers),
+		toStore: make(chan pendingChunk, 4*pipelineBuffers),
 	}
 	p.changed.L = &p.mu
 	ctx, p.interrupt = context.WithCancel(context.WithoutCancel(ctx))
 	first.refs.Store(1)
-	p.work.Go(p.hashWhole)
+	p.work.Go(p.hashPayload)
 	for range min(pipelineWorkers, max(2, runtime.GOMAXPROCS(0)-1)) {
 		p.work.Go(func() { p.storeChunks(ctx) })
 	}
 	return p
 }
 
-func (p *pipeline) hashWhole() {
-	defer close(p.chunks)
+func (p *pipeline) hashPayload() {
+	defer close(p.toStore)
 	h := sha256.New()
-	for piece := range p.whole {
+	for piece := range p.toHash {
 		if digest.Interleaves() {
 			piece.sum = sha256.New()
-			p.share.steps(piece.data, func(part []byte) { digest.WriteBoth(h, part, piece.sum, part) })
+			p.throttle.runInSteps(piece.data, func(part []byte) { digest.WriteBoth(h, part, piece.sum, part) })
 		} else {
-			p.share.steps(piece.data, func(part []byte) { h.Write(part) })
+			p.throttle.runInSteps(piece.data, func(part []byte) { h.Write(part) })
 		}
-		p.chunks <- piece
+		p.toStore <- piece
 	}
 	h.Sum(p.draft.published.Digest[:0])
 }
 
 func (p *pipeline) storeChunks(ctx context.Context) {
-	for piece := range p.chunks {
-		err := p.hindrance()
+	for piece := range p.toStore {
+		err := p.stopReason()
 		if err == nil {
 			if piece.sum == nil {
 				piece.sum = sha256.New()
-				p.share.steps(piece.data, func(part []byte) { piece.sum.Write(part) })
+				p.throttle.runInSteps(piece.data, func(part []byte) { piece.sum.Write(part) })
 			}
 			add := func() { err = p.draft.add(ctx, piece.seq, digest.Digest(piece.sum.Sum(nil)), piece.data) }
-			if p.store.holder != nil { // that is a wait, which must not keep a processor from other uploads
+			if p.store.holder != nil { // a guest only waits for the holder, so it must not take a processor from other uploads
 				add()
 			} else {
-				p.share.run(add)
+				p.throttle.run(add)
 			}
 		}
-		p.stored(piece, err)
+		p.finishChunk(piece, err)
 	}
 }
 
-// hindrance returns why storing chunks would be useless now.
-func (p *pipeline) hindrance() error {
+// stopReason returns an error if the pipeline is closing or a chunk has failed. Storing further chunks is then
+// useless.
+func (p *pipeline) stopReason() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closing {
@@ -132,8 +131,8 @@ func (p *pipeline) hindrance() error {
 	return p.err
 }
 
-// stored notes the outcome of a chunk.
-func (p *pipeline) stored(chunk piece, err error) {
+// finishChunk records the result of storing a chunk. A failed chunk keeps its buffer for a retry.
+func (p *pipeline) finishChunk(chunk pendingChunk, err error) {
 	p.mu.Lock()
 	p.pending--
 	again := err != nil && !p.closing
@@ -146,108 +145,108 @@ func (p *pipeline) stored(chunk piece, err error) {
 	p.changed.Broadcast()
 	p.mu.Unlock()
 	if !again {
-		p.release(chunk.from)
+		p.release(chunk.buffer)
 	}
 }
 
-// release ends a use of a buffer. After the last one it goes to the upload, when
-// that waits for one, or back to the store.
+// release releases one reference to a buffer. After the last reference, the buffer goes to the upload if the upload
+// is waiting for one, and otherwise back to the memory budget.
 func (p *pipeline) release(b *buffer) {
 	if b.refs.Add(-1) > 0 {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.wanted && p.free == nil {
+	if p.wantsBuffer && p.free == nil {
 		p.free = b
 		p.changed.Broadcast()
 		return
 	}
-	p.giveBack(b)
+	p.freeBuffer(b)
 }
 
-// giveBack returns a buffer to the store. p.mu is held.
-func (p *pipeline) giveBack(b *buffer) {
+// freeBuffer returns a buffer to the memory budget. p.mu is held.
+func (p *pipeline) freeBuffer(b *buffer) {
 	p.buffers--
 	if p.buffers > 0 {
-		p.store.memory.putAhead(b)
+		p.store.memory.putFromBackground(b)
 	} else {
 		p.store.memory.put(b)
 	}
 }
 
-// add sends every chunk that can be cut off a buffer through the pipeline, and returns the
-// rest.
+// add cuts as many chunks as possible from buffer b, and sends them into the pipeline. It returns the remaining
+// bytes.
 func (p *pipeline) add(b *buffer, final bool) (rest []byte) {
-	p.share.nextBuffer()
+	p.throttle.nextBuffer()
 	rest = b.data
 	for final || len(rest) >= chunk.Worthwhile {
 		var n int
-		p.share.run(func() { n = p.cut(rest, final) })
+		p.throttle.run(func() { n = p.cut(rest, final) })
 		if n == 0 {
 			break
 		}
 		b.refs.Add(1)
-		p.send(p.whole, piece{data: rest[:n], seq: p.draft.reserve(), from: b})
+		p.send(p.toHash, pendingChunk{data: rest[:n], seq: p.draft.reservePosition(), buffer: b})
 		rest = rest[n:]
 	}
 	return rest
 }
 
-func (p *pipeline) send(to chan<- piece, chunk piece) {
+func (p *pipeline) send(to chan<- pendingChunk, chunk pendingChunk) {
 	p.mu.Lock()
 	p.pending++
 	p.mu.Unlock()
 	to <- chunk
 }
 
-// retry sends the chunks again that could not be stored.
+// retry queues the failed chunks for storing again.
 func (p *pipeline) retry() {
 	p.mu.Lock()
 	failed := p.failed
 	p.failed, p.err = nil, nil
 	p.mu.Unlock()
 	for _, chunk := range failed {
-		p.send(p.chunks, chunk)
+		p.send(p.toStore, chunk)
 	}
 }
 
-// flush adds a full buffer and returns one that begins with a copy of the rest. If no
-// more buffers are allowed, it waits for one to come free. After an error it is called
-// with the same buffer.
+// flush sends the chunks of the full buffer b into the pipeline. It returns the next buffer, which begins with a
+// copy of b's uncut bytes. If no extra buffer is allowed, flush waits until one is released. After an error, call
+// flush again with the same buffer.
 func (p *pipeline) flush(ctx context.Context, b *buffer) (*buffer, error) {
 	defer context.AfterFunc(ctx, p.interrupt)()
-	if p.added {
+	if p.isFlushPending {
 		p.retry()
 	} else {
-		p.rest, p.added = p.add(b, false), true
+		p.rest, p.isFlushPending = p.add(b, false), true
 	}
-	next := p.another()
+	next := p.tryExtraBuffer()
 	if next == nil {
 		var err error
-		if next, err = p.wait(b); err != nil {
+		if next, err = p.waitForBuffer(b); err != nil {
 			return nil, cmp.Or(ctx.Err(), err)
 		}
 	}
-	next.data = append(next.data[:0], p.rest...) // moves within the same buffer, too
-	if !p.lent {
+	next.data = append(next.data[:0], p.rest...) // also correct if next is b itself
+	if !p.isBufferReleased {
 		p.release(b)
 	}
 	next.refs.Store(1)
-	p.rest, p.added, p.lent = nil, false, false
+	p.rest, p.isFlushPending, p.isBufferReleased = nil, false, false
 	return next, nil
 }
 
-// another returns one more buffer, or nil when no more are allowed, or the only one is
-// about to come back.
-func (p *pipeline) another() *buffer {
+// tryExtraBuffer takes one more buffer from the memory budget. It returns nil if no more buffers are allowed, or if
+// the pipeline's only buffer was released and is about to come back.
+func (p *pipeline) tryExtraBuffer() *buffer {
 	p.mu.Lock()
-	may := p.buffers < pipelineBuffers && !p.lent && p.err == nil
+	may := p.buffers < pipelineBuffers && !p.isBufferReleased && p.err == nil
 	p.mu.Unlock()
 	if !may {
 		return nil
 	}
-	b := p.store.memory.getAhead(workingBuffer)
+	b := p.store.memory.getForBackground(workingBuffer)
 	if b != nil {
 		p.mu.Lock()
 		p.buffers++
@@ -256,14 +255,14 @@ func (p *pipeline) another() *buffer {
 	return b
 }
 
-// wait returns the next buffer that comes free. If there is no other, the current
-// buffer must be released, too.
-func (p *pipeline) wait(current *buffer) (*buffer, error) {
+// waitForBuffer returns the next buffer that is released. If current is the pipeline's only buffer, waitForBuffer
+// first releases the upload's reference to it.
+func (p *pipeline) waitForBuffer(current *buffer) (*buffer, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.wanted = true
-	if p.buffers == 1 && !p.lent {
-		p.lent = true
+	p.wantsBuffer = true
+	if p.buffers == 1 && !p.isBufferReleased {
+		p.isBufferReleased = true
 		p.mu.Unlock()
 		p.release(current)
 		p.mu.Lock()
@@ -272,23 +271,23 @@ func (p *pipeline) wait(current *buffer) (*buffer, error) {
 		p.changed.Wait()
 	}
 	if p.free == nil {
-		p.wanted = p.lent
+		p.wantsBuffer = p.isBufferReleased
 		return nil, p.err
 	}
 	b := p.free
-	p.free, p.wanted = nil, false
+	p.free, p.wantsBuffer = nil, false
 	return b, nil
 }
 
-// finish adds the last buffer, waits until all is stored, gives back all memory
-// and returns the draft. After an error it is called again.
+// finish sends the chunks of the last buffer, waits until all chunks are stored, frees all buffers, and returns the
+// draft. After an error it may be called again.
 func (p *pipeline) finish(ctx context.Context, b *buffer, size int64) (*Draft, error) {
 	defer context.AfterFunc(ctx, p.interrupt)()
-	if p.final {
+	if p.hasLastBuffer {
 		p.retry()
 	} else {
 		p.add(b, true)
-		p.final = true
+		p.hasLastBuffer = true
 	}
 	p.mu.Lock()
 	for p.pending > 0 {
@@ -304,23 +303,23 @@ func (p *pipeline) finish(ctx context.Context, b *buffer, size int64) (*Draft, e
 	return p.draft, nil
 }
 
-// end ends the goroutines and gives back the memory, except the current buffer
-// when somebody else has it.
+// end stops the goroutines and frees the buffers. If reading is true, a caller's io.Reader is still filling
+// current, so end does not free that buffer.
 func (p *pipeline) end(current *buffer, reading bool) {
 	p.interrupt()
-	close(p.whole)
+	close(p.toHash)
 	p.work.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.free != nil {
-		p.giveBack(p.free)
+		p.freeBuffer(p.free)
 		p.free = nil
-	} else if !p.lent && !reading {
-		p.giveBack(current)
+	} else if !p.isBufferReleased && !reading {
+		p.freeBuffer(current)
 	}
 }
 
-// close is end for an upload that is abandoned.
+// close stops the pipeline of an abandoned upload, frees its buffers, and abandons its draft.
 func (p *pipeline) close(current *buffer, reading bool) {
 	p.mu.Lock()
 	p.closing = true
@@ -328,7 +327,7 @@ func (p *pipeline) close(current *buffer, reading bool) {
 	p.failed = nil
 	p.mu.Unlock()
 	for _, chunk := range failed {
-		p.release(chunk.from)
+		p.release(chunk.buffer)
 	}
 	p.end(current, reading)
 	p.draft.Abandon()

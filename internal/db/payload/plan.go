@@ -14,83 +14,86 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// # Reading many payloads from far away
+// # Reading many payloads from a bucket
 //
-// A request to the upstream takes as long as a megabyte, so small payloads must share requests. But
-// their chunks lie in the order in which they were stored, and are needed in another.
+// The latency of a request to the upstream equals the transfer time of a megabyte, so small payloads must share
+// requests. But their chunks lie in the order in which they were stored, and are needed in another order.
 //
-// A Plan is told the reads in their order. It cuts the sequence of their chunks into windows. The upstream
-// gets a whole window at once, and fetches it in whatever order suits its packs.
+// A Plan gets the reads in the order in which they will run. It divides the sequence of their chunks into windows.
+// The upstream gets a whole window at once, and fetches the window's chunks in whatever order suits its packs. A
+// piece is one occurrence of a chunk in one read.
 //
 // Invariants:
 //
-//   - At most openWindows are in memory. One closes when all of its pieces are read or released.
-//   - Windows open in the order of the reads. So the earliest read that is not released never waits for room.
-//   - A plan only saves time. What it cannot bring is left to an ordinary Reader, which says what is wrong.
+//   - At most maxOpenWindows windows are in memory. A window closes when all of its pieces are read or released.
+//   - Windows open in the order of the reads. So the earliest unreleased read never waits for another window to
+//     close.
+//   - A plan is only an optimization. A chunk that the plan cannot fetch is left to an ordinary Reader, which
+//     reports the error.
 
 const (
-	// A window is full at windowBytes of different chunks, or at windowPieces.
-	windowBytes  = 32 << 20
-	windowPieces = 1 << 15
-	openWindows  = 3
+	// A window is full when it has windowBytes bytes of distinct chunks, or windowPieces pieces.
+	windowBytes    = 32 << 20
+	windowPieces   = 1 << 15
+	maxOpenWindows = 3
 )
 
 // BulkUpstream is an Upstream that can read many chunks with few requests.
 type BulkUpstream interface {
-	// Bulk reports whether that is of any use to the file.
+	// Bulk reports whether this database benefits from bulk reads.
 	Bulk() bool
-	// ReadAll settles each of some different chunks, and returns when all are. It may reorder them.
+	// ReadAll fetches distinct chunks in any order. It returns once it has called [Wanted.Deliver] on each chunk.
 	ReadAll(ctx context.Context, chunks []*Wanted)
 }
 
-// Wanted is a chunk that a plan needs.
+// Wanted is a Plan's request to the upstream for one chunk.
 type Wanted struct {
 	Chunk catalog.Chunk
 	done  chan struct{}
 	data  []byte
 	err   error
-	local localCopy // that is read in place of the upstream
+	local localCopy // a local file to read the chunk from, instead of the upstream
 }
 
-// Deliver hands over the chunk's verified bytes, or says why the upstream cannot be read. With neither,
-// the chunk is read in the ordinary way. It is called once.
+// Deliver completes the request with the chunk's verified bytes, or with the error that kept the upstream from
+// being read. If both are nil, the chunk is later read without the plan. Call Deliver exactly once.
 func (w *Wanted) Deliver(data []byte, err error) {
 	w.data, w.err = data, err
 	close(w.done)
 }
 
-// Plan fetches the content of many reads ahead of them. All methods may be called concurrently.
+// Plan prefetches the content of a sequence of reads from the upstream. All methods may be called concurrently.
 type Plan struct {
 	store    *Store
 	upstream BulkUpstream
-	ctx      context.Context //nolint:containedctx // of the work in the background; ends with Close
+	ctx      context.Context //nolint:containedctx // the context of the background fetches; Close cancels it
 	stop     context.CancelFunc
 	work     sync.WaitGroup
 
 	mu      sync.Mutex
 	changed sync.Cond
-	waiting [][]*PlannedRead // that are in no window yet
+	waiting [][]*PlannedRead // batches of reads whose chunks are in no window yet
 	open    []*window
-	filling *window             // the last of those, until it is sent
-	written map[int64]localCopy // by row
+	filling *window             // the last open window, until its fetch begins; otherwise nil
+	written map[int64]localCopy // where earlier reads wrote each chunk, by row id
 }
 
-// window is the chunks that are fetched together.
+// window is a group of chunks that are fetched from the upstream together.
 type window struct {
-	chunks map[int64]*Wanted // by row
-	fetch  []*Wanted         // those that no earlier window had
+	chunks map[int64]*Wanted // by row id
+	fetch  []*Wanted         // the chunks to request: those in no other open window and in no local file
 	bytes  int64
 	pieces int
-	unread int // of those
+	unread int // number of pieces that are neither read nor released
 }
 
-// plannedPiece is one chunk of one read.
+// plannedPiece is one occurrence of a chunk in a planned read.
 type plannedPiece struct {
 	*Wanted
 	window *window
 }
 
-// bulkUpstream returns nil unless the file leaves content to one.
+// bulkUpstream returns the store's upstream if that upstream supports and recommends bulk reads, and nil otherwise.
 func (s *Store) bulkUpstream() BulkUpstream {
 	attached := s.upstream.Load()
 	if attached == nil {
@@ -103,7 +106,8 @@ func (s *Store) bulkUpstream() BulkUpstream {
 	return upstream
 }
 
-// NewPlan starts a Plan, which the caller closes. It returns nil if the file needs none.
+// NewPlan starts a Plan, which the caller must close. It returns nil if the database has no upstream that reads in
+// bulk.
 func (s *Store) NewPlan(ctx context.Context) *Plan {
 	upstream := s.bulkUpstream()
 	if upstream == nil {
@@ -120,7 +124,7 @@ func (s *Store) NewPlan(ctx context.Context) *Plan {
 	return p
 }
 
-// Close ends the plan's requests and waits for them. p may be nil.
+// Close cancels the plan's requests, and waits for them to end. p may be nil.
 func (p *Plan) Close() {
 	if p != nil {
 		p.stop()
@@ -128,13 +132,13 @@ func (p *Plan) Close() {
 	}
 }
 
-// Add appends reads to the plan. They must begin in this order, and each must be released.
+// Add appends reads to the plan. The caller must start the reads in this order, and must release each read.
 func (p *Plan) Add(reads []*PlannedRead) {
 	p.update(func() { p.waiting = append(p.waiting, reads) })
 }
 
-// AddMissing adds a read for each of some chunks that the file lacks, and returns them with nil for
-// the others. p may be nil.
+// AddMissing adds a read for each of chunks that is not in the database file. The result is parallel to chunks,
+// with nil for the chunks that are in the file. If p is nil, every element is nil.
 func (p *Plan) AddMissing(chunks []catalog.Chunk) []*PlannedRead {
 	all := make([]*PlannedRead, len(chunks))
 	if p == nil {
@@ -151,6 +155,7 @@ func (p *Plan) AddMissing(chunks []catalog.Chunk) []*PlannedRead {
 	return all
 }
 
+// update calls change with p.mu held, and wakes all waiters.
 func (p *Plan) update(change func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -158,36 +163,37 @@ func (p *Plan) update(change func()) {
 	p.changed.Broadcast()
 }
 
-// await waits until something holds, and reports false if the plan has ended. p.mu is held.
-func (p *Plan) await(holds func() bool) bool {
-	for p.ctx.Err() == nil && !holds() {
+// await waits until condition returns true. It reports false if the plan has ended. p.mu is held.
+func (p *Plan) await(condition func() bool) bool {
+	for p.ctx.Err() == nil && !condition() {
 		p.changed.Wait()
 	}
 	return p.ctx.Err() == nil
 }
 
-// run puts the chunks of all reads into windows.
+// run assigns the chunks of all added reads to windows, until the plan ends.
 func (p *Plan) run() {
 	for p.ctx.Err() == nil {
 		for _, r := range p.nextReads() {
-			p.list(r)
-			p.update(func() { r.listed = true })
+			p.scheduleRead(r)
+			p.update(func() { r.isScheduled = true })
 		}
-		p.update(p.send) // further reads may be added only once these are done
+		p.update(p.fetchWindow) // fetch a partial window too: the caller may add more reads only after these finish
 	}
 }
 
-// list gives a read its pieces.
-func (p *Plan) list(r *PlannedRead) {
+// scheduleRead assigns each chunk of a read to a window. If the destination already has the payload, it only
+// records where the chunks lie there.
+func (p *Plan) scheduleRead(r *PlannedRead) {
 	var old *oldFile
-	if r.to.Old != nil && r.only == nil {
+	if r.to.Old != nil && r.onlyChunk == nil {
 		old = &oldFile{file: r.to.Old}
 	}
 	offset := int64(0)
 	for c := range r.chunks {
 		if r.to.Present {
-			p.update(func() { r.noteWritten(c, offset) })
-		} else if !p.place(r, c, old.find(c, offset)) {
+			p.update(func() { r.recordWritten(c, offset) })
+		} else if !p.schedulePiece(r, c, old.find(c, offset)) {
 			return
 		}
 		offset += c.Size
@@ -204,12 +210,14 @@ func (p *Plan) nextReads() (reads []*PlannedRead) {
 	return reads
 }
 
-// place gives a read its next piece, and reports whether it wants more. old is where the file that it replaces has that.
-func (p *Plan) place(r *PlannedRead, c *catalog.Chunk, old localCopy) bool {
+// schedulePiece adds chunk c of read r to the window that is being filled, and waits if maxOpenWindows are open. It
+// reports false if the read was released or the plan has ended. old is the chunk's location in the local file that
+// the read replaces, if any.
+func (p *Plan) schedulePiece(r *PlannedRead, c *catalog.Chunk, old localCopy) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	hasRoom := func() bool { return p.filling != nil || len(p.open) < openWindows }
-	if !p.await(hasRoom) || r.released {
+	hasCapacity := func() bool { return p.filling != nil || len(p.open) < maxOpenWindows }
+	if !p.await(hasCapacity) || r.released {
 		return false
 	}
 	if p.filling == nil {
@@ -218,7 +226,7 @@ func (p *Plan) place(r *PlannedRead, c *catalog.Chunk, old localCopy) bool {
 	}
 	w := p.filling
 	if w.chunks[c.ID] == nil {
-		w.chunks[c.ID] = p.want(c, old)
+		w.chunks[c.ID] = p.findOrRequest(c, old)
 		if w.chunks[c.ID].local.file == nil {
 			w.bytes += c.Size
 		}
@@ -227,13 +235,14 @@ func (p *Plan) place(r *PlannedRead, c *catalog.Chunk, old localCopy) bool {
 	w.pieces++
 	w.unread++
 	if w.bytes >= windowBytes || w.pieces >= windowPieces {
-		p.send()
+		p.fetchWindow()
 	}
 	return true
 }
 
-// want returns a chunk from an open window, or has the last one fetch it unless a local file has it. p.mu is held.
-func (p *Plan) want(c *catalog.Chunk, old localCopy) *Wanted {
+// findOrRequest returns the request for chunk c from an open window, or else creates one. The window that is being
+// filled fetches a new request, unless the database file or a local file has the chunk. p.mu is held.
+func (p *Plan) findOrRequest(c *catalog.Chunk, old localCopy) *Wanted {
 	for _, w := range p.open {
 		if w.chunks[c.ID] != nil {
 			return w.chunks[c.ID]
@@ -251,42 +260,43 @@ func (p *Plan) want(c *catalog.Chunk, old localCopy) *Wanted {
 	return wanted
 }
 
-// send begins to fetch the window that is being filled, if any. p.mu is held.
-func (p *Plan) send() {
+// fetchWindow starts to fetch the window that is being filled, if any. p.mu is held.
+func (p *Plan) fetchWindow() {
 	if p.filling == nil {
 		return
 	}
 	chunks := p.filling.fetch
 	p.work.Go(func() { p.upstream.ReadAll(p.ctx, chunks) })
 	p.filling = nil
-	p.closeRead()
+	p.closeFinishedWindows()
 }
 
-// closeRead closes the windows that nobody needs any more. p.mu is held.
-func (p *Plan) closeRead() {
+// closeFinishedWindows closes the windows whose pieces are all read or released. p.mu is held.
+func (p *Plan) closeFinishedWindows() {
 	p.open = slices.DeleteFunc(p.open, func(w *window) bool { return w.unread == 0 && w != p.filling })
 	p.changed.Broadcast()
 }
 
 // PlannedRead is one read of a whole payload in a [Plan]. One goroutine uses it at a time.
 type PlannedRead struct {
-	plan   *Plan
-	digest digest.Digest
-	only   *catalog.Chunk
-	to     Destination
+	plan      *Plan
+	digest    digest.Digest
+	onlyChunk *catalog.Chunk
+	to        Destination
 
-	// The plan's mu guards these.
-	pieces   []plannedPiece // that were not written yet
-	listed   bool           // no further piece follows
-	released bool
+	// plan.mu guards the fields below.
+	pieces      []plannedPiece // the scheduled pieces that have not been written yet
+	isScheduled bool           // all pieces of the read have been scheduled
+	released    bool
 }
 
-// NewRead returns the read of a payload, for [Plan.Add]. only is its one chunk if the caller knows that, or nil.
+// NewRead returns a read of a payload, to pass to [Plan.Add]. only is the payload's single chunk if the caller
+// knows it, and otherwise nil.
 func (p *Plan) NewRead(payload digest.Digest, only *catalog.Chunk, to Destination) *PlannedRead {
-	return &PlannedRead{plan: p, digest: payload, only: only, to: to}
+	return &PlannedRead{plan: p, digest: payload, onlyChunk: only, to: to}
 }
 
-// chunks yields the payload's chunks in their order, as far as the tables can be read.
+// chunks yields the payload's chunks in order. It stops silently if the catalog cannot be read.
 func (r *PlannedRead) chunks(yield func(*catalog.Chunk) bool) {
 	for offset := int64(0); ; {
 		chunks, more := r.segment(offset)
@@ -302,12 +312,12 @@ func (r *PlannedRead) chunks(yield func(*catalog.Chunk) bool) {
 	}
 }
 
-// segment returns some chunks from an offset on, and whether others follow.
+// segment returns the chunks of the manifest segment that begins at offset, and whether more segments follow.
 func (r *PlannedRead) segment(offset int64) (chunks []catalog.Chunk, more bool) {
-	if r.only != nil {
-		return []catalog.Chunk{*r.only}, false
+	if r.onlyChunk != nil {
+		return []catalog.Chunk{*r.onlyChunk}, false
 	}
-	// The ordinary read of the rest comes across the error.
+	// An error is ignored here. The Reader that reads the rest of the payload reports it.
 	_ = r.plan.store.catalog.Read(r.plan.ctx, catalog.Live, func(v *catalog.View) error {
 		chunks = nil
 		payload, found, err := v.Payload(r.digest)
@@ -331,8 +341,8 @@ func (r *PlannedRead) segment(offset int64) (chunks []catalog.Chunk, more bool) 
 	return chunks, more
 }
 
-// WriteTo writes the payload's verified bytes, and releases the read. It may stop early without an
-// error, and writes nothing a second time. The caller then reads the rest with a [Reader].
+// WriteTo writes the payload's verified bytes, and releases the read. It may stop early without an error; the
+// caller then reads the rest with a [Reader]. A second call writes nothing.
 func (r *PlannedRead) WriteTo(to io.Writer) (total int64, _ error) {
 	defer r.Release()
 	var buffer []byte
@@ -355,25 +365,26 @@ func (r *PlannedRead) WriteTo(to io.Writer) (total int64, _ error) {
 			return total, err
 		}
 		r.plan.mu.Lock()
-		r.noteWritten(&next.Chunk, total-int64(n))
+		r.recordWritten(&next.Chunk, total-int64(n))
 		r.plan.mu.Unlock()
 	}
 	return total, nil
 }
 
-// advance gives up some pieces, and waits for the next. It returns nil if there is none.
+// advance drops the given number of written pieces, waits until the next piece is scheduled, and returns its chunk.
+// It returns nil if no piece is left.
 func (r *PlannedRead) advance(written int) *Wanted {
 	r.plan.mu.Lock()
 	defer r.plan.mu.Unlock()
 	r.drop(written)
-	known := func() bool { return len(r.pieces) > 0 || r.listed || r.released }
+	known := func() bool { return len(r.pieces) > 0 || r.isScheduled || r.released }
 	if !r.plan.await(known) || len(r.pieces) == 0 {
 		return nil
 	}
 	return r.pieces[0].Wanted
 }
 
-// Release gives up what was not read. It may be called again.
+// Release discards the unread pieces, so that their windows can close. It may be called again.
 func (r *PlannedRead) Release() {
 	r.plan.mu.Lock()
 	defer r.plan.mu.Unlock()
@@ -381,78 +392,82 @@ func (r *PlannedRead) Release() {
 	r.released = true
 }
 
-// drop gives up the first n pieces. The plan's mu is held.
+// drop removes the read's first n pieces, and closes the windows that have no unread piece left. plan.mu is held.
 func (r *PlannedRead) drop(n int) {
 	for _, done := range r.pieces[:n] {
 		done.window.unread--
 		if done.window.unread == 0 {
-			r.plan.closeRead()
+			r.plan.closeFinishedWindows()
 		}
 	}
 	clear(r.pieces[:n])
 	r.pieces = r.pieces[n:]
 }
 
-// A plan fetches no chunk that lies in a local file: in one that an earlier read has written, or in the
-// one that a read replaces. Anybody may change those files, so each chunk is verified when it is read back.
+// A plan does not fetch a chunk that a local file has: either a file that an earlier read has written, or the file
+// that a read replaces. Anybody may change those files, so each chunk is verified when it is read back.
 
-// maxSmallWritten bounds the memory for finding small chunks again. Large ones are always remembered.
+// maxSmallWritten is the size of Plan.written from which small chunks are no longer recorded, to bound memory.
+// Large chunks are always recorded.
 const maxSmallWritten = 1 << 19
 
-// Destination is the local file that a planned read goes to. Its readers may fail, and are used concurrently.
+// Destination describes the local file that a planned read writes to. Old and New are used concurrently, and their
+// reads may fail.
 type Destination struct {
 	// Old reads the file that the read will replace, or is nil.
 	Old io.ReaderAt
 	// New reads what the read has written, or is nil.
 	New io.ReaderAt
-	// Present says that New has the payload already. The read then writes nothing, and need not be released.
+	// Present is true if New already has the payload. The read then writes nothing, and need not be released.
 	Present bool
 }
 
-// localCopy is where a local file has a chunk. The zero value is nowhere.
+// localCopy is the location of a chunk in a local file. The zero value means that no local copy is known.
 type localCopy struct {
 	file   io.ReaderAt
 	offset int64
 }
 
-// read fills data with the chunk, and reports whether the file has it.
+// read fills data from the local file, and reports whether the bytes match the digest of chunk c.
 func (l localCopy) read(c *catalog.Chunk, data []byte) bool {
 	if l.file == nil {
 		return false
 	}
 	n, _ := l.file.ReadAt(data, l.offset)
-	clear(data[n:]) // a file that is being written may end before a hole
+	clear(data[n:]) // a sparse file that is still being written may lack its trailing zeros
 	return sha256.Sum256(data) == c.Digest
 }
 
-// noteWritten remembers that a read's file has a chunk. The plan's mu is held.
-func (r *PlannedRead) noteWritten(c *catalog.Chunk, offset int64) {
+// recordWritten records that the read's destination file has chunk c at offset. plan.mu is held.
+func (r *PlannedRead) recordWritten(c *catalog.Chunk, offset int64) {
 	written := r.plan.written
 	if r.to.New != nil && (c.Size >= chunk.Min || len(written) < maxSmallWritten) {
 		written[c.ID] = localCopy{r.to.New, offset}
 	}
 }
 
-// oldFile finds chunks in the file that a read replaces.
+// oldFile finds chunks in the local file that a planned read replaces.
 type oldFile struct {
 	file    io.ReaderAt
-	offsets map[digest.Digest]int64 // of its own chunks; nil until one is looked for
+	offsets map[digest.Digest]int64 // the offset of each chunk of the old file; nil until the first lookup
 	buffer  []byte
 }
 
-// find returns where the file has the chunk that the payload has at an offset. o may be nil.
+// find returns the location of chunk c in the old file, or the zero value. offset is c's offset in the new payload.
+// o may be nil.
 func (o *oldFile) find(c *catalog.Chunk, offset int64) localCopy {
 	if o == nil || c.Local() {
 		return localCopy{}
 	}
 	if o.offsets == nil {
-		o.cut()
+		o.indexChunks()
 	}
 	at, found := o.offsets[c.Digest]
 	if found {
 		return localCopy{o.file, at}
 	}
-	// A payload that was joined from parts is cut in other places than the file.
+	// A payload that was joined from parts has other chunk boundaries than indexChunks finds, so also try the same
+	// offset.
 	same := localCopy{o.file, offset}
 	if same.read(c, o.buffer[:c.Size]) {
 		return same
@@ -460,8 +475,9 @@ func (o *oldFile) find(c *catalog.Chunk, offset int64) localCopy {
 	return localCopy{}
 }
 
-// cut cuts the file as an upload would, as far as it can be read.
-func (o *oldFile) cut() {
+// indexChunks cuts the old file into chunks as an upload would, and fills o.offsets. It stops at the first read
+// error.
+func (o *oldFile) indexChunks() {
 	o.offsets = make(map[digest.Digest]int64)
 	o.buffer = make([]byte, 2*chunk.Max)
 	var window []byte
@@ -481,12 +497,13 @@ func (o *oldFile) cut() {
 	}
 }
 
-// readLocal fills data with a chunk that was not fetched, from a local file or else in the ordinary way.
+// readLocal fills data with a chunk that the plan did not fetch. It tries the local files first, and then
+// Store.ReadChunk.
 func (p *Plan) readLocal(w *Wanted, data []byte) error {
 	if w.local.read(&w.Chunk, data) {
 		return nil
 	}
-	// If that was an old file, the new one may have taken its place since.
+	// If w.local was in an old file, the new file may have replaced that file since.
 	p.mu.Lock()
 	written := p.written[w.Chunk.ID]
 	p.mu.Unlock()
@@ -496,9 +513,10 @@ func (p *Plan) readLocal(w *Wanted, data []byte) error {
 	return p.store.ReadChunk(p.ctx, w.Chunk.ID, data)
 }
 
-// Prefetch brings what the file lacks of some payloads into the cache, with few requests, up to the share
-// of downloads. Unlike a [Plan] it holds no memory afterwards, so it suits a reader that may stall.
-// It only saves time, and leaves errors to the reads. It returns how many payloads it has begun.
+// Prefetch loads the chunks of payloads that the database file lacks into the cache, with few requests. It stops at
+// 1/downloadBudgetDivisor of the memory budget. Unlike a [Plan], it holds no memory afterwards, so it suits a
+// reader that may stall. It ignores errors, which the later reads report. It returns how many of the payloads it
+// has covered, the last perhaps only in part.
 func (s *Store) Prefetch(ctx context.Context, payloads []digest.Digest) (begun int) {
 	plan := s.NewPlan(ctx)
 	if plan == nil {
@@ -508,7 +526,7 @@ func (s *Store) Prefetch(ctx context.Context, payloads []digest.Digest) (begun i
 	missing, bytes := make(map[int64]*Wanted), int64(0)
 	for isFull := false; !isFull && begun < len(payloads); begun++ {
 		for c := range plan.NewRead(payloads[begun], nil, Destination{}).chunks {
-			isFull = bytes+c.Size > s.memory.limit/downloadShare
+			isFull = bytes+c.Size > s.memory.limit/downloadBudgetDivisor
 			if isFull {
 				break
 			}
@@ -518,10 +536,10 @@ func (s *Store) Prefetch(ctx context.Context, payloads []digest.Digest) (begun i
 			bytes += c.Size
 		}
 	}
-	if s.loads.bytes.Acquire(ctx, bytes) != nil {
+	if s.loads.budget.Acquire(ctx, bytes) != nil {
 		return begun
 	}
-	defer s.loads.bytes.Release(bytes)
+	defer s.loads.budget.Release(bytes)
 	plan.upstream.ReadAll(ctx, slices.Collect(maps.Values(missing)))
 	for row, w := range missing {
 		if w.data != nil {

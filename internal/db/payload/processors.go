@@ -6,57 +6,60 @@ import (
 	"sync/atomic"
 )
 
-// yieldingBuffers is for how many buffers after a small read an upload yields: most of a
-// second.
+// yieldingBuffers is the number of buffers for which an upload keeps yielding the CPU after a small read. That
+// takes most of a second.
 const yieldingBuffers = 64
 
-// step is how many bytes a yielding upload copies or hashes at a time: about 0.1 ms.
-const step = 128 << 10
+// yieldStepBytes is how many bytes a yielding upload copies or hashes at a time. That takes about 0.1 ms.
+const yieldStepBytes = 128 << 10
 
-// processors makes large uploads leave one processor free while small payloads are being
-// read. With none idle, Go's runtime looks at the network only every 10 ms, and a request
-// of 0.1 ms takes 20 (docs/design/decisions/memory-and-processors.md).
-type processors struct {
+// cpuLimiter makes large uploads leave one processor free while small payloads are being read. Without an idle
+// processor, Go's runtime polls the network only every 10 ms, and a request of 0.1 ms takes 20 ms
+// (docs/design/decisions/memory-and-processors.md).
+type cpuLimiter struct {
 	smallReads atomic.Int64
 	busy       chan struct{} // holds a token for each goroutine that works for a yielding upload
 }
 
-func newProcessors() *processors {
-	return &processors{busy: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-1))}
+func newCPULimiter() *cpuLimiter {
+	return &cpuLimiter{busy: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-1))}
 }
 
-// share is one upload's use of the processors.
-type share struct {
-	of       *processors
-	seen     int64        // small reads, at the last buffer
-	yielding atomic.Int64 // for so many more buffers, if positive
+// uploadThrottle applies the cpuLimiter to one upload, for a while after each small read.
+type uploadThrottle struct {
+	limiter        *cpuLimiter
+	lastSmallReads int64        // the value of limiter.smallReads at the previous buffer
+	buffersToYield atomic.Int64 // if positive, the upload yields for this many more buffers
 }
 
-func (p *processors) newShare() *share { return &share{of: p, seen: p.smallReads.Load()} }
+func (p *cpuLimiter) newThrottle() *uploadThrottle {
+	return &uploadThrottle{limiter: p, lastSmallReads: p.smallReads.Load()}
+}
 
-// nextBuffer is called by the upload's goroutine for each buffer.
-func (s *share) nextBuffer() {
-	if reads := s.of.smallReads.Load(); reads != s.seen {
-		s.seen = reads
-		s.yielding.Store(yieldingBuffers)
+// nextBuffer updates whether the upload must yield. The upload's goroutine calls it once for each buffer.
+func (s *uploadThrottle) nextBuffer() {
+	if reads := s.limiter.smallReads.Load(); reads != s.lastSmallReads {
+		s.lastSmallReads = reads
+		s.buffersToYield.Store(yieldingBuffers)
 	} else {
-		s.yielding.Add(-1)
+		s.buffersToYield.Add(-1)
 	}
 }
 
-// run calls work when it may have a processor. work must not wait for other such work.
-func (s *share) run(work func()) {
-	if s.yielding.Load() > 0 {
-		s.of.busy <- struct{}{}
-		defer func() { <-s.of.busy }()
+// run calls work. While the upload is yielding, run first waits for one of the limiter's tokens. work must not wait
+// for another call of run.
+func (s *uploadThrottle) run(work func()) {
+	if s.buffersToYield.Load() > 0 {
+		s.limiter.busy <- struct{}{}
+		defer func() { <-s.limiter.busy }()
 		yieldThread()
 	}
 	work()
 }
 
-// steps runs work on data, a step at a time.
-func (s *share) steps(data []byte, work func(part []byte)) {
-	for part := range slices.Chunk(data, step) {
+// runInSteps calls work, through run, on successive parts of data of at most yieldStepBytes.
+func (s *uploadThrottle) runInSteps(data []byte, work func(part []byte)) {
+	for part := range slices.Chunk(data, yieldStepBytes) {
 		s.run(func() { work(part) })
 	}
 }

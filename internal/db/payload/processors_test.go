@@ -11,8 +11,8 @@ import (
 
 func TestAnUploadWaitsForAProcessorOnlyWhileSmallReadsGoOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all := &processors{busy: make(chan struct{}, 1)}
-		s := all.newShare()
+		all := &cpuLimiter{busy: make(chan struct{}, 1)}
+		s := all.newThrottle()
 		waits := func() bool {
 			s.nextBuffer()
 			all.busy <- struct{}{}
@@ -35,7 +35,7 @@ func TestAnUploadWaitsForAProcessorOnlyWhileSmallReadsGoOn(t *testing.T) {
 }
 
 func TestASmallReadMakesAnUploadYield(t *testing.T) {
-	p := newPlace(t, 64<<20)
+	p := newFixture(t, 64<<20)
 	small, data := p.upload(t, []byte("small")), noise.Bytes(1, 12<<20)
 	u, err := p.NewUpload(t.Context())
 	if err != nil {
@@ -48,7 +48,7 @@ func TestASmallReadMakesAnUploadYield(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if u.pipeline.share.yielding.Load() <= 0 {
+	if u.pipeline.throttle.buffersToYield.Load() <= 0 {
 		t.Error("the upload does not yield")
 	}
 	if got, err := u.Finish(t.Context(), p.commit); err != nil || got.Digest != sha256.Sum256(data) {

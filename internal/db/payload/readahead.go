@@ -8,31 +8,31 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// readAheadChunks is how many chunks are read and verified in advance: two pairs, so that
-// at least two cores hash while the caller uses the current one.
+// readAheadChunks is how many chunks are read and verified in advance. Chunks may be hashed in pairs, so four keep
+// at least two cores busy while the caller uses the current chunk.
 const readAheadChunks = 4
 
-// readAhead holds the chunk being read sequentially, and those that come next.
+// readAhead holds the current chunk of a sequential read, and the following chunks that are read in advance.
 type readAhead struct {
 	current *fetch
-	next    []*fetch    // in order, adjacent
-	planned []chunkRead // by plan, until launch
+	next    []*fetch    // the chunks that directly follow current, in order
+	planned []chunkRead // reads that plan has prepared and launch has not started yet
 	work    sync.WaitGroup
 }
 
-// fetch is one chunk on its way from the file.
+// fetch is the read of one chunk for a readAhead, in progress or complete.
 type fetch struct {
 	span   span
-	buffer *buffer // nil after an error, or when it was reclaimed
+	buffer *buffer // nil after an error, or after the memory was reclaimed
 	done   chan struct{}
 	err    error
 
-	ready *list.Element // in aheads, whose mu guards it and the buffer
+	listElement *list.Element // the entry in reclaimableFetches, whose mu guards this field and buffer
 }
 
-// at returns verified bytes from an offset of the payload to the end of the
-// chunk that holds it, valid until the next call.
-func (a *readAhead) at(ctx context.Context, r *Reader, offset int64) ([]byte, error) {
+// bytesAt returns the verified bytes from an offset of the payload to the end of the chunk that contains the
+// offset. The slice is valid until the next call.
+func (a *readAhead) bytesAt(ctx context.Context, r *Reader, offset int64) ([]byte, error) {
 	if a.current == nil || offset < a.current.span.start || offset >= a.current.span.end() {
 		if err := a.advance(ctx, r, offset); err != nil {
 			return nil, err
@@ -41,7 +41,7 @@ func (a *readAhead) at(ctx context.Context, r *Reader, offset int64) ([]byte, er
 	return a.current.buffer.data[offset-a.current.span.start:], nil
 }
 
-// advance makes the chunk at offset the current one.
+// advance makes the chunk that contains offset the current chunk.
 func (a *readAhead) advance(ctx context.Context, r *Reader, offset int64) error {
 	sequential := a.current != nil && offset == a.current.span.end()
 	if !sequential {
@@ -54,9 +54,9 @@ func (a *readAhead) advance(ctx context.Context, r *Reader, offset int64) error 
 		a.fill(ctx, r)
 		if f := a.next[0]; f.wait(r.store) {
 			a.next = a.next[1:]
-			return a.enter(r.store, f)
+			return a.setCurrent(r.store, f)
 		}
-		a.close(r.store) // somebody needed the memory
+		a.close(r.store) // the next chunk's memory was reclaimed, so start over
 	}
 	whole := sequential || offset == 0
 	f, err := a.plan(ctx, r, offset, true, whole)
@@ -65,17 +65,18 @@ func (a *readAhead) advance(ctx context.Context, r *Reader, offset int64) error 
 	}
 	a.launch(ctx, r.store)
 	if whole {
-		// The first chunk of a whole read counts as sequential, too.
+		// A read from offset 0 counts as sequential too, so start reading ahead.
 		a.next = append(a.next, f)
 		a.fill(ctx, r)
 		a.next = a.next[1:]
 	}
 	f.wait(r.store)
-	return a.enter(r.store, f)
+	return a.setCurrent(r.store, f)
 }
 
-// enter makes a chunk that was read the current one.
-func (a *readAhead) enter(s *Store, f *fetch) error {
+// setCurrent makes a completed fetch the current chunk. If the fetch failed, it closes the readAhead and returns
+// the error.
+func (a *readAhead) setCurrent(s *Store, f *fetch) error {
 	if f.err != nil {
 		a.close(s)
 		return f.err
@@ -84,11 +85,10 @@ func (a *readAhead) enter(s *Store, f *fetch) error {
 	return nil
 }
 
-// fill starts to read what comes after the chunks under way, as far as the
-// memory budget allows.
+// fill starts reads of the chunks that follow a.next, up to readAheadChunks and as far as the memory budget allows.
 func (a *readAhead) fill(ctx context.Context, r *Reader) {
 	if len(a.next) == readAheadChunks-1 {
-		return // until there is room for a pair
+		return // wait until two chunks can be started as a pair
 	}
 	defer a.launch(ctx, r.store)
 	for len(a.next) < readAheadChunks {
@@ -98,32 +98,31 @@ func (a *readAhead) fill(ctx context.Context, r *Reader) {
 		}
 		f, err := a.plan(ctx, r, end, false, true)
 		if err != nil || f == nil {
-			return // the read itself will come across the error
+			return // an error is reported when the caller reaches this chunk
 		}
 		a.next = append(a.next, f)
 	}
 }
 
-// launch starts the planned reads.
+// launch starts the reads in a.planned.
 func (a *readAhead) launch(ctx context.Context, s *Store) {
-	if len(a.planned) == 1 && a.planned[0].at.hint != nil { // nothing follows that could be read meanwhile
+	if len(a.planned) == 1 && a.planned[0].at.hint != nil { // the payload has only this chunk, so a goroutine would gain nothing
 		only := a.planned[0]
 		only.done(s.readChunk(ctx, only.at, only.data))
 	} else {
-		s.readAll(ctx, &a.work, a.planned)
+		s.startReads(ctx, &a.work, a.planned)
 	}
 	a.planned = nil
 }
 
-// plan prepares to read the chunk at offset. If must is set, it returns the
-// error that prevents it; otherwise it returns nil when memory is short. whole
-// says that what follows will be read, too.
-func (a *readAhead) plan(ctx context.Context, r *Reader, offset int64, must, whole bool) (*fetch, error) {
+// plan prepares the read of the chunk that contains offset. If memory is short, it returns an error if required is
+// set, and otherwise a nil fetch. whole means that the following chunks will be read too.
+func (a *readAhead) plan(ctx context.Context, r *Reader, offset int64, required, whole bool) (*fetch, error) {
 	at, err := r.locate(ctx, offset)
 	if err != nil {
 		return nil, err
 	}
-	if err := at.check(); err != nil {
+	if err := at.checkSize(); err != nil {
 		return nil, err
 	}
 	f := &fetch{span: at, done: make(chan struct{})}
@@ -131,52 +130,52 @@ func (a *readAhead) plan(ctx context.Context, r *Reader, offset int64, must, who
 		close(f.done)
 		return f, err
 	}
-	if must {
+	if required {
 		if f.buffer, err = r.store.memory.get(ctx, at.size, "the reading buffer"); err != nil {
 			return nil, err
 		}
-	} else if f.buffer = r.store.memory.getAhead(at.size); f.buffer == nil {
+	} else if f.buffer = r.store.memory.getForBackground(at.size); f.buffer == nil {
 		return nil, nil
 	}
 	if whole {
-		r.store.expect(ctx, at)
+		r.store.announceReads(ctx, at)
 	}
 	a.planned = append(a.planned, chunkRead{at, f.buffer.use(at.size), func(_ catalog.Chunk, err error) {
 		defer close(f.done)
 		f.err = err
 		size := f.buffer.size()
 		if f.err != nil {
-			r.store.drop(f.buffer)
+			r.store.releaseBuffer(f.buffer)
 			f.buffer = nil
-		} else if !must {
-			r.store.aheads.add(f)
+		} else if !required {
+			r.store.reclaimable.add(f)
 		}
-		if !must {
-			r.store.memory.settle(size)
+		if !required {
+			r.store.memory.endBackground(size)
 		}
 	}})
 	return f, nil
 }
 
-// wait returns when the chunk was read, and reports false when its memory was
-// reclaimed since.
+// wait blocks until the chunk has been read, and protects its buffer from being reclaimed. It reports false if the
+// buffer was already reclaimed.
 func (f *fetch) wait(s *Store) bool {
 	<-f.done
-	s.aheads.claim(f)
+	s.reclaimable.remove(f)
 	return f.buffer != nil || f.err != nil
 }
 
-// drop gives back the memory of a chunk that is no longer needed.
+// drop waits for the fetch to end, and releases its buffer.
 func (f *fetch) drop(s *Store) {
 	<-f.done
-	s.aheads.claim(f)
+	s.reclaimable.remove(f)
 	if f.buffer != nil {
-		s.drop(f.buffer)
+		s.releaseBuffer(f.buffer)
 		f.buffer = nil
 	}
 }
 
-// close waits for what is under way and gives back all memory.
+// close waits for the reads in progress, and releases all buffers.
 func (a *readAhead) close(s *Store) {
 	if a.current != nil {
 		a.current.drop(s)
@@ -185,7 +184,7 @@ func (a *readAhead) close(s *Store) {
 	a.closeNext(s)
 }
 
-// closeNext is close for all but the current chunk.
+// closeNext waits for the reads in progress, and releases all buffers except that of the current chunk.
 func (a *readAhead) closeNext(s *Store) {
 	a.work.Wait()
 	for _, f := range a.next {
@@ -194,31 +193,31 @@ func (a *readAhead) closeNext(s *Store) {
 	a.next = nil
 }
 
-// aheads are the chunks that readers have read ahead and not reached yet. Their
-// memory is given back when somebody else needs it.
-type aheads struct {
+// reclaimableFetches lists the chunks that readers have read ahead and not reached yet. Their buffers are freed
+// when another caller needs the memory.
+type reclaimableFetches struct {
 	mu    sync.Mutex
 	ready list.List // of *fetch, the oldest first
 }
 
-func (a *aheads) add(f *fetch) {
+func (a *reclaimableFetches) add(f *fetch) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	f.ready = a.ready.PushBack(f)
+	f.listElement = a.ready.PushBack(f)
 }
 
-// claim keeps a chunk from being reclaimed, if it was not already.
-func (a *aheads) claim(f *fetch) {
+// remove takes a fetch off the list, if it is still there, so that its buffer can no longer be reclaimed.
+func (a *reclaimableFetches) remove(f *fetch) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if f.ready != nil {
-		a.ready.Remove(f.ready)
-		f.ready = nil
+	if f.listElement != nil {
+		a.ready.Remove(f.listElement)
+		f.listElement = nil
 	}
 }
 
-// reclaim gives back the memory of the oldest chunk.
-func (a *aheads) reclaim(s *Store) bool {
+// reclaim frees the buffer of the oldest fetch. It reports false if the list is empty.
+func (a *reclaimableFetches) reclaim(s *Store) bool {
 	a.mu.Lock()
 	oldest := a.ready.Front()
 	if oldest == nil {
@@ -227,8 +226,8 @@ func (a *aheads) reclaim(s *Store) bool {
 	}
 	f := a.ready.Remove(oldest).(*fetch)
 	b := f.buffer
-	f.ready, f.buffer = nil, nil
+	f.listElement, f.buffer = nil, nil
 	a.mu.Unlock()
-	s.drop(b)
+	s.releaseBuffer(b)
 	return true
 }

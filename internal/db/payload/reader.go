@@ -17,39 +17,38 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/heap"
 )
 
-// Reader reads a published payload. ReadAt and Size may be called concurrently
-// with each other and with the others; the others belong to one goroutine at a
-// time.
+// Reader reads a published payload. ReadAt and Size may be called concurrently with any method. Only one goroutine
+// at a time may call the other methods.
 type Reader struct {
-	store   *Store
-	payload catalog.Payload
-	only    *catalog.Chunk // the row of its one chunk when it was opened, or nil
-	draft   *draftContent  // nil unless the payload is not published yet
-	whole   bool           // see cache.go
-	cached  *buffer        // all of the payload, held in place of a pin; or nil
+	store      *Store
+	payload    catalog.Payload
+	onlyChunk  *catalog.Chunk // the row of the payload's single chunk as of opening; otherwise nil
+	draft      *draftContent  // set only if the reader reads a draft, which is not published yet
+	readsWhole bool           // NewWholeReader opened the reader, so a repeated read is cached
+	cached     *buffer        // the whole payload from the cache, or nil; if set, the reader holds no pin
 
-	waits      bool        // see waiting.go
-	downloads  atomic.Bool // see downloadShare
-	byChecksum atomic.Bool // see reader.go
-	position   int64
-	ahead      readAhead
-	writing    bool // a caller's writer has the current chunk
-	closed     atomic.Bool
+	waitsForMemory bool        // see SetWaiting
+	isDownload     atomic.Bool // a waiting reader is reading sequentially; see downloadBudgetDivisor
+	byChecksum     atomic.Bool // see SetByChecksum
+	position       int64
+	ahead          readAhead
+	writing        bool // a caller's io.Writer is using the current chunk's buffer
+	closed         atomic.Bool
 
-	// mu guards what ReadAt shares with others.
-	mu         sync.Mutex
-	segment    *catalog.Segment // the run of the manifest that was used last
-	reached    span             // the last chunk whose first byte ReadAt read
-	prefetches sync.WaitGroup   // begun with mu held, and only while the reader is open
+	// mu guards the fields below, which concurrent calls of ReadAt share.
+	mu               sync.Mutex
+	segment          *catalog.Segment // the most recently used segment of the payload's manifest
+	lastChunkStarted span             // the last chunk whose first byte ReadAt read
+	prefetches       sync.WaitGroup   // background loads; started only with mu held, while the reader is open
 }
 
-// NewReader opens a payload within the lookup that found it. The reader may outlive that, and keeps the
-// content until it is closed, whichever process forgets it.
+// NewReader opens a payload. Call it within the catalog lookup l that found c. The reader may outlive the lookup.
+// It pins the content until it is closed, so no process can reuse the content's space after a forget.
 func (s *Store) NewReader(l *catalog.Lookup, c *catalog.Content) (*Reader, error) {
 	r := &Reader{store: s, payload: c.Payload}
-	s.noteRead(c.Size)
+	s.countSmallRead(c.Size)
 	if c.Only.ID != 0 {
-		r.only = &c.Only
+		r.onlyChunk = &c.Only
 	} else if c.Size > 0 {
 		v, err := l.View()
 		if err == nil {
@@ -63,16 +62,17 @@ func (s *Store) NewReader(l *catalog.Lookup, c *catalog.Content) (*Reader, error
 	return r, nil
 }
 
-// noteRead lets large uploads make way for the reads of small payloads.
-func (s *Store) noteRead(size int64) {
+// countSmallRead counts the read of a payload if the payload is small. Large uploads then yield a processor to such
+// reads.
+func (s *Store) countSmallRead(size int64) {
 	if size <= chunk.Min {
-		s.processors.smallReads.Add(1)
+		s.cpuLimiter.smallReads.Add(1)
 	}
 }
 
-// IsQuick reports whether all of the payload is at most one read of the file.
+// IsQuick reports whether reading the whole payload takes at most one read of the database file.
 func (r *Reader) IsQuick() bool {
-	return r.payload.Size == 0 || r.cached != nil || r.only != nil && r.only.Local()
+	return r.payload.Size == 0 || r.cached != nil || r.onlyChunk != nil && r.onlyChunk.Local()
 }
 
 // Size returns the payload's size in bytes.
@@ -80,7 +80,7 @@ func (r *Reader) Size() int64 { return r.payload.Size }
 
 // locate returns the chunk that holds the byte at offset.
 func (r *Reader) locate(ctx context.Context, offset int64) (span, error) {
-	if r.only != nil {
+	if r.onlyChunk != nil {
 		return r.onlySpan(), nil
 	}
 	r.mu.Lock()
@@ -92,7 +92,7 @@ func (r *Reader) locate(ctx context.Context, offset int64) (span, error) {
 			return err
 		})
 		if err != nil {
-			return span{}, r.store.gone(ctx, &r.payload, err)
+			return span{}, r.store.explainIfForgotten(ctx, &r.payload, err)
 		}
 		r.mu.Lock()
 		r.segment = segment
@@ -105,38 +105,41 @@ func (r *Reader) locate(ctx context.Context, offset int64) (span, error) {
 		}
 		start += e.Size
 	}
-	return span{}, fail(ErrDamaged, "manifest of payload %v: no chunk holds byte %d", r.payload.Digest, offset)
+	return span{}, newError(ErrDamaged, "manifest of payload %v: no chunk holds byte %d", r.payload.Digest, offset)
 }
 
-func (r *Reader) onlySpan() span { return span{row: r.only.ID, size: r.only.Size, hint: r.only} }
+func (r *Reader) onlySpan() span {
+	return span{row: r.onlyChunk.ID, size: r.onlyChunk.Size, hint: r.onlyChunk}
+}
 
-// gone explains the apparent damage that a reader meets when its payload no
-// longer exists because a process of an older release forgot it.
-func (s *Store) gone(ctx context.Context, p *catalog.Payload, err error) error {
+// explainIfForgotten turns a damage error into ErrForgotten if the payload no longer exists. That happens when a
+// process of an older release, which ignores pins, forgets a payload that is being read. Other errors are returned
+// unchanged.
+func (s *Store) explainIfForgotten(ctx context.Context, p *catalog.Payload, err error) error {
 	if !IsDamage(err) {
 		return err
 	}
 	found := true
-	look := s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	lookupErr := s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		_, found, err = v.FindPayload(p.ID)
 		return err
 	})
-	if look == nil && !found {
-		return fail(ErrForgotten, "payload %v was forgotten while it was read", p.Digest)
+	if lookupErr == nil && !found {
+		return newError(ErrForgotten, "payload %v was forgotten while it was read", p.Digest)
 	}
 	return err
 }
 
-func (r *Reader) check() error {
+func (r *Reader) checkOpen() error {
 	if r.closed.Load() {
-		return fail(ErrClosed, "the stream is closed")
+		return newError(ErrClosed, "the stream is closed")
 	}
 	return nil
 }
 
-// Read reads from the position on, at most to the end of a chunk.
+// Read reads from the current position, and advances the position. It may stop at the end of a chunk.
 func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
-	if err := r.check(); err != nil {
+	if err := r.checkOpen(); err != nil {
 		return 0, err
 	}
 	if len(p) == 0 {
@@ -146,35 +149,35 @@ func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
 		r.ahead.close(r.store)
 		return 0, io.EOF
 	}
-	if r.only != nil && r.position == 0 && int64(len(p)) >= r.payload.Size {
+	if r.onlyChunk != nil && r.position == 0 && int64(len(p)) >= r.payload.Size {
 		if err := r.ReadAll(ctx, p[:r.payload.Size]); err != nil {
 			return 0, err
 		}
 		r.position = r.payload.Size
 		return int(r.position), nil
 	}
-	if r.waits {
+	if r.waitsForMemory {
 		return r.readWaiting(ctx, p)
 	}
-	data, err := r.ahead.at(ctx, r, r.position)
+	data, err := r.ahead.bytesAt(ctx, r, r.position)
 	if err != nil {
-		return 0, r.store.gone(ctx, &r.payload, err)
+		return 0, r.store.explainIfForgotten(ctx, &r.payload, err)
 	}
 	n := copy(p, data)
 	r.position += int64(n)
 	return n, nil
 }
 
-// WriteTo writes everything from the position on to w, until ctx ends. It distinguishes
-// errors of the target from those of the payload. While w is writing, the reader may be
-// closed, directly or indirectly by w.
+// WriteTo writes the payload from the current position to w, and stops early if ctx ends. target is an error of w,
+// and err is an error of reading the payload. During its Write call, w may close the reader, directly or
+// indirectly.
 func (r *Reader) WriteTo(ctx context.Context, w io.Writer) (total int64, target, err error) {
 	return r.WriteN(ctx, w, math.MaxInt64)
 }
 
-// WriteN is WriteTo of at most limit bytes.
+// WriteN works like WriteTo, but writes at most limit bytes.
 func (r *Reader) WriteN(ctx context.Context, w io.Writer, limit int64) (total int64, target, err error) {
-	if err := r.check(); err != nil {
+	if err := r.checkOpen(); err != nil {
 		return 0, nil, err
 	}
 	buffer, release := r.copyBuffer()
@@ -195,7 +198,7 @@ func (r *Reader) WriteN(ctx context.Context, w io.Writer, limit int64) (total in
 		}
 		r.position += int64(n)
 		total += int64(n)
-		if err := r.check(); err != nil {
+		if err := r.checkOpen(); err != nil {
 			r.ahead.close(r.store)
 			return total, nil, err
 		}
@@ -209,9 +212,9 @@ func (r *Reader) WriteN(ctx context.Context, w io.Writer, limit int64) (total in
 	return total, nil, nil
 }
 
-// Seek moves the position, as io.Seeker specifies. It may lie beyond the end.
+// Seek moves the position, as io.Seeker specifies. The position may lie beyond the end of the payload.
 func (r *Reader) Seek(offset int64, whence int) (int64, error) {
-	if err := r.check(); err != nil {
+	if err := r.checkOpen(); err != nil {
 		return 0, err
 	}
 	base := int64(0)
@@ -222,26 +225,26 @@ func (r *Reader) Seek(offset int64, whence int) (int64, error) {
 	case io.SeekEnd:
 		base = r.payload.Size
 	default:
-		return 0, fail(ErrArgument, "whence: %d is not io.SeekStart, io.SeekCurrent or io.SeekEnd", whence)
+		return 0, newError(ErrArgument, "whence: %d is not io.SeekStart, io.SeekCurrent or io.SeekEnd", whence)
 	}
 	if offset > 0 && base+offset < base {
-		return 0, fail(ErrArgument, "offset: %d from %d overflows", offset, base)
+		return 0, newError(ErrArgument, "offset: %d from %d overflows", offset, base)
 	}
 	if base+offset < 0 {
-		return 0, fail(ErrArgument, "offset: position %d is before the start", base+offset)
+		return 0, newError(ErrArgument, "offset: position %d is before the start", base+offset)
 	}
 	r.position = base + offset
 	return r.position, nil
 }
 
-// Close gives back the reader's memory, except for a chunk that a caller's
-// writer has: that comes back when the writer returns. It may be called again.
+// Close unpins the payload and releases the reader's memory. A chunk that WriteTo has passed to an io.Writer is
+// released when that Write returns. Close may be called again.
 func (r *Reader) Close() {
 	if !r.closed.CompareAndSwap(false, true) {
 		return
 	}
 	if r.cached != nil {
-		r.store.drop(r.cached)
+		r.store.releaseBuffer(r.cached)
 		return
 	}
 	r.mu.Lock()
@@ -257,8 +260,9 @@ func (r *Reader) Close() {
 	}
 }
 
-// ReadAll fills data, of the payload's size, with all of it. Chunks are verified in place, several at
-// a time, so it needs nothing of the memory budget. After an error, data is all zeros.
+// ReadAll fills data, which must have the payload's size, with the whole payload. Chunks are read and verified
+// directly in data, several at a time, so ReadAll needs no memory from the budget. After an error, data is all
+// zeros.
 func (r *Reader) ReadAll(ctx context.Context, data []byte) (err error) {
 	switch {
 	case r.cached == nil && len(data) > 0 && catalog.IsAtOnce(ctx):
@@ -267,9 +271,9 @@ func (r *Reader) ReadAll(ctx context.Context, data []byte) (err error) {
 		_, err = r.draft.readAt(ctx, data, 0)
 	case r.cached != nil:
 		copy(data, r.cached.data)
-	case r.only != nil:
-		err = r.readRepeated(ctx, r.onlySpan(), data)
-	case r.whole && r.isAppended():
+	case r.onlyChunk != nil:
+		err = r.readAndCacheIfRepeated(ctx, r.onlySpan(), data)
+	case r.readsWhole && r.isAppended():
 		err = r.readAppended(ctx, data)
 	default:
 		err = r.readChunks(ctx, data)
@@ -278,7 +282,7 @@ func (r *Reader) ReadAll(ctx context.Context, data []byte) (err error) {
 		return nil
 	}
 	clear(data)
-	return r.store.gone(ctx, &r.payload, err)
+	return r.store.explainIfForgotten(ctx, &r.payload, err)
 }
 
 func (r *Reader) readChunks(ctx context.Context, data []byte) error {
@@ -291,7 +295,7 @@ func (r *Reader) readChunks(ctx context.Context, data []byte) error {
 			var at span
 			at, err = r.locate(ctx, offset)
 			if err == nil {
-				r.store.expect(ctx, at)
+				r.store.announceReads(ctx, at)
 				at.byChecksum = r.byChecksum.Load()
 				spans, offset = append(spans, at), at.end()
 			}
@@ -301,7 +305,7 @@ func (r *Reader) readChunks(ctx context.Context, data []byte) error {
 	return cmp.Or(group.Wait(), err, ctx.Err())
 }
 
-// readSpans reads chunks into their places in a payload's bytes.
+// readSpans reads chunks concurrently into data, each at its offset in the payload.
 func (s *Store) readSpans(ctx context.Context, spans []span, data []byte) error {
 	reads := make([]chunkRead, len(spans))
 	errs := make([]error, len(spans))
@@ -309,20 +313,20 @@ func (s *Store) readSpans(ctx context.Context, spans []span, data []byte) error 
 		reads[i] = chunkRead{at, data[at.start:at.end()], func(_ catalog.Chunk, err error) { errs[i] = err }}
 	}
 	var work sync.WaitGroup
-	s.readAll(ctx, &work, reads)
+	s.startReads(ctx, &work, reads)
 	work.Wait()
 	return cmp.Or(errs...)
 }
 
-// ReadAt serves random reads: from the cache of verified chunks, from a chunk that it
-// reads and verifies whole the first time, or, later, from the blocks of the file that
-// hold the bytes and are unchanged.
+// ReadAt serves random reads. It uses the cache of verified chunks if possible. The first read of a chunk reads and
+// verifies the whole chunk. Once the chunk has left the cache, a read takes only the needed blocks from the
+// database file, and checks them against their cached hashes.
 func (r *Reader) ReadAt(ctx context.Context, p []byte, offset int64) (total int, err error) {
-	if err := r.check(); err != nil {
+	if err := r.checkOpen(); err != nil {
 		return 0, err
 	}
 	if offset < 0 {
-		return 0, fail(ErrArgument, "offset: %d is negative", offset)
+		return 0, newError(ErrArgument, "offset: %d is negative", offset)
 	}
 	if r.draft != nil {
 		return r.draft.readAt(ctx, p, offset)
@@ -338,7 +342,7 @@ func (r *Reader) ReadAt(ctx context.Context, p []byte, offset int64) (total int,
 		}
 		part := p[total:min(int64(len(p)), int64(total)+s.end()-at)]
 		if err := r.readSpan(ctx, part, s, at-s.start); err != nil {
-			return total, r.store.gone(ctx, &r.payload, err)
+			return total, r.store.explainIfForgotten(ctx, &r.payload, err)
 		}
 		total += len(part)
 	}
@@ -348,11 +352,11 @@ func (r *Reader) ReadAt(ctx context.Context, p []byte, offset int64) (total int,
 // readSpan fills p from an offset within one chunk.
 func (r *Reader) readSpan(ctx context.Context, p []byte, at span, offset int64) error {
 	if offset == 0 {
-		r.reach(ctx, at)
+		r.trackSequentialRead(ctx, at)
 	}
 	s := r.store
 	for ctx.Err() == nil {
-		if done, err := s.readKnown(p, at, offset); done || err != nil {
+		if done, err := s.readVerified(p, at, offset); done || err != nil {
 			return err
 		}
 		if r.byChecksum.Load() && r.readByChecksum(ctx, p, at, offset) {
@@ -360,7 +364,7 @@ func (r *Reader) readSpan(ctx context.Context, p []byte, at span, offset int64) 
 		}
 		other := s.loads.begin(at.row)
 		if other == nil {
-			return r.readFirst(ctx, p, at, offset)
+			return r.loadAndRead(ctx, p, at, offset)
 		}
 		select {
 		case <-other:
@@ -370,45 +374,46 @@ func (r *Reader) readSpan(ctx context.Context, p []byte, at span, offset int64) 
 	return ctx.Err()
 }
 
-// readKnown fills p from a chunk that was verified before, and reports whether it could.
-func (s *Store) readKnown(p []byte, at span, offset int64) (bool, error) {
+// readVerified fills p from a chunk that was verified earlier, through the chunk cache or the block hashes. It
+// reports whether it could.
+func (s *Store) readVerified(p []byte, at span, offset int64) (bool, error) {
 	if b, err := s.cachedChunk(at); b != nil || err != nil {
 		if b != nil {
 			copy(p, b.data[offset:])
-			s.drop(b)
+			s.releaseBuffer(b)
 		}
 		return b != nil, err
 	}
-	v, ok := s.vouched.get(at.row)
+	v, ok := s.blockHashes.get(at.row)
 	if !ok || v.location.Size != at.size {
 		return false, nil
 	}
-	s.used(at.row)
-	// A block that does not match is not final: the chunk may have been healed, at
-	// another place.
+	s.reportUse(at.row)
+	// A mismatching block is not an error yet: the chunk may have been healed, and so moved to another location.
 	return s.readBlocks(p, v, offset)
 }
 
-// readFirst fills p from a chunk whose load the caller began, and ends the load.
-func (r *Reader) readFirst(ctx context.Context, p []byte, at span, offset int64) error {
+// loadAndRead loads a whole chunk into the cache, and fills p from it. The caller has begun the load in s.loads;
+// loadAndRead ends it.
+func (r *Reader) loadAndRead(ctx context.Context, p []byte, at span, offset int64) error {
 	s := r.store
 	defer s.loads.end(at.row)
-	if err := at.check(); err != nil {
+	if err := at.checkSize(); err != nil {
 		return err
 	}
-	if err := s.loads.bytes.Acquire(ctx, at.size); err != nil {
+	if err := s.loads.budget.Acquire(ctx, at.size); err != nil {
 		return err
 	}
-	defer s.loads.bytes.Release(at.size)
-	r.makeWay(at.size)
-	if r.waits {
+	defer s.loads.budget.Release(at.size)
+	r.evictForDownload(at.size)
+	if r.waitsForMemory {
 		ctx = withWaiting(ctx)
 	}
 	b, err := s.memory.get(ctx, at.size, "a chunk")
 	if err != nil {
 		return err
 	}
-	defer s.drop(b)
+	defer s.releaseBuffer(b)
 	if err := s.load(ctx, at, b); err != nil {
 		return err
 	}
@@ -416,33 +421,35 @@ func (r *Reader) readFirst(ctx context.Context, p []byte, at span, offset int64)
 	return nil
 }
 
-// reach notes that ReadAt is at the first byte of a chunk. If it came from the chunk before,
-// it reads in sequence, as the programs on a mount do. The next chunks are then loaded in
-// the background, and the last one leaves the cache, so that a scan reuses a few buffers
-// and evicts nothing else. Between calls the reader holds no memory.
-func (r *Reader) reach(ctx context.Context, at span) {
+// trackSequentialRead is called when ReadAt reads the first byte of a chunk. If the previous chunk was read last,
+// the caller is reading sequentially, as programs on a mount do. The following chunks are then loaded in the
+// background, and the previous chunk is evicted. So a scan reuses a few buffers and evicts nothing else. The reader
+// holds no memory between calls.
+func (r *Reader) trackSequentialRead(ctx context.Context, at span) {
 	s := r.store
 	r.mu.Lock()
-	last := r.reached
-	r.reached = at
+	last := r.lastChunkStarted
+	r.lastChunkStarted = at
 	r.mu.Unlock()
 	if at.start == 0 || last.end() != at.start {
 		return
 	}
-	if last.row != at.row && s.vouched.has(last.row) {
+	if last.row != at.row && s.blockHashes.has(last.row) {
 		if b, ok := s.cache.take(last.row); ok {
-			s.uncached(b)
+			s.releaseEvicted(b)
 		}
 	}
-	s.expect(ctx, at)
+	s.announceReads(ctx, at)
 	if r.byChecksum.Load() {
 		return
 	}
-	// This end moves by two chunks at every other call, so that they are read as a pair.
+	// The end of the prefetched range advances by two chunks at every other call, so that the two are hashed as a
+	// pair.
 	r.prefetch(ctx, at.next[:min(len(at.next), readAheadChunks+len(at.next)%2)])
 }
 
-// prefetch loads the chunks that are not known in the background, as far as memory allows.
+// prefetch loads chunks into the cache in the background, as far as memory allows. It skips chunks that are cached,
+// have block hashes, or are being loaded.
 func (r *Reader) prefetch(ctx context.Context, chunks []catalog.ChunkRef) {
 	s := r.store
 	r.mu.Lock()
@@ -450,42 +457,45 @@ func (r *Reader) prefetch(ctx context.Context, chunks []catalog.ChunkRef) {
 	var reads []chunkRead
 	for _, c := range chunks {
 		at := span{row: c.Chunk, size: c.Size}
-		if r.closed.Load() || at.check() != nil || s.cache.has(at.row) || s.vouched.has(at.row) || s.loads.begin(at.row) != nil {
+		if r.closed.Load() || at.checkSize() != nil || s.cache.has(at.row) || s.blockHashes.has(at.row) || s.loads.begin(at.row) != nil {
 			continue
 		}
-		r.makeWay(at.size)
-		b := s.memory.getAhead(at.size)
+		r.evictForDownload(at.size)
+		b := s.memory.getForBackground(at.size)
 		if b == nil {
 			s.loads.end(at.row)
 			break
 		}
 		reads = append(reads, chunkRead{at, b.use(at.size), func(row catalog.Chunk, err error) {
 			defer s.loads.end(at.row)
-			defer s.memory.settle(b.size())
-			defer s.drop(b)
-			if err == nil { // or else the read itself will come across it
-				s.loaded(&row, b)
+			defer s.memory.endBackground(b.size())
+			defer s.releaseBuffer(b)
+			if err == nil { // an error is reported when the caller reaches this chunk
+				s.cacheVerified(&row, b)
 			}
 		}})
 	}
-	s.readAll(ctx, &r.prefetches, reads)
+	s.startReads(ctx, &r.prefetches, reads)
 }
 
-// A read by checksum trusts a record whose header names the chunk's digest, and compares only the blocks that it
-// needs with their checksums in that header.
+// Reading by checksum skips the SHA-256 verification of a chunk. It trusts a record whose header has the chunk's
+// digest. It compares only the needed blocks with their checksums in that header.
 //
-// Invariant: no other read gets such bytes. They are cached as blocks, under keys that no chunk has.
+// Invariant: bytes that were checked only by checksum never reach a read that verifies digests. They are cached as
+// single blocks, under keys that no chunk has.
 
-// SetByChecksum says whether later reads of a waiting reader go by checksum. It may be called at any time.
+// SetByChecksum sets whether later reads of a waiting reader check only block checksums, instead of each chunk's
+// SHA-256 digest. It may be called at any time.
 func (r *Reader) SetByChecksum(on bool) { r.byChecksum.Store(on) }
 
-// blockKey returns the key in the cache of the block that begins at an offset of a chunk.
+// blockKey returns the cache key of the block that begins at offset begin of a chunk. The key is negative, so it
+// differs from every row id.
 func blockKey(row, begin int64) int64 { return -(row*(chunk.Max/blockSize) + begin/blockSize) }
 
-// readByChecksum fills p from an offset of a chunk, and reports whether it could. If not, the ordinary
-// read finds the chunk elsewhere, or says what is wrong.
+// readByChecksum fills p from an offset of a chunk, and checks only block checksums. If it reports false, the
+// caller falls back on a verified read, which finds the chunk elsewhere or reports the error.
 func (r *Reader) readByChecksum(ctx context.Context, p []byte, at span, offset int64) bool {
-	err := at.check()
+	err := at.checkSize()
 	for len(p) > 0 && err == nil {
 		begin := offset / blockSize * blockSize
 		size := min(blockSize, at.size-begin)
@@ -500,34 +510,34 @@ func (r *Reader) readByChecksum(ctx context.Context, p []byte, at span, offset i
 	return err == nil
 }
 
-// loadBlock fills p from one block of a chunk, and caches the block if there is room.
+// loadBlock fills p from one block of a chunk, and caches the block if the memory budget allows.
 func (r *Reader) loadBlock(h *heap.Heap, c *catalog.Chunk, p []byte, offset int64) error {
 	s, begin := r.store, offset/blockSize*blockSize
 	size := min(blockSize, c.Size-begin)
-	r.makeWay(size)
-	b := s.memory.getSpare(size)
+	r.evictForDownload(size)
+	b := s.memory.getForCache(size)
 	if b == nil {
 		return h.ReadAt(RecordLocation(c), c.Digest, p, offset)
 	}
-	defer s.drop(b)
+	defer s.releaseBuffer(b)
 	if err := h.ReadAt(RecordLocation(c), c.Digest, b.use(size), begin); err != nil {
 		return err
 	}
 	copy(p, b.data[offset-begin:])
-	s.keepChunk(blockKey(c.ID, begin), b)
+	s.addToCache(blockKey(c.ID, begin), b)
 	return nil
 }
 
-// chunkRead is a chunk to be read in the background.
+// chunkRead is a request to read a chunk into data in the background.
 type chunkRead struct {
 	at   span
 	data []byte
-	done func(row catalog.Chunk, err error) // gets what readChunk returns
+	done func(row catalog.Chunk, err error) // called with the results of readChunk
 }
 
-// readAll reads chunks on goroutines of work: two on each where two hashes cost little more
-// than one, and otherwise one.
-func (s *Store) readAll(ctx context.Context, work *sync.WaitGroup, reads []chunkRead) {
+// startReads starts goroutines in work that read the chunks. Each goroutine takes two chunks on processors where
+// two hashes cost little more than one, and otherwise one chunk.
+func (s *Store) startReads(ctx context.Context, work *sync.WaitGroup, reads []chunkRead) {
 	together := 1
 	if digest.Interleaves() {
 		together = 2
@@ -544,8 +554,8 @@ func (s *Store) readAll(ctx context.Context, work *sync.WaitGroup, reads []chunk
 	}
 }
 
-// readPair completes two reads if both chunks are in the file and intact. It leaves all
-// other cases to readChunk, and reports false then.
+// readPair reads two chunks and hashes them together. It succeeds only if both are in the database file and intact.
+// Otherwise it reports false, and the caller falls back on readChunk.
 func (s *Store) readPair(ctx context.Context, pair [2]chunkRead) bool {
 	var rows [2]catalog.Chunk
 	for i, r := range pair {

@@ -18,14 +18,14 @@ import (
 
 // evicted reads from a payload at offset 0, then pushes its chunk out of the cache,
 // so that the next read comes from blocks of the file.
-func evicted(t *testing.T, p *place, r *Reader) {
+func evicted(t *testing.T, p *fixture, r *Reader) {
 	t.Helper()
 	if _, err := r.ReadAt(t.Context(), make([]byte, 100), 0); err != nil {
 		t.Fatal(err)
 	}
-	for p.uncache() {
+	for p.evictChunk() {
 	}
-	if p.vouched.size() == 0 {
+	if p.blockHashes.size() == 0 {
 		t.Fatal("the verified chunk was forgotten")
 	}
 }
@@ -58,7 +58,7 @@ func TestAReadIsOfTheChunkThatWasAskedFor(t *testing.T) {
 	}
 	for name, change := range wrong {
 		t.Run(name, func(t *testing.T) {
-			p := newPlace(t, 64<<20)
+			p := newFixture(t, 64<<20)
 			const size = 200 << 10
 			one, other := noise.Bytes(1, size), noise.Bytes(2, size)
 			r := p.open(t, p.upload(t, one))
@@ -85,7 +85,7 @@ func TestAReadIsOfTheChunkThatWasAskedFor(t *testing.T) {
 
 // TestBlocksOfAVerifiedChunkAreRead reads all kinds of ranges from blocks.
 func TestBlocksOfAVerifiedChunkAreRead(t *testing.T) {
-	p := newPlace(t, 64<<20)
+	p := newFixture(t, 64<<20)
 	data := noise.Bytes(1, 3*heap.BlockSize+100)
 	r := p.open(t, p.upload(t, data))
 	evicted(t, p, r)
@@ -118,7 +118,7 @@ func (*hashed) Expect(context.Context, []catalog.ChunkRef) {}
 func (h *hashed) Used(int64)                               { h.chunks.Add(1) }
 
 func TestReadsInSequenceAreReadAheadForAndLeaveTheCacheToOthers(t *testing.T) {
-	p := newPlace(t, 256<<20)
+	p := newFixture(t, 256<<20)
 	data := noise.Bytes(1, 24<<20)
 	r := p.open(t, p.upload(t, data))
 	count := new(hashed)
@@ -129,7 +129,7 @@ func TestReadsInSequenceAreReadAheadForAndLeaveTheCacheToOthers(t *testing.T) {
 			t.Fatalf("wrong bytes at %d: %v", at, err)
 		}
 		r.prefetches.Wait()
-		if next := r.reached.next; r.reached.start > 0 && len(next) > 0 && !p.cache.has(next[0].Chunk) {
+		if next := r.lastChunkStarted.next; r.lastChunkStarted.start > 0 && len(next) > 0 && !p.cache.has(next[0].Chunk) {
 			t.Fatalf("at %d the next chunk was not read ahead", at)
 		}
 		if n := len(p.cache.items); n > readAheadChunks+2 || p.Held() != 0 {
@@ -143,7 +143,7 @@ func TestReadsInSequenceAreReadAheadForAndLeaveTheCacheToOthers(t *testing.T) {
 
 // Chunks are read alone, or as the first or the second of a pair.
 func TestDamageAheadIsReportedOnlyWhereItIs(t *testing.T) {
-	p := newPlace(t, 64<<20)
+	p := newFixture(t, 64<<20)
 	data := noise.Bytes(1, 8<<20)
 	published, got := p.upload(t, data), make([]byte, len(data))
 	for _, damaged := range []int{4, 3, 2, 1} {
@@ -175,13 +175,13 @@ func TestDamageAheadIsReportedOnlyWhereItIs(t *testing.T) {
 			t.Errorf("a closed reader holds %d bytes", p.Held())
 		}
 		write(data[good+at:][:len("damage")])
-		for p.uncache() || p.forgetVouched() {
+		for p.evictChunk() || p.evictBlockHashes() {
 		}
 	}
 }
 
 func TestAFullCacheReusesItsBuffers(t *testing.T) {
-	p := newPlace(t, 8<<20)
+	p := newFixture(t, 8<<20)
 	buffers := make(map[*buffer]bool)
 	const chunks, size = 200, 200 << 10
 	for row := range int64(chunks) {
@@ -190,7 +190,7 @@ func TestAFullCacheReusesItsBuffers(t *testing.T) {
 			t.Fatal(err)
 		}
 		buffers[b] = true
-		p.keepChunk(row, b)
+		p.addToCache(row, b)
 	}
 	if len(buffers) > 8<<20/size {
 		t.Errorf("%d buffers were allocated for %d chunks", len(buffers), chunks)
@@ -207,7 +207,7 @@ func (s slowFile) Used(int64) { <-s.open }
 
 func TestABurstOfFirstReadsQueuesAndKeepsWhatWasVerified(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t, 8<<20)
+		p := newFixture(t, 8<<20)
 		readers := make([]*Reader, 40)
 		for i := range readers {
 			readers[i] = p.open(t, p.upload(t, noise.Bytes(uint64(i), 256<<10)))
@@ -227,7 +227,7 @@ func TestABurstOfFirstReadsQueuesAndKeepsWhatWasVerified(t *testing.T) {
 		synctest.Wait()
 		close(slow.open)
 		burst.Wait()
-		if !p.vouched.has(readers[0].payload.Chunk) {
+		if !p.blockHashes.has(readers[0].payload.Chunk) {
 			t.Error("the chunk that was read before must be hashed again")
 		}
 	})

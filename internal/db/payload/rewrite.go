@@ -10,30 +10,31 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/heap"
 )
 
-// An append, and a write after a seek, upload the whole file again. Neither should store it twice.
-// So an append cuts the file's end into chunks that the next append can share. After a seek, the new upload
-// takes over the records of the uncommitted one that it replaces.
+// An append to a file, and a write after a seek, both upload the whole file again. Neither should store the content
+// twice. So an append cuts the end of the file into chunks that the next append can reuse. After a seek, the new
+// upload takes over the records of the uncommitted upload that it replaces.
 
 type (
 	appendKey  struct{}
 	rewriteKey struct{}
 )
 
-// Appending returns a context for the upload of a file's content and more. It is cut by [chunk.CutAppended].
+// Appending returns a context for an upload that consists of a file's old content followed by appended bytes. Such
+// an upload is cut by [chunk.CutAppended].
 func Appending(ctx context.Context) context.Context { return context.WithValue(ctx, appendKey{}, true) }
 
 // IsAppend reports whether a context comes from Appending.
 func IsAppend(ctx context.Context) bool { return ctx.Value(appendKey{}) != nil }
 
-func cutOf(ctx context.Context) func(window []byte, final bool) int {
+func cutFuncFor(ctx context.Context) func(window []byte, final bool) int {
 	if IsAppend(ctx) {
 		return chunk.CutAppended
 	}
 	return chunk.Cut
 }
 
-// Rewriting returns a context for a batch that is never committed, and only keeps content that is being edited.
-// It calls [Draft.OfferRecords].
+// Rewriting returns a context for a batch that is never committed, and only stages content that is being edited.
+// Such a batch calls [Draft.OfferRecords] on its drafts.
 func Rewriting(ctx context.Context) context.Context {
 	return context.WithValue(ctx, rewriteKey{}, true)
 }
@@ -41,16 +42,17 @@ func Rewriting(ctx context.Context) context.Context {
 // IsRewrite reports whether a context comes from Rewriting.
 func IsRewrite(ctx context.Context) bool { return ctx.Value(rewriteKey{}) != nil }
 
-// sharedRecord is a record with a reference count. Its owners are the draft that offers it, and at most one
-// draft that takes it. A taker that is published keeps its reference, so the record is then not freed.
+// sharedRecord is a heap record with a reference count. Its owners are the draft that offers the record, and at
+// most one draft that takes it. If the taking draft is published, it never releases its reference, so the record is
+// not freed.
 type sharedRecord struct {
 	digest   digest.Digest
 	location heap.Location
 	owners   atomic.Int32
 }
 
-// OfferRecords lets other drafts take the records of a complete draft, which must then never be published.
-// It can still be read.
+// OfferRecords lets other drafts take over the records of this complete draft, instead of writing the same chunks
+// again. This draft must then never be published, but can still be read.
 func (d *Draft) OfferRecords(ctx context.Context) {
 	if d.content != nil {
 		return
@@ -60,41 +62,43 @@ func (d *Draft) OfferRecords(ctx context.Context) {
 		return
 	}
 	for _, c := range d.chunks {
-		if c.fresh() && d.shared[c.location.Offset] == nil {
+		if c.hasOwnRecord() && d.sharedRecords[c.location.Offset] == nil {
 			r := &sharedRecord{digest: c.digest, location: c.location}
 			r.owners.Store(1)
-			d.share(r)
-			d.rely(&catalog.Chunk{Offset: c.location.Offset}) // the taker's payload may be forgotten while this draft is read
-			d.store.offered.Store(c.digest, r)
+			d.addSharedRecord(r)
+			// A forget may delete the taker's payload while this draft is still read.
+			d.retainRecord(&catalog.Chunk{Offset: c.location.Offset})
+			d.store.offeredRecords.Store(c.digest, r)
 		}
 	}
 }
 
-func (d *Draft) share(r *sharedRecord) {
+func (d *Draft) addSharedRecord(r *sharedRecord) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.shared == nil {
-		d.shared = make(map[int64]*sharedRecord)
+	if d.sharedRecords == nil {
+		d.sharedRecords = make(map[int64]*sharedRecord)
 	}
-	d.shared[r.location.Offset] = r
+	d.sharedRecords[r.location.Offset] = r
 }
 
-// newRecord takes a record of a chunk that is offered, or else appends one.
+// newRecord returns a record for a chunk. It takes over a record that another draft has offered, or else appends
+// one to the heap.
 func (d *Draft) newRecord(name digest.Digest, data []byte) (heap.Location, error) {
-	found, _ := d.store.offered.LoadAndDelete(name)
+	found, _ := d.store.offeredRecords.LoadAndDelete(name)
 	r, offered := found.(*sharedRecord)
 	if !offered || !r.owners.CompareAndSwap(1, 2) {
 		return d.store.heap.Append(name, data)
 	}
-	d.share(r)
+	d.addSharedRecord(r)
 	return r.location, nil
 }
 
-// free gives up one of the draft's records.
-func (d *Draft) free(record heap.Location) {
-	r := d.shared[record.Offset]
+// releaseRecord frees one of the draft's records, unless another draft shares the record.
+func (d *Draft) releaseRecord(record heap.Location) {
+	r := d.sharedRecords[record.Offset]
 	if r != nil {
-		d.store.offered.CompareAndDelete(r.digest, r)
+		d.store.offeredRecords.CompareAndDelete(r.digest, r)
 	}
 	if r == nil || r.owners.Add(-1) == 0 {
 		d.store.heap.Free(record)

@@ -19,198 +19,201 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/heap"
 )
 
-// Store stores payloads. All methods may be called concurrently.
+// Store stores and reads the payloads of one database. All methods may be called concurrently.
 type Store struct {
 	catalog *catalog.Catalog
 	heap    *heap.Heap
 	log     *slog.Logger
 
-	memory     *memory
-	processors *processors
-	cache      *cache[*buffer] // the bytes of verified chunks by their rows, and of blocks by blockKey
-	vouched    *cache[*vouched]
-	seen       seen
-	seed       uint64    // of the hashes of vouched blocks
-	scratch    sync.Pool // of *[blockSize]byte
-	aheads     aheads
-	loads      loads
-	countPin   func(payload int64, change int)
-	relied     relied
-	upstream   atomic.Pointer[attached]
-	spiller    atomic.Pointer[spiller]
-	uploader   atomic.Pointer[Uploader]
-	holder     Holder        // nil unless this process is a guest
-	drafts     atomic.Uint64 // the last one's number
+	memory          *memory
+	cpuLimiter      *cpuLimiter
+	cache           *cache[*buffer] // verified chunks by row id, and single blocks by blockKey
+	blockHashes     *cache[*blockHashes]
+	firstReads      firstReadFilter
+	hashSeed        uint64    // seeds the hashes in blockHashes
+	blockBuffers    sync.Pool // of *[blockSize]byte, for reading one block
+	reclaimable     reclaimableFetches
+	loads           pendingLoads
+	countPin        func(payload int64, change int)
+	recordRefs      recordRefs
+	upstream        atomic.Pointer[upstreamRef]
+	spiller         atomic.Pointer[spiller]
+	uploader        atomic.Pointer[Uploader]
+	holder          Holder        // stores the drafts if this process is a guest; otherwise nil
+	lastDraftNumber atomic.Uint64 // the number of the most recently created draft
 
-	// Of waiting uploads and readers.
-	streaming, draining slots
-	pieces              sync.Pool    // of *[spoolPiece]byte
-	copies              sync.Pool    // of *[largeCopy]byte
-	largeCopies         atomic.Int32 // how many of those are in use
+	// These fields serve uploads and readers that wait for memory; see waiting.go.
+	streamingSlots, drainingSlots slots
+	spoolBuffers                  sync.Pool    // of *[spoolReadSize]byte, for reading into a spool
+	copyBuffers                   sync.Pool    // of *[largeCopySize]byte, for copying to a writer
+	copyBuffersInUse              atomic.Int32 // how many buffers of copyBuffers are in use
 
-	flushers sync.Map // a set of Flusher
-	offered  sync.Map // of *sharedRecord, by digest
+	flushers       sync.Map // the keys are the registered Flushers
+	offeredRecords sync.Map // maps a chunk's digest to its *sharedRecord; see Draft.OfferRecords
 }
 
-// New returns the store in a catalog and a heap, which stay the caller's to
-// close. Uploads, reads and the caches take at most memory bytes together.
+// New returns a store that keeps its rows in c and its chunk records in h. The caller remains responsible for
+// closing c and h. Uploads, reads and the caches together use at most memory bytes.
 func New(c *catalog.Catalog, h *heap.Heap, memory int64, log *slog.Logger) *Store {
 	s := &Store{
-		catalog: c, heap: h, log: log, seed: rand.Uint64(), processors: newProcessors(),
-		cache:    newCache((*buffer).size, func(b *buffer) { b.refs.Add(1) }),
-		vouched:  newCache((*vouched).cost, func(*vouched) {}),
-		countPin: func(int64, int) {},
-		loads:    loads{ended: make(map[int64]chan struct{})},
+		catalog: c, heap: h, log: log, hashSeed: rand.Uint64(), cpuLimiter: newCPULimiter(),
+		cache:       newCache((*buffer).size, func(b *buffer) { b.refs.Add(1) }),
+		blockHashes: newCache((*blockHashes).cost, func(*blockHashes) {}),
+		countPin:    func(int64, int) {},
+		loads:       pendingLoads{done: make(map[int64]chan struct{})},
 	}
-	s.loads.bytes = semaphore.NewWeighted(max(memory/2, chunk.Max))
-	s.scratch.New = func() any { return new([blockSize]byte) }
-	s.pieces.New = func() any { return new([spoolPiece]byte) }
-	s.copies.New = func() any { return new([largeCopy]byte) }
-	s.streaming, s.draining = newSlots(memory)
-	s.memory = newMemory(memory, func() bool { return s.uncache() || s.forgetVouched() || c.DropCache() || s.aheads.reclaim(s) })
+	s.loads.budget = semaphore.NewWeighted(max(memory/2, chunk.Max))
+	s.blockBuffers.New = func() any { return new([blockSize]byte) }
+	s.spoolBuffers.New = func() any { return new([spoolReadSize]byte) }
+	s.copyBuffers.New = func() any { return new([largeCopySize]byte) }
+	s.streamingSlots, s.drainingSlots = newSlots(memory)
+	s.memory = newMemory(memory, func() bool {
+		return s.evictChunk() || s.evictBlockHashes() || c.DropCache() || s.reclaimable.reclaim(s)
+	})
 	c.SetBudget(s.memory)
 	return s
 }
 
-// Uploads returns how many large uploads the memory has room for in parallel, each at
-// full speed.
+// Uploads returns how many large uploads can run in parallel at full speed within the memory budget.
 func (s *Store) Uploads() int64 { return s.memory.limit / (pipelineBuffers * workingBuffer) }
 
-// Held returns how many bytes of memory are in use other than by the caches.
-func (s *Store) Held() int64 { return s.memory.held() }
+// Held returns how many bytes of the memory budget are in use, not counting the caches and idle buffers.
+func (s *Store) Held() int64 { return s.memory.inUse() }
 
-// cachedChunk returns the bytes of a verified chunk, which the caller drops, or
-// nil when the cache does not have them for a stream.
+// cachedChunk returns the cached bytes of a verified chunk. The caller must pass the buffer to releaseBuffer. The
+// buffer is nil if the chunk is not cached, or is cached only for whole-payload reads.
 func (s *Store) cachedChunk(at span) (*buffer, error) {
 	b, ok := s.cache.get(at.row)
 	if !ok {
 		return nil, nil
 	}
-	if b.repeated {
-		s.drop(b)
+	if b.isForWholeReads {
+		s.releaseBuffer(b)
 		return nil, nil
 	}
 	if size := int64(len(b.data)); size != at.size {
-		s.drop(b)
+		s.releaseBuffer(b)
 		return nil, at.wrongSize(size)
 	}
 	return b, nil
 }
 
-// readCached fills p from an offset of an entry of the cache, which must have a size, and reports whether that is there.
+// readCached fills p from the cache entry with the given key, starting at offset. It reports false if the entry is
+// missing or is not size bytes long.
 func (s *Store) readCached(key, size int64, p []byte, offset int64) bool {
 	b, ok := s.cache.get(key)
 	if !ok {
 		return false
 	}
-	defer s.drop(b)
+	defer s.releaseBuffer(b)
 	return int64(len(b.data)) == size && copy(p, b.data[offset:]) == len(p)
 }
 
-// keepChunk puts the bytes of a verified chunk into the cache.
-func (s *Store) keepChunk(row int64, b *buffer) {
+// addToCache puts a buffer with verified bytes into the cache, under the key row.
+func (s *Store) addToCache(row int64, b *buffer) {
 	b.refs.Add(1)
-	s.memory.keep(b.size())
+	s.memory.addCacheBytes(b.size())
 	if old, replaced := s.cache.put(row, b); replaced {
-		s.uncached(old)
+		s.releaseEvicted(old)
 	}
-	s.memory.offer()
+	s.memory.wakeWaiters()
 }
 
-// uncache drops the least recently used chunk from the cache.
-func (s *Store) uncache() bool {
+// evictChunk evicts the least recently used entry from the chunk cache. It reports false if the cache is empty.
+func (s *Store) evictChunk() bool {
 	b, ok := s.cache.evict()
 	if ok {
-		s.uncached(b)
+		s.releaseEvicted(b)
 	}
 	return ok
 }
 
-// Uncache drops chunks that were forgotten from the caches, which would otherwise fill with them.
+// Uncache removes deleted chunks from the caches, where they would only waste memory.
 func (s *Store) Uncache(chunks []catalog.Chunk) {
 	for i := range chunks {
 		if b, ok := s.cache.take(chunks[i].ID); ok {
-			s.uncached(b)
+			s.releaseEvicted(b)
 		}
 		for begin := int64(0); begin < chunks[i].Size; begin += blockSize {
 			b, ok := s.cache.take(blockKey(chunks[i].ID, begin))
 			if ok {
-				s.uncached(b)
+				s.releaseEvicted(b)
 			}
 		}
-		if v, ok := s.vouched.take(chunks[i].ID); ok {
-			s.memory.evicted(v.cost())
+		if v, ok := s.blockHashes.take(chunks[i].ID); ok {
+			s.memory.releaseCacheBytes(v.cost())
 		}
 	}
 }
 
-// DropCaches gives back the memory of a store that has little left to do.
+// DropCaches empties the store's and the catalog's caches, to free the memory of a store that is no longer used
+// much.
 func (s *Store) DropCaches() {
-	for s.uncache() || s.forgetVouched() || s.catalog.DropCache() {
+	for s.evictChunk() || s.evictBlockHashes() || s.catalog.DropCache() {
 	}
 }
 
-// Cached returns how many bytes of memory the caches have.
-func (s *Store) Cached() int64 { return s.cache.size() + s.vouched.size() }
+// Cached returns how many bytes of memory the chunk cache and the block hashes use.
+func (s *Store) Cached() int64 { return s.cache.size() + s.blockHashes.size() }
 
-func (s *Store) uncached(b *buffer) {
-	s.memory.keep(-b.size())
-	s.drop(b)
+// releaseEvicted releases the cache's reference to a buffer that was just removed from the cache.
+func (s *Store) releaseEvicted(b *buffer) {
+	s.memory.addCacheBytes(-b.size())
+	s.releaseBuffer(b)
 }
 
-// drop ends a use of a buffer. The last use gives it back.
-func (s *Store) drop(b *buffer) {
+// releaseBuffer releases one reference to a buffer. The last release returns the buffer to the memory budget.
+func (s *Store) releaseBuffer(b *buffer) {
 	if b.refs.Add(-1) == 0 {
 		s.memory.put(b)
 	}
 }
 
-// The kinds of errors in this package. Error messages say what happened to what.
+// The sentinels that this package's errors wrap. The message of the wrapping error has the details.
 var (
-	// ErrDamaged: stored bytes are not what they must be. See [IsDamage].
+	// ErrDamaged means that stored bytes or rows are corrupt. See [IsDamage].
 	ErrDamaged = errors.New("stored payload is damaged")
-	// ErrNoMemory: the memory budget has no room.
+	// ErrNoMemory means that the memory budget is exhausted.
 	ErrNoMemory = errors.New("the memory budget has no room")
-	// ErrClosed: the upload has finished or was closed, or the reader was closed.
+	// ErrClosed means that the upload has finished or was closed, or that the reader was closed.
 	ErrClosed = errors.New("the stream is closed")
-	// ErrGone: a chunk that an upload relied on is no longer stored.
+	// ErrGone means that an upload deduplicated against a stored chunk, and that chunk has since been deleted.
 	ErrGone = errors.New("a stored chunk is gone")
-	// ErrForgotten: the payload was forgotten after it was opened.
+	// ErrForgotten means that the payload was deleted by a forget after it was opened.
 	ErrForgotten = errors.New("the payload was forgotten")
-	// ErrNotLocal: the file lacks the chunk, which is in a bucket.
+	// ErrNotLocal means that the chunk is only in a bucket, and not in the database file.
 	ErrNotLocal = errors.New("the content is not in the file")
-	// ErrArgument: a position or whence makes no sense.
+	// ErrArgument means that an argument, such as an offset or whence, is invalid.
 	ErrArgument = errors.New("invalid argument")
 )
 
-// IsDamage reports whether an error says that stored bytes or rows are damaged.
+// IsDamage reports whether an error means that stored bytes or rows are damaged.
 func IsDamage(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, heap.ErrCorrupt) || errors.Is(err, catalog.ErrCorrupt)
 }
 
-// problemError is an error that wraps its kind but prints only its own text.
-type problemError struct {
+// kindError wraps a sentinel error, kind, but leaves the sentinel's text out of its own message.
+type kindError struct {
 	kind error
 	text string
 }
 
-func (p *problemError) Error() string { return p.text }
-func (p *problemError) Unwrap() error { return p.kind }
+func (p *kindError) Error() string { return p.text }
+func (p *kindError) Unwrap() error { return p.kind }
 
-func fail(kind error, format string, args ...any) error {
-	return &problemError{kind, fmt.Sprintf(format, args...)}
+func newError(kind error, format string, args ...any) error {
+	return &kindError{kind, fmt.Sprintf(format, args...)}
 }
 
-// compressShare is the fraction of the memory budget that compression may take
-// permanently.
-const compressShare = 8
+// Compression may permanently take 1/compressionBudgetDivisor of the memory budget.
+const compressionBudgetDivisor = 8
 
-// Compress makes the store compress chunks, as many in parallel as there are processors
-// and an eighth of the memory budget allows: that much of it is taken. Where the eighth
-// is too little for a large chunk, large ones are stored as they are; below 2 MiB all
-// are. Call it before the first upload.
+// Compress makes the store compress new chunks. It permanently reserves up to an eighth of the memory budget, and
+// compresses as many chunks in parallel as that memory and the processors allow. If the eighth is too small for a
+// large chunk, large chunks are stored uncompressed. If the eighth is below 2 MiB, all chunks are stored
+// uncompressed. Call Compress before the first upload.
 func (s *Store) Compress() error {
-	share := s.memory.limit / compressShare
+	share := s.memory.limit / compressionBudgetDivisor
 	if share < 2*heap.PackerMemory {
 		return nil
 	}
@@ -219,32 +222,33 @@ func (s *Store) Compress() error {
 	if err := s.heap.Compress(int(packers), scratch); err != nil {
 		return err
 	}
-	s.memory.takeForGood(packers * (heap.PackerMemory + scratch))
+	s.memory.reservePermanently(packers * (heap.PackerMemory + scratch))
 	return nil
 }
 
-// stored says whether a chunk is in the file already.
-type stored struct {
-	row   catalog.Chunk // unless absent
-	state storedState
+// existingChunk is the result of looking up whether the database already has a chunk.
+type existingChunk struct {
+	row   catalog.Chunk // zero if state is chunkAbsent
+	state chunkState
 }
 
-type storedState int
+type chunkState int
 
 const (
-	absent  storedState = iota
-	intact              // the bytes were compared
-	damaged             // or not in the file: a new record must heal the row
+	chunkAbsent  chunkState = iota
+	chunkIntact             // the stored bytes were compared with the new bytes, and are equal
+	chunkDamaged            // the record is corrupt or not in the database file; a new record must replace it
 )
 
-// lookUp finds a chunk's row and compares the stored bytes, which costs less than
-// a hash. It tells rely of a record before that can be reused.
-func (s *Store) lookUp(ctx context.Context, d digest.Digest, data []byte, rely func(*catalog.Chunk)) (out stored, err error) {
+// findExistingChunk looks up a chunk's row by digest, and compares the stored bytes with data, which is cheaper
+// than hashing them. If the chunk has a record in the database file, rely is called before that record can be freed
+// and reused.
+func (s *Store) findExistingChunk(ctx context.Context, d digest.Digest, data []byte, rely func(*catalog.Chunk)) (out existingChunk, err error) {
 	if s.catalog.Lacks(d) {
-		return stored{}, nil
+		return existingChunk{}, nil
 	}
 	found := false
-	s.relied.finding.RLock()
+	s.recordRefs.lookupMu.RLock()
 	err = s.catalog.ReadFew(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		out.row, found, err = v.ChunkByDigest(d)
 		return err
@@ -252,36 +256,36 @@ func (s *Store) lookUp(ctx context.Context, d digest.Digest, data []byte, rely f
 	if err == nil && found && out.row.Local() {
 		rely(&out.row)
 	}
-	s.relied.finding.RUnlock()
+	s.recordRefs.lookupMu.RUnlock()
 	if err != nil || !found {
-		return stored{}, err
+		return existingChunk{}, err
 	}
 	if !out.row.Local() {
-		out.state = damaged // the bytes are at hand, and cost no request
+		out.state = chunkDamaged // storing the uploaded bytes saves a later request to the bucket
 		return out, nil
 	}
 	same, err := s.heap.Equal(RecordLocation(&out.row), data)
 	if err != nil && !IsDamage(err) {
-		return stored{}, err
+		return existingChunk{}, err
 	}
-	out.state = intact
+	out.state = chunkIntact
 	if !same {
-		out.state = damaged
+		out.state = chunkDamaged
 		s.log.Warn("stored chunk is damaged; replacing it with the uploaded copy",
 			"chunk", d.String(), "offset", out.row.Offset)
 	}
 	return out, nil
 }
 
-// Run returns the chunks of the run of a payload's manifest that begins at an
-// offset, and where it ends in the payload.
+// Run returns the chunks of the manifest segment that begins at an offset of payload p. end is the payload offset
+// at which the segment ends.
 func Run(v *catalog.View, p *catalog.Payload, offset int64) (chunks []catalog.Chunk, end int64, err error) {
 	segment, err := v.Segment(p, offset)
 	if err != nil {
 		return nil, 0, err
 	}
 	if segment.Start != offset {
-		return nil, 0, fail(ErrDamaged, "manifest of payload %v: runs overlap at byte %d", p.Digest, offset)
+		return nil, 0, newError(ErrDamaged, "manifest of payload %v: runs overlap at byte %d", p.Digest, offset)
 	}
 	chunks = make([]catalog.Chunk, len(segment.Entries))
 	for i, e := range segment.Entries {
@@ -295,8 +299,8 @@ func Run(v *catalog.View, p *catalog.Payload, offset int64) (chunks []catalog.Ch
 	return chunks, segment.End(), nil
 }
 
-// eachChunk calls fn with the chunks of a payload in order, and where each begins. It holds
-// no transaction meanwhile.
+// eachChunk calls fn with each chunk of a payload in order, and with the chunk's offset in the payload. No
+// transaction is open while fn runs.
 func (s *Store) eachChunk(ctx context.Context, p *catalog.Payload, fn func(c *catalog.Chunk, start int64) error) error {
 	for at := int64(0); at < p.Size; {
 		var chunks []catalog.Chunk
@@ -317,11 +321,12 @@ func (s *Store) eachChunk(ctx context.Context, p *catalog.Payload, fn func(c *ca
 	return nil
 }
 
-// SetPins has count called with a payload's row and 1 when a reader opens it, and with -1 when that
-// reader closes. Call it before the first reader is opened.
-func (s *Store) SetPins(count func(payload int64, change int)) { s.countPin = count }
+// SetPinCounter sets the function that counts a payload's open readers. count gets the payload's row id, with 1
+// when a reader opens and with -1 when a reader closes. Call SetPinCounter before the first reader is opened.
+func (s *Store) SetPinCounter(count func(payload int64, change int)) { s.countPin = count }
 
-// findSegment is View.Segment that also finds those of a payload that was forgotten.
+// findSegment returns the manifest segment that contains an offset of payload p. If a forget has deleted the
+// payload, findSegment falls back on the departed rows, the copies that are retained for open readers.
 func findSegment(v *catalog.View, p *catalog.Payload, offset int64) (*catalog.Segment, error) {
 	segment, missing := v.Segment(p, offset)
 	if !IsDamage(missing) {
@@ -336,7 +341,8 @@ func findSegment(v *catalog.View, p *catalog.Payload, offset int64) (*catalog.Se
 	return nil, cmp.Or(err, missing)
 }
 
-// findChunk is View.Chunk that also finds a chunk that was forgotten.
+// findChunk returns the chunk with a row id. If a forget has deleted the chunk, findChunk falls back on the
+// departed row, the copy that is retained for open readers.
 func findChunk(v *catalog.View, row int64) (catalog.Chunk, error) {
 	c, missing := v.Chunk(row)
 	if !IsDamage(missing) {

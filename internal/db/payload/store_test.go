@@ -12,22 +12,22 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-// place is a store with its underlying file, heap and catalog.
-type place struct {
+// fixture is a store with its underlying file, heap and catalog.
+type fixture struct {
 	*Store
 	file    *container.Container
 	heap    *heap.Heap
 	catalog *catalog.Catalog
 }
 
-// newPlace creates a store in a new file, in memory if possible.
-func newPlace(t testing.TB, memory int64) *place {
+// newFixture creates a store in a new file, in memory if possible.
+func newFixture(t testing.TB, memory int64) *fixture {
 	t.Helper()
-	return newPlaceOn(t, memory, nil)
+	return newFixtureOn(t, memory, nil)
 }
 
-// newPlaceOn is newPlace on a disk with faults.
-func newPlaceOn(t testing.TB, memory int64, disk container.Hook) *place {
+// newFixtureOn is newFixture on a disk with faults.
+func newFixtureOn(t testing.TB, memory int64, disk container.Hook) *fixture {
 	t.Helper()
 	file, err := container.Open(filepath.Join(need.FastDir(t), "db"), container.Options{Create: true, Hook: disk})
 	if err != nil {
@@ -37,7 +37,7 @@ func newPlaceOn(t testing.TB, memory int64, disk container.Hook) *place {
 	rows := newCatalog(t, file)
 	records := heap.New(file)
 	t.Cleanup(records.Close)
-	return &place{
+	return &fixture{
 		Store: New(rows, records, memory, slog.New(slog.DiscardHandler)),
 		file:  file, heap: records, catalog: rows,
 	}
@@ -54,7 +54,7 @@ func newCatalog(t testing.TB, file *container.Container) *catalog.Catalog {
 }
 
 // commit publishes a draft, as the queue of a database does.
-func (p *place) commit(d *Draft) error {
+func (p *fixture) commit(d *Draft) error {
 	err := p.heap.Sync()
 	if err == nil {
 		err = p.catalog.Write(context.Background(), d.Publish)
@@ -63,7 +63,7 @@ func (p *place) commit(d *Draft) error {
 }
 
 // upload publishes a payload.
-func (p *place) upload(t testing.TB, data []byte) Published {
+func (p *fixture) upload(t testing.TB, data []byte) Published {
 	t.Helper()
 	u, err := p.NewUpload(t.Context())
 	if err != nil {
@@ -81,7 +81,7 @@ func (p *place) upload(t testing.TB, data []byte) Published {
 }
 
 // draft stores a payload without publishing it.
-func (p *place) draft(t testing.TB, data []byte) *Draft {
+func (p *fixture) draft(t testing.TB, data []byte) *Draft {
 	t.Helper()
 	u, err := p.NewUpload(t.Context())
 	if err != nil {
@@ -99,7 +99,7 @@ func (p *place) draft(t testing.TB, data []byte) *Draft {
 }
 
 // open opens a reader of a published payload.
-func (p *place) open(t testing.TB, published Published) *Reader {
+func (p *fixture) open(t testing.TB, published Published) *Reader {
 	t.Helper()
 	var r *Reader
 	err := p.catalog.Look(t.Context(), catalog.Live, func(v *catalog.Lookup) error {
@@ -118,4 +118,4 @@ func (p *place) open(t testing.TB, published Published) *Reader {
 }
 
 // taken returns how many bytes of the file are in use.
-func (p *place) taken() int64 { return p.file.Tail() - p.heap.FreeBytes() }
+func (p *fixture) taken() int64 { return p.file.Tail() - p.heap.FreeBytes() }

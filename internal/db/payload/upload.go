@@ -10,38 +10,36 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Upload collects a payload's bytes in a buffer, cuts chunks off its front and hands
-// them to a pipeline that hashes and stores these. Its methods other than Size belong
-// to one goroutine at a time.
+// Upload collects a payload's bytes in a buffer, cuts chunks off the buffer's front, and hands the chunks to a
+// pipeline that hashes and stores them. Only one goroutine at a time may call methods other than Size.
 //
 // A payload that fits in one buffer, as most do, is handled within Finish and
 // starts no goroutine.
 //
-// Only ErrClosed and ErrGone end an upload. After other errors what was written
-// stays, and the call may be made again once there is memory, space on the
-// disk, or no hold on writes.
+// Only ErrClosed and ErrGone end an upload. After any other error the written bytes are retained. The call may be
+// repeated once memory or disk space is available, or writes are no longer blocked.
 type Upload struct {
 	store *Store
 	size  atomic.Int64
 
-	buffer  *buffer // nil once the draft is complete, and after the end
-	reading bool    // a caller's reader is filling the buffer
-	sealed  bool    // Digest has hashed the spool
+	buffer  *buffer // nil once the draft is complete, and after the upload has ended
+	reading bool    // a caller's io.Reader is filling the buffer
+	sealed  bool    // Digest has hashed the spool, so no more writes are allowed
 
 	pipeline *pipeline // nil until the first buffer is full
-	draft    *Draft    // when all is stored
-	err      error     // what ended the upload
+	draft    *Draft    // set once all chunks are stored
+	err      error     // the error that ended the upload, or nil
 
-	// Of a waiting upload; see waiting.go.
-	waits bool
-	spool *spool.Spool // has the bytes until there is a buffer
-	slot  slots        // in which it has a slot, or nil
+	// These fields are used only by an upload from NewWaitingUpload.
+	waitsForMemory bool
+	spool          *spool.Spool // holds the written bytes until the upload has a buffer
+	slot           slots        // the semaphore in which the upload holds a slot, or nil
 }
 
-// NewUpload begins an upload. It takes a small working buffer, and returns an
-// error that wraps ErrNoMemory when there is no room for it.
+// NewUpload begins an upload, and takes a small buffer for it. If the memory budget is exhausted, the error wraps
+// ErrNoMemory.
 func (s *Store) NewUpload(ctx context.Context) (*Upload, error) {
-	b, err := s.memory.working(ctx, smallBuffer, "the upload's working buffer")
+	b, err := s.memory.getUploadBuffer(ctx, smallBuffer, "the upload's working buffer")
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +49,8 @@ func (s *Store) NewUpload(ctx context.Context) (*Upload, error) {
 // Size returns how many bytes were written so far. It may be called at any time.
 func (u *Upload) Size() int64 { return u.size.Load() }
 
-// NewBytes is [Draft.NewBytes] while the upload is being written.
+// NewBytes returns the total size of the chunks stored so far that the database did not have yet. It is valid while
+// the upload is being written.
 func (u *Upload) NewBytes() int64 {
 	if u.pipeline == nil {
 		return 0
@@ -59,17 +58,17 @@ func (u *Upload) NewBytes() int64 {
 	return u.pipeline.draft.NewBytes()
 }
 
-// Err returns what ended the upload, or nil.
+// Err returns the error that ended the upload, or nil if the upload is still open.
 func (u *Upload) Err() error { return u.err }
 
-// room returns the free part of the buffer, which is never empty. More says how
-// many bytes are known to come.
-func (u *Upload) room(ctx context.Context, more int) ([]byte, error) {
+// freeSpace returns the unused part of the buffer, which is never empty: a full buffer is grown or flushed first.
+// more is how many further bytes are known to come.
+func (u *Upload) freeSpace(ctx context.Context, more int) ([]byte, error) {
 	if u.err != nil {
 		return nil, u.err
 	}
-	if u.sealed || u.draft != nil || u.pipeline != nil && u.pipeline.final {
-		return nil, fail(ErrClosed, "cannot write after Finish or Digest; finish the upload, or close it")
+	if u.sealed || u.draft != nil || u.pipeline != nil && u.pipeline.hasLastBuffer {
+		return nil, newError(ErrClosed, "cannot write after Finish or Digest; finish the upload, or close it")
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -88,7 +87,7 @@ func (u *Upload) room(ctx context.Context, more int) ([]byte, error) {
 	return u.buffer.data[len(u.buffer.data):cap(u.buffer.data)], nil
 }
 
-// grow takes a larger buffer.
+// grow replaces the upload's buffer with a larger one that has the same bytes.
 func (u *Upload) grow(ctx context.Context, more int) error {
 	m := u.store.memory
 	if whole := m.extend(u.buffer); whole != nil {
@@ -99,7 +98,7 @@ func (u *Upload) grow(ctx context.Context, more int) error {
 	if len(u.buffer.data)+more <= mediumBuffer && cap(u.buffer.data) < mediumBuffer {
 		size = mediumBuffer
 	}
-	next, err := m.working(ctx, size, "the upload's working buffer")
+	next, err := m.getUploadBuffer(ctx, size, "the upload's working buffer")
 	if err != nil {
 		return err
 	}
@@ -109,16 +108,16 @@ func (u *Upload) grow(ctx context.Context, more int) error {
 	return nil
 }
 
-// wrote notes n bytes put into the room.
-func (u *Upload) wrote(n int) {
+// recordWrite extends the buffer over n bytes that were written to the slice from freeSpace.
+func (u *Upload) recordWrite(n int) {
 	u.buffer.data = u.buffer.data[:len(u.buffer.data)+n]
-	if u.size.Add(int64(n))%step < int64(n) && u.pipeline != nil {
-		u.pipeline.share.run(func() {}) // filling the buffer takes a processor, too
+	if u.size.Add(int64(n))%yieldStepBytes < int64(n) && u.pipeline != nil {
+		u.pipeline.throttle.run(func() {}) // filling the buffer uses a processor too, so yield here
 	}
 }
 
-// Write appends bytes to the payload. After an error the first n of them are part
-// of it, and the rest may be written again.
+// Write appends p to the payload. After an error, the first n bytes are part of the payload, and the rest may be
+// written again.
 func (u *Upload) Write(ctx context.Context, p []byte) (n int, err error) {
 	if len(p) == 0 {
 		return 0, u.err
@@ -127,26 +126,25 @@ func (u *Upload) Write(ctx context.Context, p []byte) (n int, err error) {
 		return u.writeSpooled(ctx, p)
 	}
 	for n < len(p) {
-		room, err := u.room(ctx, len(p)-n)
+		free, err := u.freeSpace(ctx, len(p)-n)
 		if err != nil {
 			return n, err
 		}
-		m := copy(room, p[n:])
-		u.wrote(m)
+		m := copy(free, p[n:])
+		u.recordWrite(m)
 		n += m
 	}
 	return n, nil
 }
 
-// ReadFrom appends all that r yields, until ctx ends. It distinguishes errors of the
-// source, which leave the upload usable, from those of the upload. While r is being
-// read, the upload may be closed, directly or indirectly by r.
+// ReadFrom appends the bytes of r until EOF, or until ctx ends. source is an error of r, which leaves the upload
+// usable; err is an error of the upload. During its Read call, r may close the upload, directly or indirectly.
 func (u *Upload) ReadFrom(ctx context.Context, r io.Reader) (total int64, source, err error) {
 	for empty := 0; empty < 100; {
 		n, source, err := u.readOnce(ctx, r)
 		total += int64(n)
 		switch {
-		case err != nil, source == io.EOF: // io.Reader's contract
+		case err != nil, source == io.EOF: // an io.Reader returns io.EOF unwrapped
 			return total, nil, err
 		case source != nil:
 			return total, source, nil
@@ -159,24 +157,24 @@ func (u *Upload) ReadFrom(ctx context.Context, r io.Reader) (total int64, source
 	return total, io.ErrNoProgress, nil
 }
 
-// readOnce appends what one read of r yields.
+// readOnce calls r.Read once, and appends the bytes to the payload.
 func (u *Upload) readOnce(ctx context.Context, r io.Reader) (n int, source, err error) {
 	if u.spool != nil {
 		return u.readSpooled(ctx, r)
 	}
-	room, err := u.room(ctx, 0)
+	free, err := u.freeSpace(ctx, 0)
 	if err != nil {
 		return 0, nil, err
 	}
 	lent := u.buffer
 	u.reading = true
-	n, source = readChecked(r, room)
+	n, source = readChecked(r, free)
 	u.reading = false
 	if u.err != nil {
 		u.store.memory.put(lent)
 		return 0, nil, u.err
 	}
-	u.wrote(n)
+	u.recordWrite(n)
 	return n, source, nil
 }
 
@@ -188,8 +186,8 @@ func readChecked(r io.Reader, p []byte) (int, error) {
 	return n, err
 }
 
-// flush hands the full buffer to the pipeline and takes the next one, which
-// begins with what could not be cut yet.
+// flush hands the full buffer to the pipeline, and takes the next buffer. The next buffer begins with the bytes
+// that could not be cut into a chunk yet.
 func (u *Upload) flush(ctx context.Context) error {
 	if u.pipeline == nil {
 		u.pipeline = u.store.newPipeline(ctx, u.buffer)
@@ -202,9 +200,8 @@ func (u *Upload) flush(ctx context.Context) error {
 	return nil
 }
 
-// Finish stores the rest, has commit publish the payload, and ends the upload. commit
-// runs the draft's Publish within a commit. No memory of the upload's buffers is
-// held meanwhile. When commit fails, Finish may be called again.
+// Finish stores the remaining bytes, calls commit, and ends the upload. commit must run the draft's Publish within
+// a transaction. The upload holds no buffer while commit runs. If commit fails, Finish may be called again.
 func (u *Upload) Finish(ctx context.Context, commit func(*Draft) error) (Published, error) {
 	if err := u.complete(ctx); err != nil {
 		return Published{}, err
@@ -221,57 +218,58 @@ func (u *Upload) Finish(ctx context.Context, commit func(*Draft) error) (Publish
 	return published, nil
 }
 
-func errFinished() error { return fail(ErrClosed, "the upload has finished") }
+func errFinished() error { return newError(ErrClosed, "the upload has finished") }
 
-// Detach stores the rest and ends the upload. The caller publishes the draft and
-// settles it, or abandons it.
+// Detach stores the remaining bytes, ends the upload, and returns its draft. The caller must either publish the
+// draft and call EndPublished, or call Abandon.
 func (u *Upload) Detach(ctx context.Context) (*Draft, error) {
 	if err := u.complete(ctx); err != nil {
 		return nil, err
 	}
 	d := u.draft
-	d.known = nil // no chunk is added any more, and an import holds thousands of drafts
+	d.chunkIndex = nil // free the index: the draft is complete, and an import holds thousands of drafts
 	u.draft = nil
 	u.end(errFinished())
 	return d, nil
 }
 
-// Digest ends the writing, and returns the payload's digest. After an error it may be called again.
+// Digest returns the payload's digest. No more bytes can be written afterwards. After an error, Digest may be
+// called again.
 func (u *Upload) Digest(ctx context.Context) (digest.Digest, error) {
-	all, ok := u.holdable()
-	if ok { // left in memory, so that it can still travel with its commit
+	all, ok := u.inlineContent()
+	if ok { // keep the content buffered, so that the commit request can inline it
 		u.sealed = true
 		return digest.Of(all), nil
 	}
-	err := u.makeDraft(u.waiting(ctx))
+	err := u.makeDraft(u.waitContext(ctx))
 	if err != nil {
 		return digest.Digest{}, err
 	}
 	return u.draft.Digest(), nil
 }
 
-// complete makes the draft ready to be published.
+// complete stores the remaining bytes, and makes u.draft ready to be published.
 func (u *Upload) complete(ctx context.Context) error {
-	ctx = u.waiting(ctx)
+	ctx = u.waitContext(ctx)
 	err := u.makeDraft(ctx)
 	if err != nil {
 		return err
 	}
-	return u.draft.heal(ctx, nil)
+	return u.draft.healEqualPayload(ctx, nil)
 }
 
-// waiting returns a context under which a waiting upload waits for memory.
-func (u *Upload) waiting(ctx context.Context) context.Context {
-	if u.waits {
+// waitContext returns withWaiting(ctx) for an upload from NewWaitingUpload, and otherwise ctx.
+func (u *Upload) waitContext(ctx context.Context) context.Context {
+	if u.waitsForMemory {
 		return withWaiting(ctx)
 	}
 	return ctx
 }
 
-// makeDraft stores the rest, and gives back the upload's slot.
+// makeDraft stores the remaining bytes, which sets u.draft, and releases the upload's slot.
 func (u *Upload) makeDraft(ctx context.Context) error {
 	if err := u.storeRest(ctx); err != nil {
-		if u.slot == u.store.draining { // others wait for it, and the caller may never come back
+		if u.slot == u.store.drainingSlots { // other uploads wait for this slot, and the caller may never retry
 			u.end(err)
 		}
 		return err
@@ -280,7 +278,7 @@ func (u *Upload) makeDraft(ctx context.Context) error {
 	return nil
 }
 
-// storeRest stores what remains in the buffer and gives back the buffers.
+// storeRest stores the bytes that remain in the buffer or spool, sets u.draft, and frees the buffers.
 func (u *Upload) storeRest(ctx context.Context) error {
 	switch {
 	case u.err != nil:
@@ -301,7 +299,7 @@ func (u *Upload) storeRest(ctx context.Context) error {
 		}
 	}
 	if u.pipeline != nil {
-		if u.pipeline.added { // a flush failed half-way
+		if u.pipeline.isFlushPending { // a flush failed half-way
 			if err := u.flush(ctx); err != nil {
 				return err
 			}
@@ -321,10 +319,10 @@ func (u *Upload) storeRest(ctx context.Context) error {
 	return nil
 }
 
-// storeWhole makes the draft of a payload that is all in memory.
+// storeWhole stores a payload that is entirely in memory, and sets u.draft.
 func (u *Upload) storeWhole(ctx context.Context, data []byte) error {
 	d := newDraft(u.store)
-	if err := d.whole(ctx, data); err != nil {
+	if err := d.storeWhole(ctx, data); err != nil {
 		d.Abandon()
 		return err
 	}
@@ -332,9 +330,8 @@ func (u *Upload) storeWhole(ctx context.Context, data []byte) error {
 	return nil
 }
 
-// end gives back the upload's memory, and its space in the file unless it
-// published. Later calls return err. A buffer that a caller's reader is filling
-// comes back when that returns.
+// end frees the upload's memory, and also its records unless they were published. Later calls on the upload return
+// err. A buffer that a caller's io.Reader is filling is freed when that Read returns.
 func (u *Upload) end(err error) {
 	if u.err != nil {
 		return
@@ -353,4 +350,4 @@ func (u *Upload) end(err error) {
 }
 
 // Close abandons the upload unless it has finished. It may be called again.
-func (u *Upload) Close() { u.end(fail(ErrClosed, "the stream is closed")) }
+func (u *Upload) Close() { u.end(newError(ErrClosed, "the stream is closed")) }

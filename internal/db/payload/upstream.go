@@ -10,36 +10,37 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Upstream provides content that is missing from the file or damaged. Its methods may be
-// called concurrently.
+// Upstream provides the chunks that are missing from the database file, or damaged there. Its methods may be called
+// concurrently.
 type Upstream interface {
-	// Read fills data with the bytes of a chunk, verified against its digest. The error
-	// wraps ErrNotLocal when the upstream does not have them either.
+	// Read fills data with the bytes of a chunk, verified against its digest. The error wraps ErrNotLocal if the
+	// upstream does not have the chunk either.
 	Read(ctx context.Context, c *catalog.Chunk, data []byte) error
-	// Expect says that chunks will be read soon, in this order. It does not wait for them.
+	// Expect is a hint that the chunks will be read soon, in this order. It does not wait for them.
 	Expect(ctx context.Context, chunks []catalog.ChunkRef)
-	// Used says that a chunk that is in the file was read.
+	// Used reports to the upstream that a chunk was read from the database file.
 	Used(chunk int64)
 }
 
-// attached is an Upstream.
-type attached struct{ Upstream }
+// upstreamRef wraps an Upstream, so that an atomic.Pointer can hold it.
+type upstreamRef struct{ Upstream }
 
-// SetUpstream directs reads of missing content to an Upstream; nil turns that off.
+// SetUpstream sets the Upstream from which missing or damaged chunks are read. nil removes the upstream.
 func (s *Store) SetUpstream(r Upstream) {
 	if r == nil {
 		s.upstream.Store(nil)
 		return
 	}
-	s.upstream.Store(&attached{r})
+	s.upstream.Store(&upstreamRef{r})
 }
 
 func notLocal(c *catalog.Chunk) error {
-	return fail(ErrNotLocal, "the file has only a part of its content, and chunk %v is only in the bucket; open the file with the bucket", c.Digest)
+	return newError(ErrNotLocal, "the file has only a part of its content, and chunk %v is only in the bucket; open the file with the bucket", c.Digest)
 }
 
-// readUpstream fills data with a chunk that could not be read here. Its error is
-// that of the failed read unless the chunk is elsewhere.
+// readUpstream reads a chunk from the upstream, after the read from the database file failed with the error failed.
+// It returns failed if there is no upstream, if failed is neither damage nor ErrNotLocal, or if the upstream cannot
+// replace a damaged chunk.
 func (s *Store) readUpstream(ctx context.Context, c *catalog.Chunk, data []byte, failed error) error {
 	r := s.upstream.Load()
 	damaged := IsDamage(failed)
@@ -53,29 +54,28 @@ func (s *Store) readUpstream(ctx context.Context, c *catalog.Chunk, data []byte,
 	return err
 }
 
-func (s *Store) used(chunk int64) {
+func (s *Store) reportUse(chunk int64) {
 	if r := s.upstream.Load(); r != nil {
 		r.Used(chunk)
 	}
 }
 
-// How far ahead of a reader chunks are announced: as much as it has read, within these
-// bounds.
+// A reader announces to the upstream as many bytes ahead as its offset in the payload, within these bounds.
 const (
-	leastExpected = 4 << 20
-	mostExpected  = 16 << 20
+	minAnnouncedBytes = 4 << 20
+	maxAnnouncedBytes = 16 << 20
 )
 
-// expect says that a chunk is about to be read, and then the chunks that follow it.
-func (s *Store) expect(ctx context.Context, at span) {
+// announceReads tells the upstream that a chunk, and then the chunks that follow it, are about to be read.
+func (s *Store) announceReads(ctx context.Context, at span) {
 	r := s.upstream.Load()
 	if r == nil || s.cache.has(at.row) {
 		return
 	}
-	room := min(max(at.start, leastExpected), mostExpected)
+	budget := min(max(at.start, minAnnouncedBytes), maxAnnouncedBytes)
 	chunks := []catalog.ChunkRef{{Chunk: at.row, Size: at.size}}
 	for _, e := range at.next {
-		if room -= e.Size; room < 0 {
+		if budget -= e.Size; budget < 0 {
 			break
 		}
 		chunks = append(chunks, e)
@@ -83,32 +83,34 @@ func (s *Store) expect(ctx context.Context, at span) {
 	r.Expect(ctx, chunks)
 }
 
-// Expect passes another process's announcement on to the upstream.
+// Expect forwards to the upstream another process's hint that the chunks will be read soon.
 func (s *Store) Expect(ctx context.Context, chunks []catalog.ChunkRef) {
 	if r := s.upstream.Load(); r != nil {
 		r.Expect(ctx, chunks)
 	}
 }
 
-// Offer puts the verified bytes of a chunk into the cache, if there is unused room.
+// Offer copies the verified bytes of a chunk into the cache, unless others need the memory.
 func (s *Store) Offer(chunk int64, data []byte) {
-	b := s.memory.getAhead(int64(len(data)))
+	b := s.memory.getForBackground(int64(len(data)))
 	if b == nil {
 		return
 	}
 	size := b.size()
 	b.refs.Store(1)
 	b.data = append(b.data[:0], data...)
-	s.keepChunk(chunk, b)
-	s.drop(b)
-	s.memory.settle(size)
+	s.addToCache(chunk, b)
+	s.releaseBuffer(b)
+	s.memory.endBackground(size)
 }
 
-// Uploader sends chunks to an upstream ahead of their commit. It may be called concurrently.
+// Uploader sends chunks to an upstream before their commit. Its methods may be called concurrently.
 type Uploader interface {
-	// Upload returns once the chunks are ready for their commit. release says that this is over, or will not come.
+	// Upload returns once the chunks are ready for their commit. Call release when the commit has ended, or will
+	// not happen.
 	Upload(ctx context.Context, chunks []NewChunk) (release func(), err error)
-	// MakeWay is called before a chunk is stored. On a disk that is nearly full, it evicts content that the upstream has.
+	// MakeWay is called before a chunk is stored. If the disk is nearly full, MakeWay evicts content that the
+	// upstream has.
 	MakeWay()
 }
 
@@ -116,15 +118,15 @@ type Uploader interface {
 type NewChunk struct {
 	Digest digest.Digest
 	Size   int64 // in bytes
-	// Read fills data, of that size, with its verified bytes.
+	// Read fills data, which must have Size bytes, with the chunk's verified bytes.
 	Read func(data []byte) error
 }
 
-// SetUploader gives Prepare its Uploader.
+// SetUploader sets the Uploader through which Prepare sends new chunks to the upstream.
 func (s *Store) SetUploader(u Uploader) { s.uploader.Store(&u) }
 
-// Prepare must succeed before the commit that publishes some drafts begins. It commits what they have
-// spilled, and uploads the rest. It may be called again.
+// Prepare commits the chunks that the drafts have spilled, and uploads their other new chunks to the upstream. It
+// must succeed before the commit that publishes the drafts begins. It may be called again.
 func (s *Store) Prepare(ctx context.Context, drafts ...*Draft) error {
 	for _, d := range drafts {
 		if err := d.commitSpilled(ctx); err != nil {
@@ -155,7 +157,7 @@ func (s *Store) Prepare(ctx context.Context, drafts ...*Draft) error {
 	return nil
 }
 
-// newChunks returns the drafts that were not uploaded yet, and their new chunks, each once.
+// newChunks returns the drafts that have not been uploaded yet as owners, and their new chunks without duplicates.
 func (s *Store) newChunks(drafts []*Draft) (chunks []NewChunk, owners []*Draft) {
 	seen := make(map[digest.Digest]bool)
 	for _, d := range drafts {
@@ -165,7 +167,7 @@ func (s *Store) newChunks(drafts []*Draft) (chunks []NewChunk, owners []*Draft) 
 		owners = append(owners, d)
 		for i := range d.chunks {
 			c := &d.chunks[i]
-			if c.fresh() && c.isNew && !seen[c.digest] {
+			if c.hasOwnRecord() && c.isNew && !seen[c.digest] {
 				seen[c.digest] = true
 				read := func(data []byte) error { return s.heap.Read(c.location, c.digest, data) }
 				chunks = append(chunks, NewChunk{c.digest, c.size, read})
@@ -175,38 +177,41 @@ func (s *Store) newChunks(drafts []*Draft) (chunks []NewChunk, owners []*Draft) 
 	return chunks, owners
 }
 
-// Borrow takes bytes from the memory budget for work that ends by itself, and returns what gives them back.
-// It returns nil if that would leave less than half of the budget to others.
+// Borrow reserves bytes of the memory budget for background work that ends without waiting for a caller. giveBack
+// releases the bytes. Borrow returns nil if others wait for memory, or would be left with less than half of the
+// budget.
 func (s *Store) Borrow(bytes int64) (giveBack func()) {
 	m := s.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.waiting > 0 || m.used-m.idle.bytes-m.kept+bytes > m.limit/2 || !m.fits(bytes) {
+	if m.waiters > 0 || m.used-m.idle.bytes-m.cacheBytes+bytes > m.limit/2 || !m.reserveLocked(bytes) {
 		return nil
 	}
-	m.ahead += bytes
+	m.backgroundBytes += bytes
 	return func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.ahead -= bytes
+		m.backgroundBytes -= bytes
 		m.used -= bytes
 		m.wake()
 	}
 }
 
-// Flusher has fetched chunks in the heap that no row names yet.
+// Flusher is a component that writes chunks fetched from the upstream to the heap, and updates their rows later.
 type Flusher interface {
-	// Flush has the rows name them, and erases those whose rows are gone.
+	// Flush points the chunks' rows at the fetched records, and erases the fetched records whose rows have been
+	// deleted.
 	Flush(context.Context) error
 }
 
-// AddFlusher lets FlushFetched call f, until remove is called.
+// AddFlusher registers f with FlushFetched, until remove is called.
 func (s *Store) AddFlusher(f Flusher) (remove func()) {
 	s.flushers.Store(f, nil)
 	return func() { s.flushers.Delete(f) }
 }
 
-// FlushFetched leaves no fetched chunk in the heap that a compaction would not know of.
+// FlushFetched flushes every registered Flusher. Afterwards the heap has no fetched record that is unknown to a
+// compaction.
 func (s *Store) FlushFetched(ctx context.Context) error {
 	for f := range s.flushers.Range {
 		if err := f.(Flusher).Flush(ctx); err != nil {
@@ -216,79 +221,85 @@ func (s *Store) FlushFetched(ctx context.Context) error {
 	return nil
 }
 
-// Spill keeps uploads within a file's limit on content. A chunk can be evicted only once a
-// commit has sent it upstream, so those of long uploads are committed ahead of their payloads.
+// Spill configures how uploads stay within the limit on the content in a database file. A chunk can be evicted from
+// the file only after a commit has sent it upstream. So the chunks of long uploads are spilled: they are committed
+// ahead of their payloads.
 type Spill struct {
-	// Held is how many bytes all drafts together keep for their own commits. The rest is spilled.
+	// Held is how many bytes all drafts together may keep uncommitted until their own commits. Further chunks are
+	// spilled.
 	Held int64
 	// Step is how many bytes are stored between two calls of Evict.
 	Step int64
-	// Commit runs write in a commit that goes upstream, after the heap is durable.
+	// Commit syncs the heap, and then runs write in a commit that is sent upstream.
 	Commit func(ctx context.Context, write func(*catalog.Tx) error) error
-	// Evict evicts content until Step more bytes fit, as far as it can.
+	// Evict evicts content from the database file until Step more bytes fit, as far as possible.
 	Evict func(ctx context.Context)
 }
 
-// SetSpill makes uploads spill from now on. It is called at most once.
+// SetSpill makes uploads commit their chunks early from now on, as described at [Spill]. Call it at most once.
 func (s *Store) SetSpill(options Spill) {
 	p := &spiller{Spill: options, store: s, pool: newDraft(s)}
-	p.room.Store(options.Held)
+	p.bytesUntilEviction.Store(options.Held)
 	s.spiller.Store(p)
 }
 
-// spiller stores the chunks of all drafts of a store with a Spill.
+// spiller stores the chunks of all drafts once SetSpill has been called. It collects the spilled chunks in a pool,
+// and commits the pool in steps.
 type spiller struct {
 	Spill
-	store *Store
-	held  atomic.Int64 // bytes that drafts keep
-	room  atomic.Int64 // bytes that may be stored before the next step
+	store              *Store
+	unspilledBytes     atomic.Int64 // bytes that all drafts keep for their own commits; at most Held
+	bytesUntilEviction atomic.Int64 // bytes that may be stored before the next commitAndEvict
 
-	turn  sync.RWMutex // shared while a chunk joins the pool, exclusive while the pool is replaced
-	pool  *Draft       // owns the records of spilled chunks until they are committed
-	users atomic.Int64 // drafts that have spilled, and not ended
+	poolMu sync.RWMutex // read-locked while a chunk is added to pool, and locked while pool is replaced
+	pool   *Draft       // owns the records of spilled chunks until they are committed
+	users  atomic.Int64 // number of open drafts that have spilled a chunk
 }
 
-// keep is Draft.keep. A spilled chunk counts as one that the file has already.
-func (p *spiller) keep(ctx context.Context, d *Draft, name digest.Digest, data []byte) (draftChunk, error) {
+// storeChunk stores a chunk of draft d, either in a record that d owns or in the pool. To d, a chunk in the pool
+// counts as an intact existing chunk.
+func (p *spiller) storeChunk(ctx context.Context, d *Draft, name digest.Digest, data []byte) (draftChunk, error) {
 	size := int64(len(data))
-	isHeld := p.hold(d, size)
-	// A small write leaves the step to a large one that is under way, and so does not wait for its upload.
+	isHeld := p.reserveUnspilled(d, size)
+	// A small write leaves commitAndEvict to a large write in progress, so that it does not wait for the large
+	// write's upload.
 	overtakes := isHeld && p.users.Load() > 0
-	if p.room.Add(-size) < 0 && !overtakes {
-		if err := p.step(ctx); err != nil {
+	if p.bytesUntilEviction.Add(-size) < 0 && !overtakes {
+		if err := p.commitAndEvict(ctx); err != nil {
 			return draftChunk{}, err
 		}
 	}
 	if isHeld {
-		return d.keepOwn(ctx, name, data)
+		return d.storeOwnChunk(ctx, name, data)
 	}
-	p.turn.RLock()
-	defer p.turn.RUnlock()
-	if d.pool.Swap(p.pool) == nil {
+	p.poolMu.RLock()
+	defer p.poolMu.RUnlock()
+	if d.spillPool.Swap(p.pool) == nil {
 		p.users.Add(1)
 	}
-	isNew, err := p.pool.adopt(ctx, name, data)
-	return draftChunk{digest: name, size: size, stored: stored{state: intact}, isNew: isNew, spilled: true}, err
+	isNew, err := p.pool.addSpilledChunk(ctx, name, data)
+	return draftChunk{digest: name, size: size, existing: existingChunk{state: chunkIntact}, isNew: isNew, spilled: true}, err
 }
 
-// hold counts a chunk toward Held, if it fits. One draft gets at most half of that.
-func (p *spiller) hold(d *Draft, size int64) bool {
-	if d.held.Load()+size > p.Held/2 {
+// reserveUnspilled counts size bytes of draft d toward Held, and reports whether they fit. One draft gets at most
+// half of Held.
+func (p *spiller) reserveUnspilled(d *Draft, size int64) bool {
+	if d.unspilledBytes.Load()+size > p.Held/2 {
 		return false
 	}
-	if p.held.Add(size) > p.Held {
-		p.held.Add(-size)
+	if p.unspilledBytes.Add(size) > p.Held {
+		p.unspilledBytes.Add(-size)
 		return false
 	}
-	d.held.Add(size)
+	d.unspilledBytes.Add(size)
 	return true
 }
 
-// adopt adds a chunk to a pool. Of two uploads that bring it at once each stores it, so
-// that neither depends on the other's success; the commit frees the second record.
-func (d *Draft) adopt(ctx context.Context, name digest.Digest, data []byte) (isNew bool, _ error) {
-	c, err := d.keepOwn(ctx, name, data)
-	if err == nil && c.fresh() {
+// addSpilledChunk adds a chunk to d, which is the spiller's pool. If two uploads add the same chunk, each stores
+// it, so that neither depends on the other's success. The commit frees the second record.
+func (d *Draft) addSpilledChunk(ctx context.Context, name digest.Digest, data []byte) (isNew bool, _ error) {
+	c, err := d.storeOwnChunk(ctx, name, data)
+	if err == nil && c.hasOwnRecord() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.chunks = append(d.chunks, c)
@@ -296,22 +307,24 @@ func (d *Draft) adopt(ctx context.Context, name digest.Digest, data []byte) (isN
 	return c.isNew, err
 }
 
-// step commits the pool and makes room, unless another upload just has.
-func (p *spiller) step(ctx context.Context) error {
-	p.turn.Lock()
-	defer p.turn.Unlock()
-	if p.room.Load() >= 0 {
+// commitAndEvict commits the pool, and evicts content to free space for Step more bytes. It does nothing if another
+// upload has just done so.
+func (p *spiller) commitAndEvict(ctx context.Context) error {
+	p.poolMu.Lock()
+	defer p.poolMu.Unlock()
+	if p.bytesUntilEviction.Load() >= 0 {
 		return nil
 	}
 	if err := p.commit(ctx); err != nil {
 		return err
 	}
 	p.Evict(ctx)
-	p.room.Store(p.Step)
+	p.bytesUntilEviction.Store(p.Step)
 	return nil
 }
 
-// commit gives the pool's chunks their rows. After an error they stay in it. p.turn is held.
+// commit commits the rows of the pool's chunks, and starts a new pool. After an error the chunks stay in the pool.
+// p.poolMu is held.
 func (p *spiller) commit(ctx context.Context) error {
 	pool := p.pool
 	if len(pool.chunks) > 0 {
@@ -327,14 +340,15 @@ func (p *spiller) commit(ctx context.Context) error {
 	return nil
 }
 
-// publishChunks is Publish for a pool, which has no payload.
+// publishChunks writes the rows of the chunks of d, which is the spiller's pool. Unlike Publish, it writes no
+// payload row.
 func (d *Draft) publishChunks(tx *catalog.Tx) error {
-	d.surplus = d.surplus[:0]
+	d.unusedRecords = d.unusedRecords[:0]
 	for i := range d.chunks {
 		if _, used, err := d.chunks[i].publish(tx, false, tx.PutChunk); err != nil {
 			return err
 		} else if !used {
-			d.surplus = append(d.surplus, d.chunks[i].location)
+			d.unusedRecords = append(d.unusedRecords, d.chunks[i].location)
 		}
 	}
 	return nil
@@ -342,26 +356,27 @@ func (d *Draft) publishChunks(tx *catalog.Tx) error {
 
 // commitSpilled commits the chunks that the draft has spilled, if any.
 func (d *Draft) commitSpilled(ctx context.Context) error {
-	if d.pool.Load() == nil {
+	if d.spillPool.Load() == nil {
 		return nil
 	}
 	p := d.store.spiller.Load()
-	p.turn.Lock()
-	defer p.turn.Unlock()
-	if d.pool.Load() != p.pool {
-		return nil // it was committed; this one has only what others spilled since
+	p.poolMu.Lock()
+	defer p.poolMu.Unlock()
+	if d.spillPool.Load() != p.pool {
+		return nil // d's pool was committed; the current pool has only chunks of other drafts
 	}
 	return p.commit(ctx)
 }
 
-// leave is told that a draft has ended. What only abandoned drafts have spilled is dropped.
-func (p *spiller) leave(d *Draft) {
-	p.held.Add(-d.held.Load())
-	if d.pool.Load() == nil || p.users.Add(-1) > 0 {
+// removeDraft is called when a draft has ended. Once no open draft has spilled, it discards the pool, which then
+// has only chunks of abandoned drafts.
+func (p *spiller) removeDraft(d *Draft) {
+	p.unspilledBytes.Add(-d.unspilledBytes.Load())
+	if d.spillPool.Load() == nil || p.users.Add(-1) > 0 {
 		return
 	}
-	p.turn.Lock()
-	defer p.turn.Unlock()
+	p.poolMu.Lock()
+	defer p.poolMu.Unlock()
 	if p.users.Load() == 0 {
 		p.pool.Abandon()
 		p.pool = newDraft(p.store)

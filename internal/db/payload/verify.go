@@ -10,14 +10,14 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/heap"
 )
 
-// span is the place of one chunk within a payload.
+// span identifies one chunk of a payload, and the byte range that the chunk covers.
 type span struct {
-	row        int64 // of the chunk
-	start      int64 // in the payload
+	row        int64 // the chunk's row id
+	start      int64 // the chunk's offset in the payload
 	size       int64
-	next       []catalog.ChunkRef // some of those that follow it in the payload
-	hint       *catalog.Chunk     // its row as it was some time ago, or nil
-	byChecksum bool               // readChunk need not hash it; see reader.go
+	next       []catalog.ChunkRef // the following chunks, up to the end of the manifest segment
+	hint       *catalog.Chunk     // an earlier, possibly outdated, copy of the chunk's row; or nil
+	byChecksum bool               // readChunk checks only block checksums; see Reader.SetByChecksum
 }
 
 // RecordLocation returns the location of a chunk's record.
@@ -28,18 +28,18 @@ func RecordLocation(c *catalog.Chunk) heap.Location {
 func (at span) end() int64 { return at.start + at.size }
 
 func (at span) wrongSize(size int64) error {
-	return fail(ErrDamaged, "chunk row %d has %d bytes, its manifest says %d", at.row, size, at.size)
+	return newError(ErrDamaged, "chunk row %d has %d bytes, its manifest says %d", at.row, size, at.size)
 }
 
-// check rejects a chunk that exceeds the maximum size.
-func (at span) check() error {
+// checkSize rejects a chunk that exceeds the maximum size.
+func (at span) checkSize() error {
 	if at.size > chunk.Max {
-		return fail(ErrDamaged, "chunk row %d has %d bytes, more than a chunk can have", at.row, at.size)
+		return newError(ErrDamaged, "chunk row %d has %d bytes, more than a chunk can have", at.row, at.size)
 	}
 	return nil
 }
 
-// chunkRow returns a chunk's row, whose size must be what the manifest says.
+// chunkRow returns a chunk's row. It returns ErrDamaged if the row's size differs from the size in the manifest.
 func (s *Store) chunkRow(ctx context.Context, at span) (c catalog.Chunk, err error) {
 	err = s.catalog.ReadFew(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		c, err = findChunk(v, at.row)
@@ -51,26 +51,26 @@ func (s *Store) chunkRow(ctx context.Context, at span) (c catalog.Chunk, err err
 	return c, err
 }
 
-// ReadChunk fills data, of the chunk's size, with the verified bytes of the chunk
-// of a row.
+// ReadChunk fills data with the verified bytes of the chunk with a row id. data must have the chunk's size.
 func (s *Store) ReadChunk(ctx context.Context, row int64, data []byte) error {
 	_, err := s.readChunk(ctx, span{row: row, size: int64(len(data))}, data)
 	return err
 }
 
 // CheckSize rejects the row of a chunk that exceeds the maximum size.
-func CheckSize(c *catalog.Chunk) error { return span{row: c.ID, size: c.Size}.check() }
+func CheckSize(c *catalog.Chunk) error { return span{row: c.ID, size: c.Size}.checkSize() }
 
-// ReadStored fills data with the verified bytes of a chunk, given its row as it was
-// some time ago. If the row no longer exists, the record is read where it was. gone
-// says that it is not there, either, which is not damage.
+// ReadStored fills data with the verified bytes of a chunk from the database file. c is the chunk's row, and may be
+// outdated. If the row has been deleted, the record is read at its old location. gone means that the record is not
+// there either, which is not damage.
 func (s *Store) ReadStored(ctx context.Context, c *catalog.Chunk, data []byte) (gone bool, err error) {
-	// Never from the upstream: a check would call a damaged file whole.
+	// Never fall back on the upstream: a check would then report a damaged file as intact.
 	return s.withStored(ctx, c, func(h *heap.Heap, c *catalog.Chunk) error { return h.Read(RecordLocation(c), c.Digest, data) })
 }
 
-// Verify is ReadStored for a check, to which a chunk that was forgotten meanwhile is not
-// damaged. Most chunks are where their row said, so it looks the row up only if they are not.
+// Verify reads a chunk into data and checks its digest, like ReadStored. A chunk that a forget has deleted
+// meanwhile is not an error. Most chunks are still at the location in c, so Verify looks the row up again only if
+// that read fails.
 func (s *Store) Verify(ctx context.Context, c *catalog.Chunk, data []byte) error {
 	if c.Local() && ctx.Err() == nil && s.heap.Read(RecordLocation(c), c.Digest, data) == nil {
 		return nil
@@ -82,36 +82,38 @@ func (s *Store) Verify(ctx context.Context, c *catalog.Chunk, data []byte) error
 	return err
 }
 
-// WriteSmall writes the verified bytes of a chunk of one block, given its row as it was some time ago,
-// without a look-up, a goroutine or the cache. If the chunk is larger or not where the row says, it
-// writes nothing and reports false; a Reader then finds it, or tells what is wrong.
+// WriteSmall is a fast path that writes the verified bytes of a chunk of at most one block. It uses no lookup,
+// goroutine or cache. c is the chunk's row, and may be outdated. If the chunk is larger, or not at the location in
+// c, WriteSmall writes nothing and reports false. The caller then uses a Reader, which finds the chunk or reports
+// the error.
 func (s *Store) WriteSmall(c *catalog.Chunk, to io.Writer) (bool, error) {
 	if !c.Local() || c.Size > blockSize {
 		return false, nil
 	}
-	scratch := s.scratch.Get().(*[blockSize]byte)
-	defer s.scratch.Put(scratch)
+	scratch := s.blockBuffers.Get().(*[blockSize]byte)
+	defer s.blockBuffers.Put(scratch)
 	data := scratch[:c.Size]
 	if intact := s.heap.Read(RecordLocation(c), c.Digest, data) == nil; !intact {
 		return false, nil
 	}
-	s.used(c.ID)
+	s.reportUse(c.ID)
 	_, err := to.Write(data)
 	return true, err
 }
 
-// CopyStored is ReadStored, and appends the chunk, as it is stored, to another heap.
-// The buffer must be of its size. planned is its read from the upstream, or nil.
+// CopyStored verifies a chunk and appends it, in its stored form, to another heap. c and gone are as in ReadStored,
+// but CopyStored also falls back on the upstream. buffer must have the chunk's size. planned is the chunk's
+// prefetched read from the upstream, or nil.
 func (s *Store) CopyStored(ctx context.Context, c *catalog.Chunk, planned *PlannedRead, buffer []byte, to *heap.Heap) (copied heap.Location, gone bool, err error) {
 	if planned != nil {
 		data := bytes.NewBuffer(buffer[:0])
-		n, _ := planned.WriteTo(data) // the ordinary read comes across the error
+		n, _ := planned.WriteTo(data) // on an error, the fallbacks below read the chunk again
 		if n == c.Size {
 			copied, err = to.Append(c.Digest, data.Bytes())
 			return copied, false, err
 		}
 	}
-	if c.Local() { // most chunks are where their row said
+	if c.Local() { // most chunks are still at the location in c
 		copied, err = s.heap.Copy(RecordLocation(c), c.Digest, buffer[:c.Stored], to)
 		if err == nil {
 			return copied, false, nil
@@ -130,24 +132,26 @@ func (s *Store) CopyStored(ctx context.Context, c *catalog.Chunk, planned *Plann
 	return copied, false, err
 }
 
+// withStored calls read with the current row of chunk c, or with c itself if the row has been deleted. gone means
+// that the deleted chunk's record is no longer intact.
 func (s *Store) withStored(ctx context.Context, c *catalog.Chunk, read recordReader) (gone bool, err error) {
 	if _, err = s.withChunk(ctx, span{row: c.ID, size: c.Size}, read); !IsDamage(err) {
 		return false, err
 	}
 	found := true
-	look := s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	lookupErr := s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		_, found, err = v.FindChunk(c.ID)
 		return err
 	})
-	if look != nil || found {
+	if lookupErr != nil || found {
 		return false, err
 	}
 	err = read(s.heap, c)
 	return IsDamage(err), err
 }
 
-// readChunk fills data, of the chunk's size, with its verified bytes, and returns its
-// row. The row is not local when the bytes came from elsewhere.
+// readChunk fills data, which must have the chunk's size, with the chunk's verified bytes, and returns the chunk's
+// row. If the bytes came from the upstream, the returned row's Local method reports false.
 func (s *Store) readChunk(ctx context.Context, at span, data []byte) (catalog.Chunk, error) {
 	c, err := s.withChunk(ctx, at, func(h *heap.Heap, c *catalog.Chunk) error {
 		if at.byChecksum {
@@ -166,7 +170,8 @@ func (s *Store) readChunk(ctx context.Context, at span, data []byte) (catalog.Ch
 // recordReader reads a chunk's record from a heap.
 type recordReader func(*heap.Heap, *catalog.Chunk) error
 
-// readRecord calls read. If the record is damaged, it falls back on the copy that its commit may have carried.
+// readRecord calls read on the store's heap. If the record is damaged, readRecord falls back on the copy that a
+// fast commit may have stored in the tables.
 func (s *Store) readRecord(ctx context.Context, c *catalog.Chunk, read recordReader) error {
 	damage := read(s.heap, c)
 	if !IsDamage(damage) {
@@ -181,20 +186,20 @@ func (s *Store) readRecord(ctx context.Context, c *catalog.Chunk, read recordRea
 	case err != nil:
 		return err
 	case copies == nil:
-		return read(s.heap, c) // a writer may just have put the copy in place
+		return read(s.heap, c) // a writer may just have restored the record from its copy
 	}
 	return read(s.heap.InCopy(copies[0].Offset, copies[0].Record), c)
 }
 
-// withChunk calls read with a chunk's row, and returns the row, or the zero value when
-// there is none. A damaged chunk is looked up a second time, since an upload may have
-// healed it, or it may have left the file.
+// withChunk calls read with a chunk's row, and returns the row, or the zero value if there is none. A damaged chunk
+// is looked up a second time, since an upload may have healed the chunk, or the chunk may have been evicted from
+// the database file.
 func (s *Store) withChunk(ctx context.Context, at span, read recordReader) (c catalog.Chunk, err error) {
 	if err := ctx.Err(); err != nil {
 		return c, err
 	}
 	if at.hint != nil && at.hint.Local() && read(s.heap, at.hint) == nil {
-		s.used(at.row)
+		s.reportUse(at.row)
 		return *at.hint, nil
 	}
 	for try := range 2 {
@@ -210,12 +215,12 @@ func (s *Store) withChunk(ctx context.Context, at span, read recordReader) (c ca
 		}
 		err = s.readRecord(ctx, &c, read)
 		if err == nil {
-			s.used(c.ID)
+			s.reportUse(c.ID)
 		}
 		if err == nil || !IsDamage(err) {
 			return c, err
 		}
 	}
-	return c, fail(ErrDamaged, "chunk %v at offset %d of the file does not match its digest; heal it from a copy (stardust heal --from BACKUP|DIR), or upload the same bytes again",
+	return c, newError(ErrDamaged, "chunk %v at offset %d of the file does not match its digest; heal it from a copy (stardust heal --from BACKUP|DIR), or upload the same bytes again",
 		c.Digest, c.Offset)
 }

@@ -9,36 +9,38 @@ import (
 	"github.com/stardustdb/stardust/internal/base/spool"
 )
 
-// Waiting uploads and readers share the memory budget among any number of callers.
+// Waiting uploads and readers wait for memory instead of failing, so that any number of callers can share the
+// memory budget.
 //
-// The problem: an upload holds 4 MiB from its first large write until it ends, and a reader holds a
-// chunk. If the next caller simply waited for that memory, a slow client would hold up all others,
-// and one thread that writes a hundred files in turn would wait for itself.
+// The problem: an upload holds 4 MiB from its first large write until it ends, and a reader holds a chunk. If the
+// next caller simply waited for that memory, a slow client would block all other clients. One thread that writes a
+// hundred files alternately would even wait for itself.
 //
 // Invariants:
 //
-//   - Waiting uploads that hold memory between calls have a fifth of the budget together, or one buffer.
-//   - Waiting readers hold nothing between calls.
-//   - Neither waits for memory while it holds some.
+//   - The waiting uploads that hold memory between calls together use at most a fifth of the budget, or one buffer.
+//   - Waiting readers hold no memory between calls.
+//   - No waiting upload or reader waits for memory while it holds some.
 //   - So a call waits only for other running calls, which need nothing more from their callers.
 //
 // Steps:
 //
-//  1. A waiting upload begins with a spool.
-//  2. Once it has outgrown the spool's memory, it goes on as a plain upload if a streaming slot is
+//  1. A waiting upload first writes to a spool, a buffer that overflows to a temporary file.
+//  2. Once the upload has outgrown the spool's memory, it continues as an ordinary upload if a streaming slot is
 //     free. Otherwise the spool moves to the disk.
-//  3. A spool that is left at the end waits for a draining slot, and is stored in one go.
+//  3. An upload that still has its spool at the end waits for a draining slot, and then stores the spool in one go.
 //
-// Plain streams know nothing of this, and may hold all memory for good. A call waits for those
-// for at most LongestWait.
+// Ordinary uploads and readers ignore these rules, and may hold all memory indefinitely. A waiting call waits for
+// their memory for at most LongestWait.
 
-// LongestWait bounds one wait for memory.
+// LongestWait is the longest time that one call waits for memory which other callers hold.
 const LongestWait = 30 * time.Second
 
-// slots has a token for each slot that is taken.
+// slots is a counting semaphore. The channel holds a token for each slot that is taken.
 type slots chan struct{}
 
-// newSlots returns the slots of a memory budget in bytes.
+// newSlots returns the two semaphores for waiting uploads, sized for a memory budget in bytes. streaming limits the
+// uploads that hold a buffer between calls, and draining those that are storing their spool.
 func newSlots(budget int64) (streaming, draining slots) {
 	buffers := min(budget/workingBuffer, 1<<20)
 	return make(slots, max(buffers/5, min(buffers/2, 1))), make(slots, max(buffers/8, 1))
@@ -71,14 +73,15 @@ func withWaiting(ctx context.Context) context.Context { return context.WithValue
 
 func isWaiting(ctx context.Context) bool { return ctx.Value(waitKey{}) != nil }
 
-// NewWaitingUpload begins an upload that never lacks memory because others have it. It keeps bytes in
-// an empty spool, which it closes, until it can store them. Unlike a plain upload, it may be ended by
-// a failure of the disk.
+// NewWaitingUpload begins an upload that waits for memory that others hold, instead of failing. Until it gets
+// memory, the upload buffers its bytes in the given empty spool, which it closes later. Unlike an ordinary upload,
+// it may be ended by a disk error.
 func (s *Store) NewWaitingUpload(empty *spool.Spool) *Upload {
-	return &Upload{store: s, waits: true, spool: empty}
+	return &Upload{store: s, waitsForMemory: true, spool: empty}
 }
 
-// writeSpooled is Write while the upload has a spool.
+// writeSpooled implements Write while the upload still has its spool. It leaves the spool if the upload has grown
+// large and memory is free.
 func (u *Upload) writeSpooled(ctx context.Context, p []byte) (int, error) {
 	if err := ctx.Err(); err != nil {
 		return 0, err
@@ -88,7 +91,7 @@ func (u *Upload) writeSpooled(ctx context.Context, p []byte) (int, error) {
 		if u.beginStreaming(ctx) {
 			return u.Write(ctx, p)
 		}
-		if err := u.store.memory.canHold(min(size, workingBuffer), "the upload's working buffer"); err != nil {
+		if err := u.store.memory.checkWithinLimit(min(size, workingBuffer), "the upload's working buffer"); err != nil {
 			return 0, err
 		}
 	}
@@ -100,38 +103,40 @@ func (u *Upload) writeSpooled(ctx context.Context, p []byte) (int, error) {
 	return n, err
 }
 
-// beginStreaming leaves the spool if a slot and a buffer are free, and reports whether they were.
+// beginStreaming moves the upload from its spool to a buffer, if a streaming slot and a buffer are free. It reports
+// whether they were free.
 func (u *Upload) beginStreaming(ctx context.Context) bool {
 	s := u.store
-	if !s.streaming.tryTake() {
+	if !s.streamingSlots.tryTake() {
 		return false
 	}
 	b, err := s.memory.get(ctx, workingBuffer, "the upload's working buffer")
 	if err != nil {
-		s.streaming.release()
+		s.streamingSlots.release()
 		return false
 	}
-	u.leaveSpool(ctx, s.streaming, b)
+	u.leaveSpool(ctx, s.streamingSlots, b)
 	return true
 }
 
-// drain leaves the spool as soon as a slot and a buffer are free.
+// drain waits for a draining slot and a buffer, and then moves the upload from its spool to the buffer.
 func (u *Upload) drain(ctx context.Context) error {
 	s := u.store
-	if err := s.draining.take(ctx); err != nil {
+	if err := s.drainingSlots.take(ctx); err != nil {
 		return err
 	}
-	// One byte more, or the buffer would grow before the spool's end is seen.
+	// Ask for one extra byte. Otherwise the full buffer would be grown before the spool's EOF is read.
 	b, err := s.memory.get(ctx, min(u.Size()+1, workingBuffer), "the upload's working buffer")
 	if err != nil {
-		s.draining.release()
+		s.drainingSlots.release()
 		return err
 	}
-	u.leaveSpool(ctx, s.draining, b)
+	u.leaveSpool(ctx, s.drainingSlots, b)
 	return u.err
 }
 
-// leaveSpool goes on as a plain upload, with a slot and a buffer. An error ends the upload.
+// leaveSpool turns the upload into an ordinary upload with the given slot and buffer, and replays the spooled
+// bytes. An error ends the upload.
 func (u *Upload) leaveSpool(ctx context.Context, slot slots, b *buffer) {
 	spooled := u.spool
 	defer spooled.Close()
@@ -143,7 +148,7 @@ func (u *Upload) leaveSpool(ctx context.Context, slot slots, b *buffer) {
 	}
 }
 
-// releaseSlot gives back the slot and the spool of an upload that has no more use for them.
+// releaseSlot releases the upload's slot and closes its spool, if it has them.
 func (u *Upload) releaseSlot() {
 	if u.slot != nil {
 		u.slot.release()
@@ -154,37 +159,38 @@ func (u *Upload) releaseSlot() {
 	u.slot, u.spool = nil, nil
 }
 
-// spoolPiece is how many bytes are read into a spool at a time. Each slow client holds one.
-const spoolPiece = 16 << 10
+// spoolReadSize is how many bytes are read into a spool at a time. Each slow client holds one buffer of this size.
+const spoolReadSize = 16 << 10
 
-// readSpooled is readOnce while the upload has a spool.
+// readSpooled implements readOnce while the upload still has its spool.
 func (u *Upload) readSpooled(ctx context.Context, r io.Reader) (n int, source, err error) {
 	if err := ctx.Err(); err != nil {
 		return 0, nil, err
 	}
-	piece := u.store.pieces.Get().(*[spoolPiece]byte)
-	defer u.store.pieces.Put(piece)
+	piece := u.store.spoolBuffers.Get().(*[spoolReadSize]byte)
+	defer u.store.spoolBuffers.Put(piece)
 	n, source = readChecked(r, piece[:])
 	if source != nil && ctx.Err() != nil {
-		return 0, source, u.stopped(ctx, source)
+		return 0, source, u.errorAfterCancel(ctx, source)
 	}
 	n, err = u.Write(ctx, piece[:n])
 	return n, source, err
 }
 
-// stopped returns the upload's own error after a read that ended together with ctx. If the source
-// failed, that is why the request was canceled, and what the caller wants to know.
-func (u *Upload) stopped(ctx context.Context, source error) error {
+// errorAfterCancel returns the upload error for a source read that failed or hit EOF after ctx had ended. After EOF
+// it returns ctx's error. After a failure it returns only u.err, usually nil: the source's error is why the request
+// was canceled, so the caller should see that error.
+func (u *Upload) errorAfterCancel(ctx context.Context, source error) error {
 	if source == io.EOF {
 		return ctx.Err()
 	}
 	return u.err
 }
 
-// DraftOf stores a payload that is all in memory, and takes no buffer for it. The caller publishes
-// the draft and settles it, or abandons it.
+// DraftOf stores a payload that is entirely in memory, without taking a buffer, and returns its draft. The caller
+// must either publish the draft and call EndPublished, or call Abandon.
 func (s *Store) DraftOf(ctx context.Context, data []byte) (*Draft, error) {
-	u := &Upload{store: s, waits: true}
+	u := &Upload{store: s, waitsForMemory: true}
 	defer u.Close()
 	if err := u.storeWhole(ctx, data); err != nil {
 		return nil, err
@@ -192,48 +198,48 @@ func (s *Store) DraftOf(ctx context.Context, data []byte) (*Draft, error) {
 	return u.Detach(ctx)
 }
 
-// A waiting reader copies to a writer through a large buffer, which saves system calls. Beyond
-// mostLargeCopies at a time they get small ones, so that stalled clients take little memory.
+// A waiting reader copies to a writer through a large buffer, which saves system calls. While maxLargeCopyBuffers
+// are in use, further readers get small buffers, so that stalled clients take little memory.
 const (
-	largeCopy       = 128 << 10
-	smallCopy       = 32 << 10
-	mostLargeCopies = 256
+	largeCopySize       = 128 << 10
+	smallCopySize       = 32 << 10
+	maxLargeCopyBuffers = 256
 )
 
-// downloadShare is the part of the memory budget up to which downloads make the cache grow. Those are
-// the waiting readers that read in sequence, and so need each chunk once.
-const downloadShare = 8
+// Downloads may grow the cache to 1/downloadBudgetDivisor of the memory budget. A download is a waiting reader that
+// reads sequentially, and so needs each chunk only once.
+const downloadBudgetDivisor = 8
 
 // SetWaiting makes the reader wait for memory, and hold none between calls. Call it before any read.
-func (r *Reader) SetWaiting() { r.waits = true }
+func (r *Reader) SetWaiting() { r.waitsForMemory = true }
 
-// readWaiting is Read by offset, from chunks that may be evicted between two calls.
+// readWaiting implements Read for a waiting reader. It uses ReadAt, so the reader holds no chunk between two calls.
 func (r *Reader) readWaiting(ctx context.Context, p []byte) (int, error) {
-	r.downloads.Store(true)
+	r.isDownload.Store(true)
 	p = p[:min(int64(len(p)), r.payload.Size-r.position)]
 	n, err := r.ReadAt(ctx, p, r.position)
 	r.position += int64(n)
 	return n, err
 }
 
-// next returns verified bytes from the position on, and at most limit. A waiting reader copies
-// them into buffer. They are valid until the next call.
+// next returns at most limit verified bytes from the current position. A waiting reader copies the bytes into
+// buffer. The slice is valid until the next call.
 func (r *Reader) next(ctx context.Context, buffer []byte, limit int64) ([]byte, error) {
-	if r.waits {
-		r.downloads.Store(true)
+	if r.waitsForMemory {
+		r.isDownload.Store(true)
 		size := min(r.toBlockEnd(ctx, int64(len(buffer))), limit)
 		n, err := r.ReadAt(ctx, buffer[:size], r.position)
 		if n > 0 {
-			return buffer[:n], nil // the next call meets the error again
+			return buffer[:n], nil // if ReadAt also failed, the next call gets the error again
 		}
 		return nil, err
 	}
-	data, err := r.ahead.at(ctx, r, r.position)
-	return data[:min(int64(len(data)), limit)], r.store.gone(ctx, &r.payload, err)
+	data, err := r.ahead.bytesAt(ctx, r, r.position)
+	return data[:min(int64(len(data)), limit)], r.store.explainIfForgotten(ctx, &r.payload, err)
 }
 
-// toBlockEnd shortens the next read to the last block boundary within it, if there is one.
-// A block that two reads share would be read from the file, and checked, twice.
+// toBlockEnd shortens the size of the next read so that the read ends at a block boundary, if it contains one. A
+// block that two reads share would be read from the database file, and checked, twice.
 func (r *Reader) toBlockEnd(ctx context.Context, size int64) int64 {
 	end := r.position + size
 	if r.draft != nil || end >= r.payload.Size {
@@ -242,39 +248,41 @@ func (r *Reader) toBlockEnd(ctx context.Context, size int64) int64 {
 	at, err := r.locate(ctx, end)
 	excess := (end - at.start) % blockSize
 	if err != nil || excess >= size {
-		return size // an error is left to the read that meets it
+		return size // the read itself reports any error
 	}
 	return size - excess
 }
 
-// copyBuffer returns the buffer for next, and a function that gives it back.
+// copyBuffer returns the buffer to pass to Reader.next, and a function that releases the buffer. Only a waiting
+// reader gets a buffer.
 func (r *Reader) copyBuffer() (buffer []byte, release func()) {
 	s := r.store
-	if !r.waits {
+	if !r.waitsForMemory {
 		return nil, func() {}
 	}
-	if s.largeCopies.Add(1) > mostLargeCopies {
-		s.largeCopies.Add(-1)
-		return make([]byte, smallCopy), func() {}
+	if s.copyBuffersInUse.Add(1) > maxLargeCopyBuffers {
+		s.copyBuffersInUse.Add(-1)
+		return make([]byte, smallCopySize), func() {}
 	}
-	large := s.copies.Get().(*[largeCopy]byte)
+	large := s.copyBuffers.Get().(*[largeCopySize]byte)
 	return large[:], func() {
-		s.copies.Put(large)
-		s.largeCopies.Add(-1)
+		s.copyBuffers.Put(large)
+		s.copyBuffersInUse.Add(-1)
 	}
 }
 
-// makeWay evicts as many bytes as a download is about to load, once the cache has their share.
-func (r *Reader) makeWay(size int64) {
-	if !r.downloads.Load() {
+// evictForDownload evicts about size bytes from the cache before a download loads that many, if the cache exceeds
+// the share for downloads. For other readers it does nothing.
+func (r *Reader) evictForDownload(size int64) {
+	if !r.isDownload.Load() {
 		return
 	}
 	s := r.store
-	share := s.memory.limit / downloadShare
+	share := s.memory.limit / downloadBudgetDivisor
 	if s.bulkUpstream() != nil {
-		share = s.memory.limit / 4 * 3 // a second read would cost requests
+		share = s.memory.limit / 4 * 3 // reading a chunk again would cost requests to the bucket
 	}
 	goal := max(share, s.cache.size()-classSize(size))
-	for s.cache.size() > goal && s.uncache() {
+	for s.cache.size() > goal && s.evictChunk() {
 	}
 }

@@ -19,7 +19,7 @@ func (w *recorder) Write(p []byte) (int, error) {
 }
 
 func TestADownloadSplitsNoBlock(t *testing.T) {
-	p := newPlace(t, 64<<20)
+	p := newFixture(t, 64<<20)
 	data := noise.Bytes(1, 8<<20)
 	published := p.upload(t, data)
 	for _, start := range []int64{0, 1, blockSize - 1, 5<<20 + 7} {
@@ -41,8 +41,8 @@ func TestADownloadSplitsNoBlock(t *testing.T) {
 }
 
 func TestADownloadThroughASmallBufferIsWhole(t *testing.T) {
-	p := newPlace(t, 64<<20)
-	p.largeCopies.Store(mostLargeCopies)
+	p := newFixture(t, 64<<20)
+	p.copyBuffersInUse.Store(maxLargeCopyBuffers)
 	data := noise.Bytes(1, 8<<20)
 	r := p.open(t, p.upload(t, data))
 	r.SetWaiting()

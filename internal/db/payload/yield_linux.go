@@ -2,6 +2,6 @@ package payload
 
 import "syscall"
 
-// yieldThread lets a thread run that the kernel has queued behind this one, and that would
-// otherwise wait for the next tick.
+// yieldThread calls sched_yield. A thread that the kernel has queued behind this one would otherwise wait for the
+// next scheduler tick.
 func yieldThread() { _, _, _ = syscall.RawSyscall(syscall.SYS_SCHED_YIELD, 0, 0, 0) }
