@@ -20,9 +20,9 @@ import (
 // entity: names and values, as compact JSON.
 const MaxAttributesSize = tree.MaxAttributesSize
 
-// Attributes returns an entity's attributes as an object in name order: the tree's own
-// (stardust/object/parent, /name and, for a file, /digest) and those written by
-// [DB.Patch]. It works without the objects plugin.
+// Attributes returns an entity's attributes as an object, in name order. The object has the built-in attributes
+// (stardust/object/parent, /name and, for a file, /digest) and the attributes written by [DB.Patch]. It works
+// without the objects plugin.
 //
 // It returns StatusInvalidArgument when the entity is not a user entity,
 // StatusNotFound when it does not exist, and StatusEvaluationFailed when
@@ -40,8 +40,8 @@ func (db *DB) Attributes(entity int64) (*Document, error) {
 	return document, withOp(op, err)
 }
 
-// Attributes is [DB.Attributes] for a file or directory at the tree's revision: a
-// snapshot returns the attributes as they were then.
+// Attributes returns the attributes of a file or directory as of the tree's revision, so a snapshot returns past
+// values. The result and the errors are as for [DB.Attributes].
 func (v Tree) Attributes(entity int64) (*Document, error) {
 	if err := checkEntity("entity", entity); err != nil {
 		return nil, withOp(opAttributes, err)
@@ -49,10 +49,10 @@ func (v Tree) Attributes(entity int64) (*Document, error) {
 	return v.attributesAt(commit.Target{Entity: entity})
 }
 
-// PathAttributes is [Tree.Attributes] of the node that has a path at that moment. It also returns the errors
-// of [Tree.Stat], and StatusInvalidArgument for the root.
+// PathAttributes returns the attributes of the node at a path. It resolves the path and reads the attributes at one
+// revision. It returns the errors of [Tree.Attributes] and [Tree.Stat], and StatusInvalidArgument for the root.
 func (v Tree) PathAttributes(path string) (*Document, error) {
-	at, err := splitTarget(path, 0, "asked for attributes")
+	at, err := nonRootTarget(path, 0, "asked for attributes")
 	if err != nil {
 		return nil, withOp(opAttributes, err)
 	}
@@ -79,8 +79,8 @@ func attributesAt(view *catalog.View, at commit.Target) (*Document, error) {
 	return newDocument(attributesValue(&n, written)), nil
 }
 
-// attributesValue returns a node's own attributes and those written to it, in
-// name order.
+// attributesValue returns an object with a node's built-in attributes and its user-written attributes, in name
+// order.
 func attributesValue(n *catalog.Node, written []dust.Member) dust.Value {
 	var own []dust.Member
 	if n.File {
@@ -118,36 +118,39 @@ func (db *DB) Patch(entity int64, patch *Document, expectedRevision int64) (*Doc
 	return db.PatchContext(context.Background(), entity, patch, expectedRevision)
 }
 
-// PatchContext is Patch with a context: StatusCanceled when it ends first.
+// PatchContext is [DB.Patch] with a context. It returns StatusCanceled if ctx ends before the commit.
 func (db *DB) PatchContext(ctx context.Context, entity int64, patch *Document, expectedRevision int64) (*Document, error) {
 	edit := commit.Edit{At: commit.Target{Entity: entity}, Expected: expectedRevision}
-	return db.Tree().WithContext(ctx).patch(edit, checkWrite(entity, expectedRevision), patch)
+	return db.Tree().WithContext(ctx).patch(edit, checkWriteArguments(entity, expectedRevision), patch)
 }
 
 // PatchOptions are the options of [Tree.Patch]. A nil pointer means the zero value.
 type PatchOptions struct {
-	// ExpectedRevision and ExpectedEntity are as in [PutOptions].
+	// ExpectedRevision and ExpectedEntity refuse the patch unless the node has this revision and is this entity.
+	// Zero skips a check. ExpectedEntity requires ExpectedRevision; see [PutOptions].
 	ExpectedRevision, ExpectedEntity int64
 }
 
-// Patch is [DB.Patch] of the node that has a path at the commit. It also returns the errors of [Tree.Stat].
+// Patch applies a merge patch to the attributes of the node at a path, as [DB.Patch] does for an entity. The path
+// is resolved inside the commit. It returns the errors of DB.Patch and [Tree.Stat].
 func (v Tree) Patch(path string, patch *Document, options *PatchOptions) (*Document, error) {
-	if err := v.writable(); err != nil {
+	if err := v.checkWritable(); err != nil {
 		return nil, withOp(opPatch, err)
 	}
 	o := orZero(options)
-	at, err := splitTarget(path, o.ExpectedRevision, "patched")
+	at, err := nonRootTarget(path, o.ExpectedRevision, "patched")
 	if o.ExpectedEntity != 0 && o.ExpectedRevision == 0 {
-		err = entityWithoutRevision()
+		err = errEntityWithoutRevision()
 	}
 	return v.patch(commit.Edit{At: at, Expected: o.ExpectedRevision, ExpectedEntity: o.ExpectedEntity}, err, patch)
 }
 
-// patch commits a patch of what an edit names and expects. badEdit is the error of those arguments.
-func (v Tree) patch(edit commit.Edit, badEdit error, patch *Document) (*Document, error) {
+// patch commits a merge patch. edit supplies the target node and the expected revision and entity. argumentErr is
+// the error, if any, that the caller found when it validated those arguments.
+func (v Tree) patch(edit commit.Edit, argumentErr error, patch *Document) (*Document, error) {
 	_, closed := patch.value()
 	changes, err := v.db.patchChanges(patch)
-	if err := cmp.Or(closed, badEdit, err, v.db.writable()); err != nil {
+	if err := cmp.Or(closed, argumentErr, err, v.db.checkWritable()); err != nil {
 		return nil, withOp(opPatch, err)
 	}
 	edit.Verb, edit.Changes = commit.Patch, changes
@@ -160,12 +163,12 @@ func (v Tree) patch(edit commit.Edit, badEdit error, patch *Document) (*Document
 		written, err = append(written, dust.Member{Name: name, Value: value}), cmp.Or(err, bad)
 	}
 	if err != nil {
-		return nil, goneError(opPatch, err)
+		return nil, singleEditError(opPatch, err)
 	}
 	return newDocument(attributesValue(&r.Nodes[0], written)), nil
 }
 
-// patchChanges converts a merge patch to changes.
+// patchChanges converts a merge patch document to a list of attribute changes.
 func (db *DB) patchChanges(patch *Document) ([]commit.Change, error) {
 	value, err := patch.value()
 	if err != nil {
@@ -174,11 +177,12 @@ func (db *DB) patchChanges(patch *Document) ([]commit.Change, error) {
 	if value.Kind() != dust.Object {
 		return nil, invalid("the patch is %v, want an object", value.Kind())
 	}
-	return db.changes(value.Members())
+	return db.memberChanges(value.Members())
 }
 
-// changes converts a patch's members to changes, rejecting any that no patch may write.
-func (db *DB) changes(members []dust.Member) ([]commit.Change, error) {
+// memberChanges converts the members of a patch to attribute changes. It rejects attributes that a patch may not
+// write.
+func (db *DB) memberChanges(members []dust.Member) ([]commit.Change, error) {
 	changes := make([]commit.Change, len(members))
 	for i, m := range members {
 		c := commit.Change{Name: m.Name, Value: m.Value}
@@ -204,8 +208,9 @@ func (db *DB) changes(members []dust.Member) ([]commit.Change, error) {
 	return changes, nil
 }
 
-// replacements converts the Attributes of a Put or a new node, which may be nil, to changes.
-func (db *DB) replacements(given *Document, file *FileAttributes) ([]commit.Change, error) {
+// attributeReplacements converts [PutOptions.Attributes] or [NewNode.Attributes] to attribute changes. given may be
+// nil. file is the call's File option, which conflicts with an explicit stardust/file attribute.
+func (db *DB) attributeReplacements(given *Document, file *FileAttributes) ([]commit.Change, error) {
 	if given == nil {
 		return nil, nil
 	}
@@ -224,18 +229,19 @@ func (db *DB) replacements(given *Document, file *FileAttributes) ([]commit.Chan
 			return nil, invalid("Attributes: %s conflicts with File; give only one", m.Name)
 		}
 	}
-	changes, err := db.changes(value.Members())
+	changes, err := db.memberChanges(value.Members())
 	if err != nil {
 		return nil, tree.Within("Attributes", err)
 	}
 	return changes, nil
 }
 
-// AttributesToCopy returns what a copy of a node needs as [PutOptions.Attributes] or
-// [NewNode.Attributes]: all that were written to the node but the settings of an S3 bucket, and
-// null for those of docs/reference/attributes.md that it lacks. With linked, the copy also joins the node's hard links,
-// as a node that is restored to its own place should. The root has none. The errors are those
-// of [Tree.Attributes].
+// AttributesToCopy returns the attributes to give to a copy of a node, for use as [PutOptions.Attributes] or
+// [NewNode.Attributes]. The result has every attribute that was written to the node, except S3 bucket settings. It
+// has null for each standard attribute (see docs/reference/attributes.md) that the node lacks.
+//
+// If linked is true, the copy also joins the node's group of hard links, which is right when a node is restored to
+// its own path. The root has no attributes. The errors are those of [Tree.Attributes].
 func (v Tree) AttributesToCopy(entity int64, linked bool) (*Document, error) {
 	var members []dust.Member
 	err := checkParent("entity", entity)
@@ -256,40 +262,42 @@ func (v Tree) AttributesToCopy(entity int64, linked bool) (*Document, error) {
 // docs/reference/attributes.md.
 type FileAttributes struct {
 	HasMode bool
-	Mode    fs.FileMode // permissions, with setuid, setgid and sticky; when HasMode is set
+	Mode    fs.FileMode // permissions, with setuid, setgid and sticky; valid only if HasMode is set
 	ModTime time.Time   // zero when not known
-	// Symlink says that the file is a symbolic link and its content the target.
+	// Symlink reports that the file is a symbolic link. The file's content is then the link's target.
 	Symlink bool
-	// Owner is nil when it is not kept.
+	// Owner is nil if no owner is stored.
 	Owner *FileOwner
-	// Xattrs are extended attributes by their names; nil when none are kept.
+	// Xattrs maps the names of extended attributes to their values. It is nil if none are stored.
 	Xattrs map[string][]byte
-	// Sparse says that the file had holes.
+	// Sparse reports that the original file was sparse (had holes).
 	Sparse bool
 }
 
-// FileOwner is who a file belongs to. Names are empty when not known.
+// FileOwner identifies the user and group that own a file. User and Group are empty if the names are not known.
 type FileOwner struct {
 	UID, GID    uint32
 	User, Group string
 }
 
-// encode returns the attribute's value (nil if empty) and the members it covers.
+// encode returns the value of the attribute stardust/file (nil if empty), and the set of that attribute's members
+// that the value replaces.
 func (a *FileAttributes) encode() ([]byte, attributes.Members, error) { return a.encodeLinked(nil) }
 
-// encodeLinked is encode with [PutOptions.HardLink].
+// encodeLinked is like encode, but also encodes link, the hard link identifier from [PutOptions.HardLink], if not
+// nil.
 func (a *FileAttributes) encodeLinked(link *string) ([]byte, attributes.Members, error) {
 	if a == nil {
 		return nil, 0, nil
 	}
-	speaks := attributes.Basic
+	covered := attributes.Basic
 	f := attributes.File{MTime: a.ModTime, Owner: (*attributes.Owner)(a.Owner), Xattrs: a.Xattrs, Sparse: a.Sparse}
 	if a.Xattrs != nil {
-		speaks |= attributes.MemberXattrs
+		covered |= attributes.MemberXattrs
 	}
 	if link != nil {
 		f.Link = *link
-		speaks |= attributes.MemberLink
+		covered |= attributes.MemberLink
 	}
 	if a.HasMode {
 		f.SetMode(a.Mode)
@@ -298,7 +306,7 @@ func (a *FileAttributes) encodeLinked(link *string) ([]byte, attributes.Members,
 		f.Type = attributes.Symlink
 	}
 	text, err := f.Encode()
-	return text, speaks, err
+	return text, covered, err
 }
 
 // FileAttributes returns the stored metadata of a file or directory. It returns the

@@ -19,84 +19,88 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
-// MaxEdits is how many edits a [Batch] takes, unless its options say otherwise.
+// MaxEdits is the default limit on the number of edits in a [Batch]. [BatchOptions.MaxEdits] overrides it.
 const MaxEdits = 100_000
 
 // BatchOptions are the options of [Tree.NewBatch]. A nil pointer means the zero value.
 type BatchOptions struct {
-	// MaxEdits replaces the limit of that name, unless it is zero.
+	// MaxEdits limits the number of edits in the batch. Zero means the constant [MaxEdits].
 	MaxEdits int
-	// Separable lets a replay on a replica that has diverged merge the edits one by one. Otherwise
-	// it repeats all of them or none.
+	// Separable matters when a replica that has diverged replays the batch. If Separable is set, the replay may
+	// merge the edits one by one. Otherwise it applies all of the edits or none.
 	Separable bool
-	// Exclusive makes NewBatch wait for its turn, as SQLite's BEGIN IMMEDIATE does. All other writers of this
-	// machine then wait until the batch ends, so it meets no conflict from them. Readers go on, and so
-	// does [Tree.Publish].
+	// Exclusive makes NewBatch wait for the turn (the write lock), as SQLite's BEGIN IMMEDIATE does. All other
+	// writers on this machine then wait until the batch ends, so they cannot conflict with the batch. Readers and
+	// [Tree.Publish] are not blocked.
 	//
-	// A write that has waited for it for 30 seconds fails with CodeWritesHeld. But if the batch and its streams have had
-	// no call and moved no byte for 20 seconds when a write would give up, the batch loses its turn instead.
-	// A guest that is stopped loses it after ten seconds. The commit checks the reads all the same.
+	// A write that has waited 30 seconds for the batch fails with CodeWritesHeld. But if the batch and its streams
+	// have been idle (no call and no byte transferred) for 20 seconds when a write would give up, the batch loses
+	// its turn instead. A guest process that is suspended loses its turn after ten seconds. The commit validates
+	// the batch's reads in every case.
 	Exclusive bool
-	// Timeout, unless it is zero, ends the wait of an exclusive batch with StatusCanceled. So does the tree's
-	// context. Without a deadline from either, it gives up as a write does.
+	// Timeout limits how long an exclusive batch waits for its turn. After that, or when the tree's context ends,
+	// the batch fails with StatusCanceled. Zero means no timeout. If neither sets a deadline, the batch gives up
+	// when a waiting write would; see Exclusive.
 	Timeout time.Duration
 }
 
-// Batch is a transaction: edits by path that become one revision, or nothing.
+// Batch is a transaction: a list of edits by path that are committed as one revision, or not at all.
 //
-// The edits take effect at Commit, in their order, and each sees those before it. Until then only the
-// batch's own reads see them, and other writers go on unless it is exclusive. Content is stored as it is added, so a batch may be
-// larger than memory. An expected revision is always the one from before the batch.
+// The edits take effect at Commit, in order, and each edit sees the effects of the earlier ones. Until then only
+// the batch's own reads see the edits. Other writers are not blocked unless the batch is exclusive. Content is
+// stored as it is added, so a batch may be larger than memory. An expected revision always refers to the state
+// before the batch.
 //
-// A batch reads the revision that was the latest at its first read, with its own edits. Commit refuses
-// the batch if another writer has changed anything that it has read that way: a node, the absence of one, or a
-// listing. So batches are serializable. [Tree.Atomically] runs such a batch again. A read that finds
-// nothing does not end the batch. One that follows an edit which cannot be made does.
+// A batch reads the revision that was the latest at its first read, plus its own edits. Commit refuses the batch if
+// another writer has changed anything that the batch has read: a node, the absence of a node, or a listing. So
+// batches are serializable. [Tree.Atomically] retries a refused batch. A read that finds nothing does not end the
+// batch. A read that follows an edit which cannot be applied does end it.
 //
-// Adding an edit checks only its arguments. If that fails, or its content cannot be stored, the
-// batch is abandoned, and every later call returns the same error. So it is enough to check the
-// error of Commit. After Commit or Close, calls return StatusClosed.
+// Adding an edit checks only the edit's arguments. If that check fails, or the edit's content cannot be stored, the
+// batch is abandoned, and every later call returns the same error. So it is enough to check the error of Commit.
+// After Commit or Close, calls return StatusClosed.
 //
-// Where nodes take each other's names in a ring, as in a swap, one of them gets a new entity.
+// If nodes exchange names in a cycle, as in a swap, one of the nodes gets a new entity.
 //
-// Its methods may be called concurrently. An edit takes its place in the order when its call returns.
+// The methods may be called concurrently. Edits are ordered by the time at which their calls return.
 type Batch struct {
 	tree      Tree
-	limit     int
+	maxEdits  int
 	separable bool
-	turn      *heldTurn // or nil; set before the caller gets the batch
+	turn      *batchTurn // nil if the batch has no turn; set before the caller gets the batch
 
-	mu          sync.Mutex
-	try         *commit.Try // nil outside a Retry
-	began       int64       // the latest revision at its beginning
-	staleBefore bool        // see wasStale
-	// These three have an element for each edit, and for each read that the commit checks.
+	mu              sync.Mutex
+	try             *commit.Try // nil unless the batch belongs to a Retry
+	startRevision   int64       // the latest revision when the batch began
+	wasStaleAtStart bool        // the refused edit expected a revision that was already stale at startRevision
+	// edits, labels and drafts are parallel slices. They have one element for each edit, and one for each read that
+	// the commit validates.
 	edits  []commit.Edit
 	labels []editLabel
-	drafts []*payload.Draft // the content that it brings, or nil
+	drafts []*payload.Draft // each edit's staged content, or nil if the edit has none
 
-	content map[Digest]*payload.Draft // the same drafts
-	view    *batchView                // nil before the first read
-	added   int                       // edits
-	adding  int                       // edits whose calls have not returned
-	err     error                     // what ended the batch
+	draftsByDigest map[Digest]*payload.Draft // the non-nil elements of drafts, indexed by digest
+	view           *batchView                // nil before the first read
+	addedEdits     int                       // number of edits added so far, not counting reads
+	pendingEdits   int                       // number of edits whose calls have not returned yet
+	err            error                     // the error that ended the batch, or nil while it is open
 }
 
-// editLabel names an edit in an error. That of a read is the zero value.
+// editLabel identifies an edit in error messages. A read has the zero label.
 type editLabel struct {
 	verb, path string
 	index      int
 }
 
-// EditError says which edit of a batch failed.
+// EditError reports which edit of a batch failed.
 type EditError struct {
-	// Index counts the edits before it. Messages count from 1 instead.
+	// Index is the zero-based position of the edit in the batch. Error messages count from 1 instead.
 	Index int
 	// Verb is put, mkdir, rename, delete, patch or require.
 	Verb string
-	// Path is the edit's path, or the first of its two.
+	// Path is the edit's path. For a rename it is the source path.
 	Path string
-	// Err says why, as if the edit had been a call of its own.
+	// Err is the error that the edit would have returned as a standalone call.
 	Err *Error
 }
 
@@ -113,43 +117,46 @@ func (e *EditError) Unwrap() error {
 	return &named
 }
 
-func (l editLabel) fail(cause error) error {
+// wrapError returns an *EditError that attributes cause to the labelled edit.
+func (l editLabel) wrapError(cause error) error {
 	inner, _ := errors.AsType[*Error](withOp(opBatch, cause))
 	return &EditError{l.index, l.verb, l.path, inner}
 }
 
-// explain returns the error of a commit or a read, and names the edit that was refused. b.mu is held.
-func (b *Batch) explain(err error) error {
+// labelError converts the error of a commit or a read to the batch's error. If an edit was refused, the result is
+// an *EditError that names the edit, and b.wasStaleAtStart is updated. b.mu must be held.
+func (b *Batch) labelError(err error) error {
 	refused, ok := errors.AsType[*commit.EditError](err)
 	if ok && b.labels[refused.Index].verb != "" {
-		b.staleBefore = tree.ReasonOf(refused) == tree.Stale && b.wasStale(refused.Index)
-		return b.labels[refused.Index].fail(refused.Err)
+		b.wasStaleAtStart = tree.ReasonOf(refused) == tree.Stale && b.expectedStaleAtStart(refused.Index)
+		return b.labels[refused.Index].wrapError(refused.Err)
 	}
 	return withOp(opBatch, err)
 }
 
 // BatchResult is what a batch has committed.
 type BatchResult struct {
-	// Revision is zero if the batch left the tree as it was.
+	// Revision is the revision that the batch created. It is zero if the batch changed nothing.
 	Revision int64
-	// Records has the node of each edit, as the whole batch left it. It is the zero Record where
-	// that node is gone, or is the root.
+	// Records has one record per edit: the edit's node, in its state after the whole batch. The record is zero if
+	// that node was removed, or is the root.
 	Records []Record
 }
 
-// NewBatch begins a batch. The tree's context bounds all its calls. The caller commits or closes it.
-// If the tree cannot be written, or an exclusive batch has not got its turn, [Batch.Err] says so.
+// NewBatch begins a batch. The tree's context applies to all of the batch's calls. The caller must commit or close
+// the batch. If the tree cannot be written, or an exclusive batch did not get its turn, [Batch.Err] returns the
+// error.
 func (v Tree) NewBatch(options *BatchOptions) *Batch {
 	o := orZero(options)
-	b := &Batch{tree: v, limit: cmp.Or(o.MaxEdits, MaxEdits), separable: o.Separable}
-	b.content = make(map[Digest]*payload.Draft)
-	err := v.writable()
+	b := &Batch{tree: v, maxEdits: cmp.Or(o.MaxEdits, MaxEdits), separable: o.Separable}
+	b.draftsByDigest = make(map[Digest]*payload.Draft)
+	err := v.checkWritable()
 	switch {
 	case err != nil:
 	case o.Exclusive:
 		err = b.takeExclusiveTurn(o.Timeout)
 	default:
-		err = b.begin()
+		err = b.recordStartRevision()
 	}
 	if err == nil {
 		err = v.db.track(b)
@@ -161,14 +168,14 @@ func (v Tree) NewBatch(options *BatchOptions) *Batch {
 	return b
 }
 
-// begin notes the latest revision.
-func (b *Batch) begin() error {
-	now, err := b.tree.local().pin()
-	b.began = now.at
+// recordStartRevision sets b.startRevision to the latest revision in the local file.
+func (b *Batch) recordStartRevision() error {
+	now, err := b.tree.withoutCatchUp().atFixedRevision()
+	b.startRevision = now.revision
 	return err
 }
 
-// Err returns what has ended the batch, or nil while it takes edits.
+// Err returns the error that ended the batch, or nil while the batch still accepts edits.
 func (b *Batch) Err() error {
 	b.turn.activity().Touch()
 	b.mu.Lock()
@@ -176,75 +183,79 @@ func (b *Batch) Err() error {
 	return b.err
 }
 
-// add appends the edit that prepare returns, with its content if it has any. prepare runs without
-// the lock, since it may wait for a caller's reader.
+// add appends the edit that prepare returns, with the edit's staged content, if any. prepare runs without b.mu,
+// since it may block on a caller's io.Reader.
 func (b *Batch) add(verb, path string, prepare func() (commit.Edit, *payload.Draft, error)) error {
 	b.turn.activity().Touch()
 	defer b.turn.activity().Touch()
 	var edit commit.Edit
 	var draft *payload.Draft
-	err := b.admit()
+	err := b.reserveEdit()
 	if err == nil {
 		edit, draft, err = prepare()
 	}
-	closed := b.tree.db.enter()
+	closed := b.tree.db.beginCall()
 	if closed == nil {
-		defer b.tree.db.calls.Done()
+		defer b.tree.db.activeCalls.Done()
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.adding--
-	if closed != nil { // the database's Close ends the batch
+	b.pendingEdits--
+	if closed != nil { // DB.Close will end the batch
 		return cmp.Or(b.err, withOp(opBatch, closed))
 	}
-	label := editLabel{verb, path, b.added}
+	label := editLabel{verb, path, b.addedEdits}
 	b.edits, b.labels, b.drafts = append(b.edits, edit), append(b.labels, label), append(b.drafts, draft)
 	if err != nil {
-		err = label.fail(err)
+		err = label.wrapError(err)
 	}
 	if err != nil || b.err != nil {
 		b.abandon(err)
 		return b.err
 	}
-	b.added++
+	b.addedEdits++
 	if draft != nil {
-		b.content[draft.Digest()] = draft
+		b.draftsByDigest[draft.Digest()] = draft
 	}
 	if b.view != nil {
-		clear(b.view.recent)
+		clear(b.view.readsSinceEdit)
 	}
 	return nil
 }
 
-// admit counts an edit as under way, and returns why it cannot be added.
-func (b *Batch) admit() error {
+// reserveEdit counts one more edit as pending, and returns an error if the batch cannot accept the edit. The caller
+// decrements b.pendingEdits afterwards, even after an error.
+func (b *Batch) reserveEdit() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.adding++
-	if b.err == nil && b.added+b.adding > b.limit {
-		return invalid("a batch takes at most %d edits", b.limit)
+	b.pendingEdits++
+	if b.err == nil && b.addedEdits+b.pendingEdits > b.maxEdits {
+		return invalid("a batch takes at most %d edits", b.maxEdits)
 	}
 	return cmp.Or(b.err, b.tree.context().Err())
 }
 
-// Commit makes the edits one durable revision, and ends the batch. After an error nothing has changed
-// and no content is left, unless the code is CodeUnknownOutcome.
+// Commit applies the edits as one durable revision, and ends the batch. After an error nothing has changed and none
+// of the batch's content is stored, unless the code is CodeUnknownOutcome.
 //
-// The refusal of an edit is an [*EditError] around what the same call of [Tree] returns. Only, a file
-// that was expected and is gone is always a conflict: StatusConflict with CodeStaleRevision. So is a read that
-// another writer has made untrue, unless the batch has only read. Commit returns StatusInvalidArgument while an
-// edit is being added, and with CodeTooLarge if the batch changes more than a million names and attributes, or 32 MiB of them.
+// If an edit is refused, the error is an [*EditError] that wraps what the corresponding [Tree] method returns.
+// There is one difference: if an expected file no longer exists, the error is always StatusConflict with
+// CodeStaleRevision. Commit returns the same conflict if another writer has invalidated one of the batch's reads,
+// unless the batch has no edits.
+//
+// Commit returns StatusInvalidArgument while an edit is still being added, and with CodeTooLarge if the batch
+// changes more than a million names and attributes, or more than 32 MiB of them.
 func (b *Batch) Commit() (BatchResult, error) {
 	b.turn.activity().Begin()
 	defer b.turn.activity().End()
 	db := b.tree.db
-	if err := db.enter(); err != nil {
+	if err := db.beginCall(); err != nil {
 		return BatchResult{}, withOp(opBatch, err)
 	}
-	defer db.calls.Done()
+	defer db.activeCalls.Done()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.adding > 0 {
+	if b.pendingEdits > 0 {
 		b.abandon(withOp(opBatch, invalid("an edit is still being added; wait for it before the commit")))
 	}
 	if b.err != nil {
@@ -254,8 +265,8 @@ func (b *Batch) Commit() (BatchResult, error) {
 	if err := b.try.Check(b.edits); err != nil {
 		return BatchResult{}, withOp(opBatch, err)
 	}
-	if b.view != nil && b.added == 0 {
-		return BatchResult{}, nil // its reads were true together
+	if b.view != nil && b.addedEdits == 0 {
+		return BatchResult{}, nil // a read-only batch saw one consistent revision, so there is nothing to validate
 	}
 	if b.view != nil {
 		for _, coarse := range b.view.staging.Coarse() {
@@ -263,11 +274,11 @@ func (b *Batch) Commit() (BatchResult, error) {
 		}
 	}
 	edits := commit.Edits{List: b.edits, Together: !b.separable, Carried: readset.Carried(b.tree.context())}
-	r, err := db.engine().Apply(b.turn.within(b.tree.context()), &engine.Change{Edits: edits, Drafts: b.drafts})
+	r, err := db.engine().Apply(b.turn.commitContext(b.tree.context()), &engine.Change{Edits: edits, Drafts: b.drafts})
 	if err != nil {
-		return BatchResult{}, b.explain(err)
+		return BatchResult{}, b.labelError(err)
 	}
-	result := BatchResult{r.Revision, make([]Record, b.added)}
+	result := BatchResult{r.Revision, make([]Record, b.addedEdits)}
 	for i := range r.Nodes {
 		if r.Nodes[i].Entity != catalog.Root {
 			result.Records[b.labels[i].index] = newRecord(&r.Nodes[i])
@@ -279,22 +290,23 @@ func (b *Batch) Commit() (BatchResult, error) {
 // Close abandons the batch unless it was committed, and frees the space of its content. It may be
 // called again, and returns nil.
 func (b *Batch) Close() error {
-	if b.tree.db.enter() == nil { // or else the database's Close ends it
-		defer b.tree.db.calls.Done()
-		b.shut()
+	if b.tree.db.beginCall() == nil { // if the database is closed, DB.Close ends the batch
+		defer b.tree.db.activeCalls.Done()
+		b.terminate()
 	}
 	return nil
 }
 
-func (b *Batch) shut() {
+// terminate ends the batch and frees its uncommitted content. It implements resource.
+func (b *Batch) terminate() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.err = errBatchEnded()
 	b.abandon(nil)
 }
 
-// abandon frees the content that was not committed, and ends the batch with err unless it has ended.
-// b.mu is held.
+// abandon releases the batch's turn, pinned revision and uncommitted content. It records err as the batch's error,
+// unless the batch already has one. b.mu must be held.
 func (b *Batch) abandon(err error) {
 	b.turn.end()
 	for _, d := range b.drafts {
@@ -302,16 +314,16 @@ func (b *Batch) abandon(err error) {
 			d.Abandon()
 		}
 	}
-	endsTry := b.try != nil && b.content != nil
+	endsTry := b.try != nil && b.draftsByDigest != nil
 	switch {
 	case endsTry && b.view != nil:
-		b.try.End(b.edits, b.view.snapshot.at, b.view.unpin)
+		b.try.End(b.edits, b.view.snapshot.revision, b.view.unpin)
 	case endsTry:
 		b.try.End(b.edits, 0, nil)
 	case b.view != nil:
 		b.view.unpin()
 	}
-	b.edits, b.labels, b.drafts, b.content, b.view = nil, nil, nil, nil, nil
+	b.edits, b.labels, b.drafts, b.draftsByDigest, b.view = nil, nil, nil, nil, nil
 	b.err = cmp.Or(b.err, err)
 	b.tree.db.untrack(b)
 }
@@ -320,7 +332,7 @@ func errBatchEnded() error {
 	return &Error{Status: StatusClosed, Op: opBatch, Message: "the batch has ended; begin another"}
 }
 
-// The words for edits in messages.
+// The verbs that name the kinds of edits in [EditError.Verb] and in error messages.
 const (
 	verbPut     = "put"
 	verbMkdir   = "mkdir"
@@ -330,46 +342,47 @@ const (
 	verbRequire = "require"
 )
 
-// Put adds a [Tree.Put]. It reads and stores the content now. An error of the reader is the cause of
-// the one that it returns.
+// Put adds an edit that stores a file, as [Tree.Put] does. It reads and stores the content immediately. If the
+// reader fails, the returned error wraps the reader's error.
 func (b *Batch) Put(path string, from io.Reader, options *PutOptions) error {
 	return b.addFile(path, options, func() (*payload.Draft, error) {
 		stream, err := b.tree.Waiting().upload()
 		if err != nil {
 			return nil, err
 		}
-		defer func() { _ = stream.Close() }() // always nil
+		defer func() { _ = stream.Close() }() // Close never fails
 		stream.activity = b.turn.activity()
 		if _, err := stream.ReadFrom(from); err != nil {
 			return nil, err
 		}
-		return stream.detach()
+		return stream.detachDraft()
 	})
 }
 
-// WriteFile is [Batch.Put] of bytes in memory. It does not keep them.
+// WriteFile is like [Batch.Put], but takes the content as a byte slice. It does not retain data.
 func (b *Batch) WriteFile(path string, data []byte, options *PutOptions) error {
-	if b.tree.writable() == nil && b.tree.db.engine().SendsContent() {
+	if b.tree.checkWritable() == nil && b.tree.db.engine().SendsContent() {
 		held, err := b.HoldFile(path, data, options)
 		if held {
 			return err
 		}
 	}
-	if len(data) > chunk.Max { // worth several processors
+	if len(data) > chunk.Max { // more than one chunk: an upload processes chunks in parallel
 		return b.Put(path, bytes.NewReader(data), options)
 	}
 	return b.addFile(path, options, func() (*payload.Draft, error) {
 		db := b.tree.db
-		if err := db.enter(); err != nil {
+		if err := db.beginCall(); err != nil {
 			return nil, err
 		}
-		defer db.calls.Done()
+		defer db.activeCalls.Done()
 		return db.engine().Payloads.DraftOf(b.tree.context(), data)
 	})
 }
 
-// HoldFile is [Batch.WriteFile] that waits for neither the disk nor another process: it keeps a copy of the bytes
-// until the commit. It does nothing, and reports false, for more than 64 KiB or if the memory budget has no room.
+// HoldFile is like [Batch.WriteFile], but waits for neither the disk nor another process: it keeps a copy of data
+// in memory until the commit. It does nothing, and reports false, if data is larger than 64 KiB or does not fit in
+// the memory budget.
 func (b *Batch) HoldFile(path string, data []byte, options *PutOptions) (held bool, _ error) {
 	if b.Err() != nil {
 		return true, b.Err()
@@ -385,29 +398,32 @@ func (b *Batch) HoldFile(path string, data []byte, options *PutOptions) (held bo
 	return true, err
 }
 
-// PutUpload adds a [Tree.PutUpload]. The upload can only be closed afterwards.
+// PutUpload adds an edit that finishes an upload as the file at path, as [Tree.PutUpload] does. Afterwards the only
+// valid call on the upload is Close.
 func (b *Batch) PutUpload(path string, upload *Upload, options *PutOptions) error {
 	return b.addFile(path, options, func() (*payload.Draft, error) {
-		stream := upload.plugin()
+		stream := upload.pluginStream()
 		if stream == nil || stream.db != b.tree.db {
 			return nil, invalid("upload: does not belong to this database")
 		}
-		return stream.detach()
+		return stream.detachDraft()
 	})
 }
 
-// detach ends an upload, and returns its content for the caller to publish or abandon.
-func (s *PluginStream) detach() (d *payload.Draft, err error) {
-	err = s.write(opBatch, func(u *payload.Upload) (err error) {
-		d, err = s.draftOf(u)
+// detachDraft ends an upload and returns its staged content. The caller must publish or abandon the draft.
+func (s *PluginStream) detachDraft() (d *payload.Draft, err error) {
+	err = s.withUpload(opBatch, func(u *payload.Upload) (err error) {
+		d, err = s.takeDraft(u)
 		return err
 	})
 	return d, err
 }
 
-// draftOf is detach within a call of the stream.
-func (s *PluginStream) draftOf(u *payload.Upload) (*payload.Draft, error) {
-	if s.db.engine().SendsContent() && !payload.IsAppend(s.ctx) { // a holder would cut it as an upload
+// takeDraft ends the upload u and returns its staged content. In a guest, small content stays in memory so that the
+// commit request can carry it. takeDraft must be called from within s.withUpload.
+func (s *PluginStream) takeDraft(u *payload.Upload) (*payload.Draft, error) {
+	// The holder would not cut inlined content the way an append needs.
+	if s.db.engine().SendsContent() && !payload.IsAppend(s.ctx) {
 		held := u.Hold()
 		if held != nil {
 			return held, nil
@@ -416,10 +432,10 @@ func (s *PluginStream) draftOf(u *payload.Upload) (*payload.Draft, error) {
 	return u.Detach(s.ctx)
 }
 
-// addFile adds a put of the content that store returns.
+// addFile adds an edit that puts a file at path. store stages the file's content.
 func (b *Batch) addFile(path string, options *PutOptions, store func() (*payload.Draft, error)) error {
 	return b.add(verbPut, path, func() (commit.Edit, *payload.Draft, error) {
-		file, err := b.tree.newFile(path, options)
+		file, err := b.tree.putEdit(path, options)
 		if err != nil {
 			return file, nil, err
 		}
@@ -435,7 +451,7 @@ func (b *Batch) addFile(path string, options *PutOptions, store func() (*payload
 	})
 }
 
-// addEdit adds an edit that brings no content.
+// addEdit adds an edit that has no file content to stage.
 func (b *Batch) addEdit(verb, path string, prepare func() (commit.Edit, error)) error {
 	return b.add(verb, path, func() (commit.Edit, *payload.Draft, error) {
 		edit, err := prepare()
@@ -443,65 +459,67 @@ func (b *Batch) addEdit(verb, path string, prepare func() (commit.Edit, error)) 
 	})
 }
 
-// PutPublished adds a [Tree.PutPublished], which copies a file without reading it. The content of
-// this batch's earlier edits counts as published.
+// PutPublished adds an edit that names an already published payload, as [Tree.PutPublished] does. It copies a file
+// without reading the content. The content of this batch's earlier edits counts as published.
 func (b *Batch) PutPublished(path string, digest Digest, options *PutOptions) error {
 	return b.addEdit(verbPut, path, func() (commit.Edit, error) {
-		file, err := b.tree.newFile(path, options)
+		file, err := b.tree.putEdit(path, options)
 		file.Digest, file.Copied = digest, true
 		return file, err
 	})
 }
 
-// Mkdir adds a [Tree.Mkdir].
+// Mkdir adds an edit that creates a directory, as [Tree.Mkdir] does.
 func (b *Batch) Mkdir(path string, options *MkdirOptions) error {
 	return b.addEdit(verbMkdir, path, func() (commit.Edit, error) { return b.tree.db.mkdirEdit(path, orZero(options)) })
 }
 
-// Rename adds a [Tree.Rename].
+// Rename adds an edit that moves a file or directory, as [Tree.Rename] does.
 func (b *Batch) Rename(from, to string, options *RenameOptions) error {
 	return b.addEdit(verbRename, from, func() (commit.Edit, error) { return renameEdit(from, to, orZero(options)) })
 }
 
-// Delete adds a [Tree.Delete].
+// Delete adds an edit that removes a file or directory, as [Tree.Delete] does.
 func (b *Batch) Delete(path string, options *DeleteOptions) error {
 	return b.addEdit(verbDelete, path, func() (commit.Edit, error) { return deleteEdit(path, orZero(options)) })
 }
 
-// Patch adds a [DB.Patch] of the attributes of the node at a path.
+// Patch adds an edit that applies a merge patch to the attributes of the node at path, as [DB.Patch] does.
 func (b *Batch) Patch(path string, patch *Document, expectedRevision int64) error {
 	return b.addEdit(verbPatch, path, func() (commit.Edit, error) {
-		at, badPath := splitTarget(path, expectedRevision, "patched")
+		at, badPath := nonRootTarget(path, expectedRevision, "patched")
 		changes, err := b.tree.db.patchChanges(patch)
 		return commit.Edit{Verb: commit.Patch, At: at, Expected: expectedRevision, Changes: changes}, cmp.Or(badPath, err)
 	})
 }
 
-// Require adds an edit that changes nothing, but refuses the batch with CodeStaleRevision unless the
-// node at a path has a revision. Use it for a file that was read outside the batch. Zero only requires that the
-// node exists.
+// Require adds a precondition, which changes nothing: the batch is refused with CodeStaleRevision unless the node
+// at path has the given revision. Use it for a file that was read outside the batch. A revision of zero only
+// requires that the node exists.
 func (b *Batch) Require(path string, revision int64) error {
 	return b.addEdit(verbRequire, path, func() (commit.Edit, error) {
-		at, err := splitTarget(path, revision, "required")
+		at, err := nonRootTarget(path, revision, "required")
 		return commit.Edit{Verb: commit.Require, At: at, Expected: revision}, err
 	})
 }
 
-// RequireFree is [Batch.Require] for a path that must not exist. It refuses with CodeNameTaken.
+// RequireFree adds the precondition that nothing exists at path. Otherwise the batch is refused with CodeNameTaken.
 func (b *Batch) RequireFree(path string) error {
 	return b.addEdit(verbRequire, path, func() (commit.Edit, error) {
-		at, err := splitPath(path)
+		at, err := pathTarget(path)
 		return commit.Edit{Verb: commit.RequireFree, At: at}, err
 	})
 }
 
-// heldTurn is the turn of a batch.
-type heldTurn struct {
+// batchTurn is the turn (the write lock) that a batch holds.
+type batchTurn struct {
 	*engine.Turn
-	unwatch [2]func() bool
+	// stopWatchers cancel the callbacks that end the turn when the tree's context ends or the database closes.
+	stopWatchers [2]func() bool
 }
 
-// takeExclusiveTurn waits for a turn that lasts as long as the batch.
+// takeExclusiveTurn waits for a turn (the write lock) that lasts until the batch ends. A timeout of zero means no
+// timeout.
 func (b *Batch) takeExclusiveTurn(timeout time.Duration) error {
 	wait := b.tree.context()
 	if timeout != 0 {
@@ -512,74 +530,82 @@ func (b *Batch) takeExclusiveTurn(timeout time.Duration) error {
 	return b.takeTurn(wait, 0)
 }
 
-// takeTurn waits for the batch's turn, until wait ends. The batch begins anew then.
+// takeTurn waits for the batch's turn (the write lock), or until the context wait ends. It then resets the batch's
+// start revision. patience is how long other writes wait before they may take the turn away; zero makes the turn
+// exclusive.
 func (b *Batch) takeTurn(wait context.Context, patience time.Duration) error {
 	db := b.tree.db
-	return db.run(wait, opBatch, func(ctx context.Context) error {
+	return db.runTask(wait, opBatch, func(ctx context.Context) error {
 		turn, err := db.engine().TakeTurn(ctx, patience)
 		if err != nil {
 			return err
 		}
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if turn != nil { // nobody waits for a batch that can commit no more
-			b.turn = &heldTurn{turn, [2]func() bool{context.AfterFunc(b.tree.context(), turn.End), context.AfterFunc(db.ctx, turn.End)}}
+		if turn != nil { // end the turn as soon as the batch can no longer commit, so that no writer waits in vain
+			b.turn = &batchTurn{turn, [2]func() bool{context.AfterFunc(b.tree.context(), turn.End), context.AfterFunc(db.ctx, turn.End)}}
 		}
-		return b.begin()
+		return b.recordStartRevision()
 	})
 }
 
-// activity returns where the batch records that it is in use. t may be nil.
-func (t *heldTurn) activity() *commit.Activity {
+// activity returns the tracker in which the batch records that it is not idle. It returns nil if t is nil.
+func (t *batchTurn) activity() *commit.Activity {
 	if t == nil {
 		return nil
 	}
 	return t.Activity
 }
 
-// within returns the context for the batch's commit. t may be nil.
-func (t *heldTurn) within(ctx context.Context) context.Context {
+// commitContext returns the context for the batch's commit, which identifies the turn to the commit queue. If t is
+// nil, it returns ctx.
+func (t *batchTurn) commitContext(ctx context.Context) context.Context {
 	if t == nil {
 		return ctx
 	}
 	return commit.WithTurn(ctx, t.ID)
 }
 
-// end lets other writers go on. t may be nil.
-func (t *heldTurn) end() {
+// end releases the turn, which unblocks other writers. t may be nil.
+func (t *batchTurn) end() {
 	if t == nil {
 		return
 	}
-	for _, stop := range t.unwatch {
+	for _, stop := range t.stopWatchers {
 		stop()
 	}
 	t.End()
 }
 
-// Transact calls fn with a new batch, and commits that if fn returns nil. It returns fn's error, or
-// what [Batch.Commit] returns. That may be a conflict: see [Tree.Exclusively] and [Tree.Atomically].
-func (v Tree) Transact(fn func(*Batch) error) (BatchResult, error) { return v.NewBatch(nil).run(fn) }
+// Transact calls fn with a new batch, and commits the batch if fn returns nil. It returns fn's error, or the result
+// of [Batch.Commit]. The commit may fail with a conflict; [Tree.Exclusively] and [Tree.Atomically] handle that
+// case.
+func (v Tree) Transact(fn func(*Batch) error) (BatchResult, error) {
+	return v.NewBatch(nil).runAndCommit(fn)
+}
 
-// Exclusively is [Tree.Transact] with a batch that has [BatchOptions.Exclusive]. It calls fn once, while all
-// other writers of this machine wait. If the batch does not get its turn, it does not call fn.
+// Exclusively is like [Tree.Transact], but the batch has [BatchOptions.Exclusive] set. It calls fn once, while all
+// other writers on this machine wait. If the batch does not get its turn (the write lock), fn is not called.
 func (v Tree) Exclusively(fn func(*Batch) error) (BatchResult, error) {
 	b := v.NewBatch(&BatchOptions{Exclusive: true})
 	if err := b.Err(); err != nil {
 		return BatchResult{}, err
 	}
-	return b.run(fn)
+	return b.runAndCommit(fn)
 }
 
-// Atomically is [Tree.Transact] that calls fn again, with a new batch, when another writer has changed what
-// the batch depends on. So fn must have no other effects than its edits. The call that is committed is always the last.
+// Atomically is like [Tree.Transact], but calls fn again, with a new batch, if another writer has changed something
+// that the batch depends on. So fn must have no effects other than its edits. The committed batch is always the one
+// from the last call of fn.
 //
-// The first try locks nothing. A later one waits for its turn, and other writers then wait for it for at most two seconds.
-// It yields sooner to a write whose deadline is near.
+// The first try takes no lock. A later try waits for the turn (the write lock), and other writers then wait for
+// that try for at most two seconds. The try gives up the turn sooner if a waiting write is near its deadline.
 //
-// A reader that one call of fn has read is used up in the next. For an upload, use [Tree.Exclusively], which runs once.
+// An io.Reader that one call of fn has consumed is empty in the next call. For an upload, use [Tree.Exclusively],
+// which calls fn only once.
 //
-// It returns the last conflict, of CodeStaleRevision, once the deadline of the tree's context has come. It
-// returns one at once that is not [Batch.Retryable].
+// Once the deadline of the tree's context has passed, Atomically returns the last conflict, which has
+// CodeStaleRevision. It returns a conflict immediately if the batch is not [Batch.Retryable].
 func (v Tree) Atomically(fn func(*Batch) error) (BatchResult, error) {
 	retry := v.NewRetry()
 	defer retry.Close()
@@ -589,7 +615,7 @@ func (v Tree) Atomically(fn func(*Batch) error) (BatchResult, error) {
 		if err != nil {
 			return BatchResult{}, err
 		}
-		result, err := b.run(fn)
+		result, err := b.runAndCommit(fn)
 		if err == nil {
 			return result, nil
 		}
@@ -597,9 +623,9 @@ func (v Tree) Atomically(fn func(*Batch) error) (BatchResult, error) {
 	}
 }
 
-// run calls fn, commits the batch if that returns nil, and closes it.
-func (b *Batch) run(fn func(*Batch) error) (BatchResult, error) {
-	defer func() { _ = b.Close() }() // always nil
+// runAndCommit calls fn, commits the batch if fn returns nil, and closes the batch.
+func (b *Batch) runAndCommit(fn func(*Batch) error) (BatchResult, error) {
+	defer func() { _ = b.Close() }() // Close never fails
 	if err := fn(b); err != nil {
 		return BatchResult{}, err
 	}

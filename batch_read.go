@@ -14,56 +14,61 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// MaxReads is how many reads of a [Batch] its commit checks one by one. Each path counts as one, and so does each name
-// in a listing. If it has read more, any change in a directory that it has looked into is a conflict.
+// MaxReads is the maximum number of reads of a [Batch] that the commit validates individually. Each path counts as
+// one read, and so does each name in a listing. If the batch has read more, any change in a directory that the
+// batch has accessed is a conflict.
 const MaxReads = commit.MaxReads
 
-// batchView is what a batch reads: one revision, with the batch's edits over it.
+// batchView is the state that a batch reads: one pinned revision, overlaid with the batch's own edits.
 type batchView struct {
-	snapshot Tree
-	unpin    func()
-	staging  *commit.Staging
-	count    int // toward MaxReads
-	// recent has the reads since the last edit. Repeating one adds nothing to check.
-	recent map[readKey]bool
+	snapshot  Tree
+	unpin     func()
+	staging   *commit.Staging
+	readCount int // reads so far, counted against MaxReads
+	// readsSinceEdit has the reads made since the last edit. A repeated read need not be validated twice.
+	readsSinceEdit map[readKey]bool
 }
 
+// readKey identifies a read by its arguments.
 type readKey struct {
 	verb        commit.Verb
 	path, after string
 	limit       int
 }
 
-// peek is the verb of a Stat that the commit does not check.
-const peek commit.Verb = 0
+// uncheckedStat is the verb of a Stat that the commit does not validate. [Batch.Peek] uses it.
+const uncheckedStat commit.Verb = 0
 
-// fewEdits is below how many edits a read of one node counts as short. It may have to plan them first.
-const fewEdits = 16
+// A Stat in a batch with fewer than shortReadEditLimit edits counts as a short read, and uses Catalog.ReadFew. The
+// number of edits matters because the read may have to plan the edits first.
+const shortReadEditLimit = 16
 
-// read makes a read a part of the batch, and calls use with what it has found. b.mu is held meanwhile.
+// read performs a read of path, records it for validation at the commit, and calls use with the result. b.mu is
+// held while use runs.
 func (b *Batch) read(verb commit.Verb, path string, use func(*catalog.View, *commit.Found) error) error {
-	return b.readAs(commit.Edit{Verb: verb}, path, use)
+	return b.readWithEdit(commit.Edit{Verb: verb}, path, use)
 }
 
-// readAs is read with an edit that lacks only its target.
-func (b *Batch) readAs(read commit.Edit, path string, use func(*catalog.View, *commit.Found) error) (err error) {
-	read.At, err = splitPath(path)
+// readWithEdit is like read, but takes the read as a commit.Edit, so that it can have paging arguments. It sets the
+// edit's target from path.
+func (b *Batch) readWithEdit(read commit.Edit, path string, use func(*catalog.View, *commit.Found) error) (err error) {
+	read.At, err = pathTarget(path)
 	if err != nil {
 		return withOp(opBatch, err)
 	}
-	var answer error // which does not end the batch
-	err = b.reading(func() error {
+	var answer error // an error, such as "not found", that is returned without ending the batch
+	err = b.withView(func() error {
 		tables := b.tree.db.engine().Catalog
 		inView := tables.Read
-		if cmp.Or(read.Verb, commit.Stat) == commit.Stat && len(b.edits) < fewEdits {
+		if cmp.Or(read.Verb, commit.Stat) == commit.Stat && len(b.edits) < shortReadEditLimit {
 			inView = tables.ReadFew
 		}
-		return inView(b.tree.context(), b.view.snapshot.at, func(view *catalog.View) error {
+		return inView(b.tree.context(), b.view.snapshot.revision, func(view *catalog.View) error {
 			err := b.view.staging.CheckPurges(view, b.edits)
 			if err != nil {
 				return err
 			}
-			found, err := b.record(view, read)
+			found, err := b.readAndTrack(view, read)
 			if err == nil && found.Absent == nil {
 				found.Absent = use(view, &found)
 			}
@@ -74,20 +79,20 @@ func (b *Batch) readAs(read commit.Edit, path string, use func(*catalog.View, *c
 	return cmp.Or(err, withOp(opBatch, answer))
 }
 
-// reading calls fn while the batch has a view, and b.mu is held. An error ends the batch.
-func (b *Batch) reading(fn func() error) error {
+// withView calls fn with b.view initialized and b.mu held. An error from fn ends the batch.
+func (b *Batch) withView(fn func() error) error {
 	b.turn.activity().Begin()
 	defer b.turn.activity().End()
-	if err := b.tree.db.enter(); err != nil {
+	if err := b.tree.db.beginCall(); err != nil {
 		return withOp(opBatch, err)
 	}
-	defer b.tree.db.calls.Done()
+	defer b.tree.db.activeCalls.Done()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.err != nil {
 		return b.err
 	}
-	err := b.beginReading()
+	err := b.ensureView()
 	if err == nil {
 		err = fn()
 	}
@@ -95,32 +100,33 @@ func (b *Batch) reading(fn func() error) error {
 		err = conflict(CodeStaleRevision, "the revision that the batch reads has been forgotten; run the transaction again")
 	}
 	if err != nil {
-		b.abandon(b.explain(err))
+		b.abandon(b.labelError(err))
 	}
 	return b.err
 }
 
-// Refresh lets the batch read the latest revision from now on. It returns the error that Commit would, and ends the
-// batch, if a read so far is no longer true or an edit can no longer be made. It takes as long as planning all edits.
+// Refresh moves the batch's reads forward to the latest revision. If an earlier read is no longer valid, or an edit
+// can no longer be applied, Refresh ends the batch and returns the error that Commit would return. It takes as long
+// as planning all of the batch's edits.
 func (b *Batch) Refresh() error {
-	return b.reading(func() error {
+	return b.withView(func() error {
 		v := b.view
 		latest, unpin, err := b.pinSnapshot()
-		if err != nil || latest.at == v.snapshot.at {
+		if err != nil || latest.revision == v.snapshot.revision {
 			unpin()
 			return err
 		}
 		defer v.unpin()
 		v.snapshot, v.unpin = latest.Waiting(), unpin
 		return v.snapshot.read(func(view *catalog.View) (err error) {
-			v.staging, err = v.staging.Advance(view, latest.at, b.edits)
+			v.staging, err = v.staging.Advance(view, latest.revision, b.edits)
 			return err
 		})
 	})
 }
 
-// beginReading takes the snapshot, at the first read. b.mu is held.
-func (b *Batch) beginReading() error {
+// ensureView pins a revision and creates b.view, if this is the batch's first read. b.mu must be held.
+func (b *Batch) ensureView() error {
 	if b.view != nil {
 		return nil
 	}
@@ -130,23 +136,25 @@ func (b *Batch) beginReading() error {
 	}
 	b.view = &batchView{
 		snapshot: snapshot.Waiting(), unpin: unpin,
-		staging: commit.NewStaging(snapshot.at), recent: make(map[readKey]bool),
+		staging: commit.NewStaging(snapshot.revision), readsSinceEdit: make(map[readKey]bool),
 	}
 	return nil
 }
 
-// pinSnapshot pins the latest revision, or for a rehearsal that of its model.
+// pinSnapshot pins the latest revision for the batch's reads. The exception is a rehearsal (a try that is never
+// committed; see commit.StreamGuard), which reads the already pinned revision of an earlier try.
 func (b *Batch) pinSnapshot() (_ Tree, unpin func(), _ error) {
 	revision, pinned := b.try.PinnedRevision()
 	if !pinned {
 		return b.pinLatest()
 	}
 	past := b.tree
-	past.at = revision
+	past.revision = revision
 	return past, func() {}, nil
 }
 
-// pinLatest catches up with a bucket first, unless a turn has done that.
+// pinLatest pins the latest revision. A database with a bucket first catches up with the bucket, unless the batch
+// has a turn, since taking the turn has caught up already.
 func (b *Batch) pinLatest() (_ Tree, unpin func(), err error) {
 	if b.turn == nil {
 		err = b.tree.db.beforeDecision(b.tree.context())
@@ -154,28 +162,29 @@ func (b *Batch) pinLatest() (_ Tree, unpin func(), err error) {
 	if err != nil {
 		return b.tree, func() {}, err
 	}
-	return b.tree.local().Pin()
+	return b.tree.withoutCatchUp().Pin()
 }
 
-// record answers a read, and adds it to the list that the commit checks. b.mu is held.
-func (b *Batch) record(view *catalog.View, read commit.Edit) (commit.Found, error) {
+// readAndTrack performs a read, and adds it to the reads that the commit validates. Beyond MaxReads it switches to
+// validation by directory. b.mu must be held.
+func (b *Batch) readAndTrack(view *catalog.View, read commit.Edit) (commit.Found, error) {
 	v, key := b.view, readKey{read.Verb, read.At.Path, read.After, read.Limit}
 	read.Verb = cmp.Or(read.Verb, commit.Stat)
 	found, err := v.staging.Read(view, b.edits, &read)
-	if err != nil || key.verb == peek || v.recent[key] || v.count > MaxReads {
+	if err != nil || key.verb == uncheckedStat || v.readsSinceEdit[key] || v.readCount > MaxReads {
 		return found, err
 	}
-	v.count += 1 + len(found.Children)
-	if v.count > MaxReads {
+	v.readCount += 1 + len(found.Children)
+	if v.readCount > MaxReads {
 		v.staging.Coarsen()
 		return v.staging.Read(view, b.edits, &read)
 	}
-	v.recent[key] = true
+	v.readsSinceEdit[key] = true
 	b.edits, b.labels, b.drafts = append(b.edits, read), append(b.labels, editLabel{}), append(b.drafts, nil)
 	return found, nil
 }
 
-// recordOf returns the record of a staged node. Entities that the batch makes are negative.
+// recordOf returns the record of a node as the batch sees it. Nodes that the batch creates get negative entities.
 func (v *batchView) recordOf(n *catalog.Node) Record {
 	r := newRecord(n)
 	if v.staging.IsNew(r.Entity) {
@@ -187,9 +196,10 @@ func (v *batchView) recordOf(n *catalog.Node) Record {
 	return r
 }
 
-// describe describes a staged node. Unless it has a stored time, one that the batch has changed has the present one.
+// describe returns the FileInfo of a node as the batch sees it. If the batch has changed the node, and the node has
+// no stored modification time, the current time is used.
 func (v *batchView) describe(view *catalog.View, n *catalog.Node) (FileInfo, error) {
-	info := plainInfo(v.recordOf(n))
+	info := defaultInfo(v.recordOf(n))
 	if n.Entity == catalog.Root {
 		return info, nil
 	}
@@ -197,17 +207,17 @@ func (v *batchView) describe(view *catalog.View, n *catalog.Node) (FileInfo, err
 	if err != nil {
 		return info, err
 	}
-	kept := tree.DecodeFile(value)
+	stored := tree.DecodeFile(value)
 	if v.staging.IsEdited(n.Entity) {
-		kept.MTime = cmp.Or(kept.MTime, v.snapshot.db.options.Now().UTC())
+		stored.MTime = cmp.Or(stored.MTime, v.snapshot.db.options.Now().UTC())
 	}
-	summary, err := summarize(view, &info, &kept)
+	summary, err := summarize(view, &info, &stored)
 	info.mode, info.modified = summary.Mode, summary.Modified
 	return info, err
 }
 
-// Stat is [Tree.Stat] of what the batch sees. A node keeps the revision that it had before the batch. One
-// that the batch has made has none, and a negative entity.
+// Stat describes the node at path as the batch sees it, like [Tree.Stat]. A node keeps the revision that it had
+// before the batch. A node that the batch has created has revision zero and a negative entity.
 func (b *Batch) Stat(path string) (info FileInfo, err error) {
 	err = b.read(commit.Stat, path, func(view *catalog.View, found *commit.Found) (err error) {
 		info, err = b.view.describe(view, &found.Node)
@@ -216,7 +226,7 @@ func (b *Batch) Stat(path string) (info FileInfo, err error) {
 	return info, err
 }
 
-// Attributes is [Tree.Attributes] of the node at a path, as the batch sees it.
+// Attributes returns the attributes of the node at path as the batch sees it, like [Tree.Attributes].
 func (b *Batch) Attributes(path string) (document *Document, err error) {
 	err = b.read(commit.Stat, path, func(_ *catalog.View, found *commit.Found) error {
 		if found.Node.Entity == catalog.Root {
@@ -231,20 +241,21 @@ func (b *Batch) Attributes(path string) (document *Document, err error) {
 	return document, err
 }
 
-// List is [Tree.List] of what the batch sees when the iteration begins. The commit depends on all
-// children, however many are used; see [Batch.ListPage].
+// List yields a directory's children as the batch sees them when the iteration begins, like [Tree.List]. The commit
+// depends on all children, even if the caller stops early; [Batch.ListPage] avoids that.
 func (b *Batch) List(path string) iter.Seq2[Record, error] { return b.ListPage(path, "", 0) }
 
-// ListPage is [Batch.List] of the first limit children whose names follow after. A limit below 1 means all.
-// It reads only those, and the commit fails only if the same call would yield something else by then.
+// ListPage is like [Batch.List], but yields only the first limit children whose names sort after the argument
+// after. A limit below 1 means no limit. ListPage reads only those children, and the commit conflicts only if the
+// same call would yield something else by then.
 func (b *Batch) ListPage(path, after string, limit int) iter.Seq2[Record, error] {
 	read := commit.Edit{Verb: commit.Page, After: after, Limit: max(limit, 0)}
 	if after == "" && read.Limit == 0 {
-		read.Verb = commit.List // which holders of earlier releases know
+		read.Verb = commit.List // holders of earlier releases understand List, but not Page
 	}
 	return func(yield func(Record, error) bool) {
 		var records []Record
-		err := b.readAs(read, path, func(_ *catalog.View, found *commit.Found) error {
+		err := b.readWithEdit(read, path, func(_ *catalog.View, found *commit.Found) error {
 			for i := range found.Children {
 				records = append(records, b.view.recordOf(&found.Children[i]))
 			}
@@ -261,8 +272,9 @@ func (b *Batch) ListPage(path, after string, limit int) iter.Seq2[Record, error]
 	}
 }
 
-// Glob returns the nodes that match a pattern, by their whole paths. Each part of the pattern is one of [path.Match], or
-// "**" for any number of names. Unlike a listing, it makes the commit depend on the matches alone.
+// Glob returns the nodes that match a pattern, keyed by their full paths. Each slash-separated element of the
+// pattern has the syntax of [path.Match], or is "**" to match any number of names. Unlike a listing, Glob makes the
+// commit depend only on the matches.
 func (b *Batch) Glob(pattern string) (matches map[string]Record, err error) {
 	for part := range strings.SplitSeq(pattern, "/") {
 		if _, err := path.Match(part, ""); err != nil {
@@ -281,7 +293,7 @@ func (b *Batch) Glob(pattern string) (matches map[string]Record, err error) {
 	return matches, err
 }
 
-// ReadDir is [Batch.List] with what [Batch.Stat] says of each child.
+// ReadDir is like [Batch.List], but returns each child's FileInfo, as [Batch.Stat] would.
 func (b *Batch) ReadDir(path string) (children []FileInfo, err error) {
 	err = b.read(commit.List, path, func(view *catalog.View, found *commit.Found) (err error) {
 		children = make([]FileInfo, len(found.Children))
@@ -296,16 +308,16 @@ func (b *Batch) ReadDir(path string) (children []FileInfo, err error) {
 	return children, nil
 }
 
-// OpenFile is [Tree.OpenFile] of what the batch sees. Content that the batch itself brings can be read
-// only until the batch ends.
+// OpenFile opens the file at path as the batch sees it, like [Tree.OpenFile]. Content that this batch has added can
+// be read only until the batch ends.
 func (b *Batch) OpenFile(path string) (*File, error) { return b.openFile(commit.Stat, path) }
 
-// Peek is [Batch.OpenFile], but the commit does not check this read. It is for a caller whose edit
-// has the condition itself, such as an ExpectedRevision.
-func (b *Batch) Peek(path string) (*File, error) { return b.openFile(peek, path) }
+// Peek is like [Batch.OpenFile], but the commit does not validate this read. It is for a caller whose edit carries
+// its own condition, such as an ExpectedRevision.
+func (b *Batch) Peek(path string) (*File, error) { return b.openFile(uncheckedStat, path) }
 
 func (b *Batch) openFile(verb commit.Verb, path string) (*File, error) {
-	reader, info, err := b.open(verb, (*payload.Store).NewReader, path)
+	reader, info, err := b.openReader(verb, (*payload.Store).NewReader, path)
 	if err != nil {
 		return nil, err
 	}
@@ -316,33 +328,35 @@ func (b *Batch) openFile(verb commit.Verb, path string) (*File, error) {
 	return &File{&Reader{stream}, info}, nil
 }
 
-// ReadFile is [Tree.ReadFile] of what the batch sees.
+// ReadFile returns the content of the file at path as the batch sees it, like [Tree.ReadFile].
 func (b *Batch) ReadFile(path string) (data []byte, err error) {
 	b.turn.activity().Begin()
 	defer b.turn.activity().End()
-	reader, _, err := b.open(commit.Stat, (*payload.Store).NewWholeReader, path)
+	reader, _, err := b.openReader(commit.Stat, (*payload.Store).NewWholeReader, path)
 	if err != nil {
 		return nil, err
 	}
-	if err := b.tree.readWith(reader, readAllInto(&data)); err != nil {
+	if err := b.tree.readAndClose(reader, readAllInto(&data)); err != nil {
 		return nil, err
 	}
 	return data, nil
 }
 
-func (b *Batch) open(verb commit.Verb, open opener, path string) (reader *payload.Reader, info FileInfo, err error) {
+// openReader returns a reader of the file at path, from the batch's own staged content or from its snapshot. verb
+// is commit.Stat or uncheckedStat.
+func (b *Batch) openReader(verb commit.Verb, open newReaderFunc, path string) (reader *payload.Reader, info FileInfo, err error) {
 	var snapshot Tree
 	err = b.read(verb, path, func(view *catalog.View, found *commit.Found) (err error) {
 		info, err = b.view.describe(view, &found.Node)
 		snapshot = b.view.snapshot
-		own := b.content[found.Node.Digest]
+		own := b.draftsByDigest[found.Node.Digest]
 		if own != nil && err == nil {
 			reader = own.NewReader()
 		}
 		return cmp.Or(err, checkFile(path, &info.Record))
 	})
-	if verb != peek { // the caller of a peek stores the content again, so its digest is verified
-		snapshot = snapshot.byPath()
+	if verb != uncheckedStat { // a caller of Peek stores the content again, so Peek must verify digests, not just checksums
+		snapshot = snapshot.forPathRead()
 	}
 	if err == nil && reader == nil {
 		reader, err = snapshot.newReader(open, func(*catalog.Lookup) (Digest, error) { return info.Record.Digest, nil })

@@ -19,47 +19,49 @@ import (
 // when done; calls after that return StatusClosed.
 type DB struct {
 	options Options
-	// temporary is the directory that Close removes, or empty.
-	temporary string
-	// opened is the engine that Open made. If that is a guest and has taken over, held is the same file,
-	// open for writing; see findHolder. latest is held's engine from then on, and opened until then.
-	opened    *engine.Engine
-	held      *DB
-	latest    atomic.Pointer[engine.Engine]
-	reopening reopening
+	// temporaryDir is the directory of a temporary database, which Close removes. It is empty for other databases.
+	temporaryDir string
+	// initialEngine is the engine that Open created. If that engine is a guest and later takes over as the holder,
+	// holderDB is the same file opened for writing; see findHolder. latest is holderDB's engine after a takeover,
+	// and initialEngine until then.
+	initialEngine *engine.Engine
+	holderDB      *DB
+	latest        atomic.Pointer[engine.Engine]
+	reopenState   reopenState
 
-	// calls counts the calls and streams under way, so that Close can wait
-	// for them; mu guards closing and streams.
-	mu     sync.Mutex
-	closed atomic.Bool
-	calls  sync.WaitGroup
-	// streams holds the open streams and batches; Close ends any that callers left open.
-	streams map[resource]struct{}
-	ctx     context.Context //nolint:containedctx // ends when the database closes; owned by it
-	cancel  context.CancelCauseFunc
+	// activeCalls counts the calls in progress, so that Close can wait for them. mu guards resources, and writes to
+	// closed.
+	mu          sync.Mutex
+	closed      atomic.Bool
+	activeCalls sync.WaitGroup
+	// resources has the open streams and batches. Close ends any that callers left open.
+	resources map[resource]struct{}
+	ctx       context.Context //nolint:containedctx // owned by the DB; ends when the DB closes
+	cancel    context.CancelCauseFunc
 }
 
-// engine returns the one that new calls use.
-func (db *DB) engine() *engine.Engine { return db.newest().latest.Load() }
+// engine returns the engine that new calls use. It changes after a takeover or a reopen.
+func (db *DB) engine() *engine.Engine { return db.currentHandle().latest.Load() }
 
-// Tree returns the operations on files, directories and payloads, on the latest
-// state and in Go values.
-func (db *DB) Tree() Tree { return Tree{db: db, at: catalog.Live} }
+// Tree returns the API for files, directories and payloads. It operates on the latest revision, and takes and
+// returns Go values.
+func (db *DB) Tree() Tree { return Tree{db: db, revision: catalog.Live} }
 
-// Objects returns the same operations with documents, as docs/reference/objects.md defines them.
+// Objects returns the API for files, directories and payloads that takes and returns documents, as
+// docs/reference/objects.md defines it.
 func (db *DB) Objects() Objects { return Objects{db.Tree()} }
 
-// Close waits for the calls under way, abandons unfinished uploads, commits
-// what was queued, and closes the file: at rest it is one file. Streams that
-// are still open return StatusClosed from then on, but close them all the same.
-// A second Close returns StatusClosed.
+// Close waits for the calls in progress, abandons unfinished uploads, commits the queued writes, and closes the
+// file. A closed database is a single file. Streams that are still open return StatusClosed from then on, but
+// should still be closed. A second Close returns StatusClosed.
 //
-// A holder also waits for a guest's exclusive batch that has its turn, for at most 30 seconds.
+// If a guest's exclusive batch has the turn (the write lock), the holder also waits for that batch, for at most 30
+// seconds.
 //
-// Close does not wait for long calls to finish: imports, exports, checks and backups
-// stop at their next step and return StatusClosed. A ReadFrom or WriteTo that is inside
-// its caller's reader or writer is not waited for; it returns StatusClosed once that
-// returns. Do not call Close from a callback of a long call: it would wait for itself.
+// Close does not wait for long calls to finish: imports, exports, checks and backups stop at their next step and
+// return StatusClosed. Close does not wait for a ReadFrom or WriteTo that is blocked in its caller's reader or
+// writer; that call returns StatusClosed once the reader or writer returns. Do not call Close from a callback of a
+// long call: it would deadlock.
 func (db *DB) Close() error {
 	if db == nil {
 		return withOp("close", commit.ErrClosed)
@@ -73,48 +75,45 @@ func (db *DB) Close() error {
 	db.mu.Unlock()
 	db.cancel(commit.ErrClosed)
 	left := db.Leaving()
-	db.calls.Wait()
+	db.activeCalls.Wait()
 	left()
-	db.closeStreams()
-	err := withOp("close", db.opened.Close())
-	if db.held != nil {
-		err = cmp.Or(db.held.Close(), err)
+	db.closeResources()
+	err := withOp("close", db.initialEngine.Close())
+	if db.holderDB != nil {
+		err = cmp.Or(db.holderDB.Close(), err)
 	}
-	if db.newest() != db {
-		err = db.reopening.successor.Load().Close() // the replaced file no longer matters
+	if db.currentHandle() != db {
+		err = db.reopenState.successor.Load().Close() // errors from closing the replaced file no longer matter
 	}
-	if db.temporary != "" {
-		err = cmp.Or(err, withOp("close", os.RemoveAll(db.temporary)))
+	if db.temporaryDir != "" {
+		err = cmp.Or(err, withOp("close", os.RemoveAll(db.temporaryDir)))
 	}
 	return err
 }
 
-// HoldWrites makes every write return StatusConflict with CodeWritesHeld until
-// release is called, so that the file and its log can be copied by other means.
-// It returns once the writes before it are durable. Several holds may overlap;
-// calling release again does nothing. Open uploads may go on writing, but not
-// finish.
+// HoldWrites makes every write return StatusConflict with CodeWritesHeld until release is called, so that the file
+// and its write-ahead log can be copied by other means. It returns once all earlier writes are durable. Several
+// holds may overlap; calling release again does nothing. Open uploads may continue writing, but cannot finish.
 //
 // It returns StatusUnavailable on a read-only database, StatusCanceled when ctx
 // ends first, and StatusClosed. A hold that is never released ends with the
 // database.
 func (db *DB) HoldWrites(ctx context.Context) (release func(), err error) {
 	const op = "hold_writes"
-	if err := db.enter(); err != nil {
+	if err := db.beginCall(); err != nil {
 		return nil, withOp(op, err)
 	}
-	defer db.calls.Done()
+	defer db.activeCalls.Done()
 	if db.engine().Queue == nil {
-		return nil, withOp(op, db.writable())
+		return nil, withOp(op, db.checkWritable())
 	}
 	release, err = db.engine().Queue.Hold(ctx)
 	return release, withOp(op, err)
 }
 
-// Owns reports whether a file is the database itself, or its log or shared
-// memory, by whatever name or link it was opened: compare before storing a file,
-// since a database that stores itself grows without end. [Tree.Import] and
-// PluginStream.ReadFrom do so themselves.
+// Owns reports whether info describes the database file, its write-ahead log or its shared-memory file, under any
+// name or link. Call it before storing a local file, since a database that stores itself grows without end.
+// [Tree.Import] and PluginStream.ReadFrom make this check themselves.
 func (db *DB) Owns(info fs.FileInfo) bool {
 	if db == nil || info == nil {
 		return false
@@ -122,8 +121,9 @@ func (db *DB) Owns(info fs.FileInfo) bool {
 	return db.engine().Owns(info)
 }
 
-// enter marks a call as under way; the caller calls db.calls.Done.
-func (db *DB) enter() error {
+// beginCall registers a call in progress, or fails if the database is closed. After success the caller must call
+// db.activeCalls.Done.
+func (db *DB) beginCall() error {
 	if db == nil {
 		return commit.ErrClosed
 	}
@@ -132,18 +132,18 @@ func (db *DB) enter() error {
 		db.mu.Unlock()
 		return commit.ErrClosed
 	}
-	db.calls.Add(1)
+	db.activeCalls.Add(1)
 	db.mu.Unlock()
-	db.noticeRestore()
+	db.reopenIfRestored()
 	db.engine().Container.WarnIfStale()
 	return nil
 }
 
-// task marks a long call as under way, and returns a context that also ends when
-// the database closes. The caller calls end with the call's error, which
-// becomes StatusClosed when that is why it was canceled.
-func (db *DB) task(ctx context.Context) (inner context.Context, end func(error) error, err error) {
-	if err := db.enter(); err != nil {
+// beginTask registers a long call in progress, and returns a context that also ends when the database closes. The
+// caller must call end with the call's error. end returns that error, or StatusClosed if closing the database
+// canceled the call.
+func (db *DB) beginTask(ctx context.Context) (inner context.Context, end func(error) error, err error) {
+	if err := db.beginCall(); err != nil {
 		return nil, nil, err
 	}
 	inner, cancel := context.WithCancel(ctx)
@@ -151,36 +151,37 @@ func (db *DB) task(ctx context.Context) (inner context.Context, end func(error) 
 	end = func(err error) error {
 		stop()
 		cancel()
-		db.calls.Done()
-		return db.closing(ctx, err)
+		db.activeCalls.Done()
+		return db.closedIfCanceledByClose(ctx, err)
 	}
 	return inner, end, nil
 }
 
-// run runs a long call as a task, and adds the operation's name to its error.
-func (db *DB) run(ctx context.Context, op string, fn func(context.Context) error) error {
-	inner, end, err := db.task(ctx)
+// runTask runs fn between beginTask and its end function, and adds the operation's name to the error.
+func (db *DB) runTask(ctx context.Context, op string, fn func(context.Context) error) error {
+	inner, end, err := db.beginTask(ctx)
 	if err == nil {
 		err = end(fn(inner))
 	}
 	return withOp(op, err)
 }
 
-// closing turns an error into StatusClosed when the end of db.ctx caused it,
-// not the end of the caller's context.
-func (db *DB) closing(ctx context.Context, err error) error {
+// closedIfCanceledByClose returns commit.ErrClosed if err is a cancellation caused by closing the database, and not
+// by the caller's ctx. Otherwise it returns err.
+func (db *DB) closedIfCanceledByClose(ctx context.Context, err error) error {
 	if errors.Is(asError(err), StatusCanceled) && ctx.Err() == nil && db.ctx.Err() != nil {
 		return commit.ErrClosed
 	}
 	return err
 }
 
-// writable refuses a write before the caller puts any work into it.
-func (db *DB) writable() error {
-	if err := db.enter(); err != nil {
+// checkWritable returns an error if the database is closed, is read-only or holds writes. It lets a write fail
+// before any work is done.
+func (db *DB) checkWritable() error {
+	if err := db.beginCall(); err != nil {
 		return err
 	}
-	defer db.calls.Done()
+	defer db.activeCalls.Done()
 	if db.engine().Queue == nil {
 		return &Error{Status: StatusUnavailable, Code: CodeReadOnly, Message: "the database is open read-only"}
 	}
@@ -190,25 +191,25 @@ func (db *DB) writable() error {
 	return nil
 }
 
-// view runs queries, all on one snapshot when there are several. It runs fn
-// once, or not at all.
-func (db *DB) view(ctx context.Context, at int64, several bool, fn func(*catalog.View) error) error {
-	if err := db.enter(); err != nil {
+// view calls fn with a view of the tables at revision at. Set multiQuery if fn makes several queries, so that they
+// share one read transaction. fn runs at most once.
+func (db *DB) view(ctx context.Context, at int64, multiQuery bool, fn func(*catalog.View) error) error {
+	if err := db.beginCall(); err != nil {
 		return err
 	}
-	defer db.calls.Done()
-	if several {
+	defer db.activeCalls.Done()
+	if multiQuery {
 		return db.engine().Catalog.Read(ctx, at, fn)
 	}
 	return db.engine().Catalog.ReadOne(ctx, at, fn)
 }
 
-// commit queues a write and waits for it.
+// commit queues a write, waits until it is committed, and returns its revision.
 func (db *DB) commit(ctx context.Context, w commit.Write) (int64, error) {
-	if err := db.enter(); err != nil {
+	if err := db.beginCall(); err != nil {
 		return 0, err
 	}
-	defer db.calls.Done()
+	defer db.activeCalls.Done()
 	return db.engine().Queue.Commit(ctx, w)
 }
 
@@ -217,7 +218,7 @@ type Info struct {
 	Path     string `json:"path"`
 	Format   int    `json:"format"`   // version of the file's format
 	Identity string `json:"identity"` // unique to this file; never changes
-	FileSize int64  `json:"fileSize"` // in bytes, including what is reserved ahead while it is open
+	FileSize int64  `json:"fileSize"` // in bytes, including the space that is preallocated while the file is open
 
 	LastRevision int64 `json:"lastRevision"`
 	Files        int64 `json:"files"`
@@ -225,11 +226,11 @@ type Info struct {
 	Payloads     int64 `json:"payloads"`
 	PayloadBytes int64 `json:"payloadBytes"` // before deduplication
 	Chunks       int64 `json:"chunks"`
-	ChunkBytes   int64 `json:"chunkBytes"`  // shared chunks once
+	ChunkBytes   int64 `json:"chunkBytes"`  // counting each shared chunk once
 	StoredBytes  int64 `json:"storedBytes"` // size of the chunks in the file, compressed or not
 
-	// MissingChunks and MissingBytes are the part of Chunks and ChunkBytes stored only
-	// in the bucket that the file replicates.
+	// MissingChunks and MissingBytes count the chunks that are stored only in the file's bucket, and not locally.
+	// They are included in Chunks and ChunkBytes.
 	MissingChunks int64 `json:"missingChunks,omitempty"`
 	MissingBytes  int64 `json:"missingBytes,omitempty"`
 
@@ -237,7 +238,7 @@ type Info struct {
 	Compression Compression `json:"compression"`
 	// Encrypted reports whether the file is encrypted.
 	Encrypted bool `json:"encrypted,omitempty"`
-	// FastCommits reports whether that option is on; see [DB.SetFastCommits].
+	// FastCommits reports whether fast commits are enabled; see [DB.SetFastCommits].
 	FastCommits bool `json:"fastCommits,omitempty"`
 }
 
@@ -274,9 +275,11 @@ func (db *DB) Info() (Info, error) {
 	return info, withOp("info", err)
 }
 
-// A live database may have to catch up with its bucket before a read; internal/db/engine/live.go has the rules.
+// A live database (one that commits directly to a bucket) may have to catch up with its bucket before a read.
+// [engine.Engine.BeforeRead] and [engine.Engine.BeforeDecision] have the rules.
 
-// beforeRead precedes a read at a revision, or of the latest state.
+// beforeRead catches up with the database's bucket, if needed, before a read at revision at. Only a read of the
+// latest state (catalog.Live) can need that.
 func (db *DB) beforeRead(ctx context.Context, at int64) error {
 	if at != catalog.Live || !db.mayHaveBucket() {
 		return nil
@@ -284,7 +287,8 @@ func (db *DB) beforeRead(ctx context.Context, at int64) error {
 	return db.catchUp(ctx, (*engine.Engine).BeforeRead)
 }
 
-// beforeDecision precedes reads that lead to a write, or to its refusal.
+// beforeDecision catches up with the database's bucket, if it has one, before reads that decide whether a write is
+// made or refused.
 func (db *DB) beforeDecision(ctx context.Context) error {
 	if !db.mayHaveBucket() {
 		return nil
@@ -292,29 +296,32 @@ func (db *DB) beforeDecision(ctx context.Context) error {
 	return db.catchUp(ctx, (*engine.Engine).BeforeDecision)
 }
 
-// mayHaveBucket is also true of a blank file, in whose place the next call may find a live one.
+// mayHaveBucket reports whether the database may have to catch up with a bucket. It is also true for a blank file,
+// because the next call may find that a restore has replaced the file with a live database.
 func (db *DB) mayHaveBucket() bool {
-	return db != nil && (db.reopening.blank.Load() || db.engine().HasBucket())
+	return db != nil && (db.reopenState.isBlank.Load() || db.engine().HasBucket())
 }
 
+// catchUp runs rule, which is Engine.BeforeRead or Engine.BeforeDecision, as a task that Close can cancel.
 func (db *DB) catchUp(ctx context.Context, rule func(*engine.Engine, context.Context) error) error {
-	inner, end, err := db.task(ctx)
+	inner, end, err := db.beginTask(ctx)
 	if err != nil {
 		return err
 	}
 	return end(rule(db.engine(), inner))
 }
 
-// viewLatest is view for a read whose answer the next commit may change.
-func (db *DB) viewLatest(ctx context.Context, several bool, fn func(*catalog.View) error) error {
+// viewLatest catches up with the database's bucket if needed, and then calls fn with a view of the latest state.
+func (db *DB) viewLatest(ctx context.Context, multiQuery bool, fn func(*catalog.View) error) error {
 	if err := db.beforeRead(ctx, catalog.Live); err != nil {
 		return err
 	}
-	return db.view(ctx, catalog.Live, several, fn)
+	return db.view(ctx, catalog.Live, multiQuery, fn)
 }
 
-// viewReaching is view for a read about one revision, which another machine may have committed.
-func (db *DB) viewReaching(revision int64, fn func(*catalog.View) error) error {
+// viewCaughtUpTo calls fn with a view of the latest state. If the file does not have revision yet, it first catches
+// up with the bucket, since another machine may have committed that revision.
+func (db *DB) viewCaughtUpTo(revision int64, fn func(*catalog.View) error) error {
 	ctx := context.Background()
 	last, err := db.lastRevision(ctx)
 	if err == nil && last < revision {
@@ -326,55 +333,59 @@ func (db *DB) viewReaching(revision int64, fn func(*catalog.View) error) error {
 	return db.view(ctx, catalog.Live, true, fn)
 }
 
-// local returns the tree as this file has it, for a caller that has caught up or does not need to.
-func (v Tree) local() Tree {
-	v.isLocal = true
+// withoutCatchUp returns a Tree whose reads use the local file as it is, and never contact the bucket. It is for a
+// caller that has caught up already or does not need to.
+func (v Tree) withoutCatchUp() Tree {
+	v.skipsCatchUp = true
 	return v
 }
 
-// readable returns nil once the tree may be read.
-func (v Tree) readable() error {
-	if err := v.enabled(); err != nil || v.isLocal {
+// prepareRead checks that the tree can be read, and catches up with the database's bucket if needed.
+func (v Tree) prepareRead() error {
+	if err := v.checkEnabled(); err != nil || v.skipsCatchUp {
 		return err
 	}
-	return v.db.beforeRead(v.context(), v.at)
+	return v.db.beforeRead(v.context(), v.revision)
 }
 
-// checkEarly refuses a write before its content is read. A refusal counts only on the latest state.
-func (v Tree) checkEarly(check func(*catalog.Lookup) error) error {
-	err := v.local().look(check)
+// precheckWrite runs check so that a write can fail before its content is read. If check fails in a database with a
+// bucket, the local state may be stale, so precheckWrite catches up and runs check again.
+func (v Tree) precheckWrite(check func(*catalog.Lookup) error) error {
+	err := v.withoutCatchUp().lookupRows(check)
 	if err == nil || !v.db.engine().HasBucket() {
 		return err
 	}
 	if err := v.db.beforeDecision(v.context()); err != nil {
 		return err
 	}
-	return v.local().look(check)
+	return v.withoutCatchUp().lookupRows(check)
 }
 
-// A handle normally stays with the file that it has opened. It moves on to the one now at its path in two cases,
-// in which that has all that the old one had:
+// A DB normally keeps using the file that it opened. It switches to the file that is now at its path in two cases.
+// In both, the new file has everything that the old file had:
 //
-//   - A worker has made a blank file on a new disk, and a restore from a bucket has replaced it.
-//   - A reader's replica in the cache was deleted, and cloned again.
+//   - A worker process created a blank file on a new disk, and a restore from a bucket has replaced that file.
+//   - A reader's replica in the cache was deleted and cloned again.
 //
-// New calls then use the successor. The old file stays open for what is under way.
+// New calls then use the successor, a DB for the new file. The old file stays open for the calls in progress.
 
-// blankCheckEvery is after how many calls a handle looks whether its file is still blank.
-const blankCheckEvery = 16
+// blankCheckInterval is the number of calls between two checks of whether the file is still blank.
+const blankCheckInterval = 16
 
-type reopening struct {
+// reopenState tracks a DB's switch to a new file that has replaced the one it opened.
+type reopenState struct {
 	successor atomic.Pointer[DB]
-	blank     atomic.Bool // the file was blank when that was last checked
+	isBlank   atomic.Bool // the file had no nodes or content at the last check
 
-	mu    sync.Mutex // held while a blank file is looked at
-	calls int
+	mu        sync.Mutex // held while a blank file is checked; guards callCount
+	callCount int
 }
 
-// newest returns the last successor, or the database itself.
-func (db *DB) newest() *DB {
+// currentHandle follows the chain of successors and returns the last one. It returns db if the file was never
+// reopened.
+func (db *DB) currentHandle() *DB {
 	for {
-		successor := db.reopening.successor.Load()
+		successor := db.reopenState.successor.Load()
 		if successor == nil {
 			return db
 		}
@@ -382,42 +393,45 @@ func (db *DB) newest() *DB {
 	}
 }
 
-// reopen makes the file that is now at the path the successor. A call must be under way.
+// reopen opens the file that is now at the database's path, and makes it the successor that new calls use. The
+// caller must be inside beginCall, so that Close waits.
 func (db *DB) reopen() error {
 	o := db.options
-	o.MustExist, o.Maintain = true, false // this handle's maintenance goes on
-	successor, err := Open(db.opened.Container.Path(), &o)
+	o.MustExist, o.Maintain = true, false // the original DB keeps running the maintenance
+	successor, err := Open(db.initialEngine.Container.Path(), &o)
 	if err == nil {
-		db.newest().reopening.successor.Store(successor)
+		db.currentHandle().reopenState.successor.Store(successor)
 	}
 	return err
 }
 
-// noticeRestore reopens a blank file that has been replaced. A call must be under way.
-func (db *DB) noticeRestore() {
-	r := &db.reopening
-	if !r.blank.Load() {
+// reopenIfRestored reopens the database if its file is blank and has been replaced at its path. The caller must be
+// inside beginCall, so that Close waits.
+func (db *DB) reopenIfRestored() {
+	r := &db.reopenState
+	if !r.isBlank.Load() {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.calls++
+	r.callCount++
 	file := db.engine().Container
 	replaced := file.IsReplaced()
-	if replaced || r.calls%blankCheckEvery == 0 {
-		r.blank.Store(r.blank.Load() && db.isBlank())
+	if replaced || r.callCount%blankCheckInterval == 0 {
+		r.isBlank.Store(r.isBlank.Load() && db.isBlank())
 	}
-	if !replaced || !r.blank.Load() {
+	if !replaced || !r.isBlank.Load() {
 		return
 	}
 	err := db.reopen()
 	if err != nil {
 		db.options.Logger.Warn("the empty database was replaced by a file that cannot be opened", "path", file.Path(), "error", err)
 	}
-	r.blank.Store(errors.Is(err, container.ErrLocked)) // which may pass
+	r.isBlank.Store(errors.Is(err, container.ErrLocked)) // a lock is temporary, so try again in the next call
 }
 
-// isBlank reports whether a restore may replace the file.
+// isBlank reports whether the file has never had a node or content, and is not a live database. A restore from a
+// bucket may replace such a file.
 func (db *DB) isBlank() (blank bool) {
 	tables := db.engine().Catalog
 	err := tables.Read(context.Background(), catalog.Live, func(v *catalog.View) (err error) {
@@ -427,45 +441,46 @@ func (db *DB) isBlank() (blank bool) {
 	return err == nil && blank && !tables.IsLive()
 }
 
-// SetFastCommits turns a stored option of the file on or off, for all processes. With it, a commit of less than
-// 16 KiB of new content flushes the disk once instead of twice, and is as durable. Release 0.7 refuses the file
-// until it is turned off again. Backups keep it; buckets and their clones do not.
+// SetFastCommits enables or disables fast commits. The setting is stored in the file, and applies to all processes.
+// With fast commits, a commit of less than 16 KiB of new content flushes the disk once instead of twice, and is
+// equally durable. Release 0.7 refuses the file until the setting is disabled again. Backups keep the setting;
+// buckets and their clones do not.
 //
 // It returns StatusConflict with CodeInUse while a process of release 0.7 or earlier has the file open, or on
 // Windows any other process. It also returns the errors of any write.
 func (db *DB) SetFastCommits(ctx context.Context, on bool) error {
 	const op = "fast_commits"
-	if err := db.writable(); err != nil {
+	if err := db.checkWritable(); err != nil {
 		return withOp(op, err)
 	}
-	return db.run(ctx, op, func(ctx context.Context) error { return db.engine().SetFastCommits(ctx, on) })
+	return db.runTask(ctx, op, func(ctx context.Context) error { return db.engine().SetFastCommits(ctx, on) })
 }
 
-// applyFastCommits does what the options of an Open say.
+// applyFastCommits enables or disables fast commits as the options of Open request. A failure is only logged.
 func (db *DB) applyFastCommits() {
 	o := &db.options
-	if !o.FastCommits && !o.endsFastCommits {
+	if !o.FastCommits && !o.disablesFastCommits {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), engine.TakeoverTimeout)
 	defer cancel()
 	if err := db.SetFastCommits(ctx, o.FastCommits); err != nil {
-		o.Logger.Warn("the option fast_commits was not applied", "path", db.opened.Container.Path(), "error", err)
+		o.Logger.Warn("the option fast_commits was not applied", "path", db.initialEngine.Container.Path(), "error", err)
 	}
 }
 
-// Scratch holds payloads that are uploaded only to become part of another, such as the parts of
-// a multipart upload. No forget frees them while it holds them. After Release, or once the
-// database was closed, the next forget frees those that no file names and nobody else uploaded.
-// Its methods may be called concurrently.
-type Scratch struct{ held *engine.Scratch }
+// Scratch protects payloads that are uploaded only to become part of another payload, such as the parts of a
+// multipart upload. No forget frees a payload while a Scratch holds it. After Release, or after the database is
+// closed, the next forget frees the payloads that no file names and that nobody else uploaded. The methods may be
+// called concurrently.
+type Scratch struct{ inner *engine.Scratch }
 
-// NewScratch returns a scratch that holds nothing yet.
+// NewScratch returns an empty [Scratch].
 func (db *DB) NewScratch() Scratch { return Scratch{db.engine().NewScratch()} }
 
-// Context returns a context for [Tree.WithContext]: the scratch holds the uploads that
-// finish with it.
-func (s Scratch) Context(ctx context.Context) context.Context { return s.held.Context(ctx) }
+// Context returns a context for [Tree.WithContext]. The scratch holds every payload whose upload finishes under
+// that context.
+func (s Scratch) Context(ctx context.Context) context.Context { return s.inner.Context(ctx) }
 
-// Release ends the scratch. It may be called again.
-func (s Scratch) Release() { s.held.Release() }
+// Release lets the next forget free the scratch's payloads. It may be called more than once.
+func (s Scratch) Release() { s.inner.Release() }

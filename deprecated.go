@@ -58,7 +58,7 @@ func (v Objects) FS() fs.FS { return v.tree.FS() }
 // Deprecated: Use [Tree.Open].
 func (v Objects) OpenDigest(digest Digest) (*PluginStream, error) { return v.tree.open(digest) }
 
-// FinishPayload is [PluginStream.Finish] with its result as a Go value.
+// FinishPayload is like [PluginStream.Finish], but returns a Go value instead of a document.
 //
 // Deprecated: Use [Tree.Upload] and [Upload.Finish].
 func (s *PluginStream) FinishPayload() (Published, error) { return s.finish() }
@@ -83,7 +83,8 @@ func (v Objects) Import(ctx context.Context, from fs.FS, into int64, options *Tr
 	return v.tree.Import(ctx, withoutLinks{from}, into, &ImportOptions{Workers: o.Workers, Progress: o.Progress, Problem: o.Problem})
 }
 
-// withoutLinks hides a file system's fs.ReadLinkFS.
+// withoutLinks wraps a file system so that it does not implement fs.ReadLinkFS. An import then skips symbolic
+// links.
 type withoutLinks struct{ fs.FS }
 
 func (f withoutLinks) ReadDir(name string) ([]fs.DirEntry, error) { return fs.ReadDir(f.FS, name) }

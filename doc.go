@@ -18,38 +18,39 @@
 //
 //   - Open a database: [OpenTree], with [Options.Shared] for several processes.
 //   - Write a file: [Tree.WriteFile], or [Tree.Put] from a reader.
-//   - Read one: [Tree.ReadFile], [Tree.OpenFile], or [Tree.FS] for io/fs and net/http.
-//   - Look around: [Tree.Stat], [Tree.List], [Tree.Walk].
-//   - Arrange: [Tree.Mkdir], [Tree.Rename], [Tree.Delete].
-//   - Change several files at once: [Tree.Exclusively], or [Tree.Atomically], which takes no turn at first and is not for uploads.
+//   - Read a file: [Tree.ReadFile], [Tree.OpenFile], or [Tree.FS] for io/fs and net/http.
+//   - Inspect the tree: [Tree.Stat], [Tree.List], [Tree.Walk].
+//   - Organize the tree: [Tree.Mkdir], [Tree.Rename], [Tree.Delete].
+//   - Change several files at once: [Tree.Exclusively], or [Tree.Atomically], which retries after a conflict
+//     and so does not suit uploads.
 //   - Read the past: [DB.AsOf], and package history.
 //   - Copy directories in and out: [Tree.Import], [Tree.Export].
-//   - Get space back: [DB.Forget] and [DB.Compact], or [DB.Maintain].
-//   - Look after the file: [DB.Backup], [DB.Check].
+//   - Reclaim space: [DB.Forget] and [DB.Compact], or [DB.Maintain].
+//   - Back up and verify: [DB.Backup], [DB.Check].
 //
 // # Caveats
 //
 //   - Deleting or replacing a file frees no space. Every version stays until it is forgotten.
 //   - Each write waits for the disk. Store many files in one [Batch], or from several goroutines.
-//   - An open database has a log beside its file. Copy it with Backup, or after Close.
+//   - An open database has a write-ahead log beside its file. Copy a database with Backup, or after Close.
 //   - Without Options.Shared, one process writes a file at a time. Others may read it meanwhile.
 //   - [Open] gives a database no tree unless its options enable the objects plugin.
-//   - [DB.Run] only groups commits for the history. It is no transaction.
+//   - [DB.Run] only groups commits for the history. It is not a transaction.
 //
-// # Nouns
+// # Main types
 //
 //   - A [DB] is an open database file.
-//   - A [Tree] is its operations on files, directories and payloads: a
+//   - A [Tree] is the API for its files, directories and payloads: a
 //     [Record] describes a file or directory, an [Upload] writes a payload and
 //     a [Reader] reads one.
 //   - [Objects] are the same operations with a [Document] wherever a Tree has
-//     Go values, as docs/reference/objects.md writes them; a [PluginStream] is its upload
-//     and its reader. [Parse] makes a document from DUST or JSON.
+//     Go values, as docs/reference/objects.md defines them. A [PluginStream] is
+//     their form of an upload or a reader. [Parse] makes a document from DUST or JSON.
 //   - A [Snapshot] reads the tree as it was at a revision; a [Transaction] is
 //     what one commit wrote.
 //   - An [Error] carries the [Status] that says why a call failed.
 //
-// The twelve operations have the same names in both forms: Get, Lookup,
+// Twelve operations have the same names in Tree and Objects: Get, Lookup,
 // Children, Path, Files, Manifest, Create, Update, Move, Remove, Upload and
 // Open. Go programs use the Tree, which adds what Go expects, such as Put, Walk
 // and FS; documents are for requests and results that travel as text.

@@ -26,7 +26,7 @@ type Document struct {
 	closed atomic.Bool
 }
 
-// newDocument returns a Document of v, which it shares with the caller.
+// newDocument wraps v in a Document without copying v.
 func newDocument(v dust.Value) *Document { return &Document{root: v} }
 
 // value returns the value of the document, or an error of StatusClosed.
@@ -49,8 +49,8 @@ func (d *Document) Close() error {
 	return nil
 }
 
-// JSON returns the document as JSON without white space. The caller owns the bytes, as
-// with the methods below.
+// JSON returns the document as JSON without white space. The caller owns the bytes, as with Indent, DUST and
+// Encode.
 func (d *Document) JSON() ([]byte, error) {
 	return d.print("document.json", dust.AppendJSON)
 }
@@ -61,13 +61,13 @@ func (d *Document) Indent() ([]byte, error) {
 	return d.print("document.indent", dust.AppendIndented)
 }
 
-// DUST returns the document as DUST on one line.
+// DUST returns the document on one line in the [DUST] format, a relaxed JSON.
 func (d *Document) DUST() ([]byte, error) {
 	return d.print("document.dust", dust.AppendDUST)
 }
 
-// Encode returns the document in format, as JSON and DUST do. An unknown
-// format is an error of StatusInvalidArgument.
+// Encode returns the document in the given format, as [Document.JSON] and [Document.DUST] do. An unknown format is
+// an error of StatusInvalidArgument.
 func (d *Document) Encode(format Format) ([]byte, error) {
 	switch format {
 	case DUST:
@@ -84,8 +84,8 @@ func (d *Document) MarshalJSON() ([]byte, error) { return d.JSON() }
 // MarshalText implements encoding.TextMarshaler. It is equivalent to the DUST method.
 func (d *Document) MarshalText() ([]byte, error) { return d.DUST() }
 
-// String implements fmt.Stringer: the document as DUST on one line, or why
-// there is none, such as "(closed document)".
+// String implements fmt.Stringer. It returns the document as DUST on one line, or "(closed document)" or "(nil
+// document)".
 func (d *Document) String() string {
 	text, err := d.DUST()
 	if err == nil {
@@ -177,7 +177,7 @@ func Parse(data []byte, format Format) (*Document, error) {
 	return newDocument(v), nil
 }
 
-// internalFormat returns a valid format as package dust names it.
+// internalFormat converts a valid Format to the equivalent dust.Format.
 func internalFormat(format Format) dust.Format {
 	if format == JSON {
 		return dust.JSON
@@ -198,12 +198,11 @@ func (d *Document) Root() (Value, error) {
 	return Value{v}, withOp("document.root", err)
 }
 
-// ValueKind says what a [Value] is.
+// ValueKind is the type of a [Value], such as string or array.
 type ValueKind int
 
-// The kinds of values. ValueInt is an integer that an int64 holds, ValueNumber
-// every other number, such as 1.5, 1.0 or 1e400. They are numbered as those of
-// package dust.
+// The kinds of values. ValueInt is an integer that fits in an int64. ValueNumber is every other number, such as
+// 1.5, 1.0 or 1e400. The constants have the same numeric values as the kinds in package dust.
 const (
 	ValueNull ValueKind = iota
 	ValueBool
@@ -256,8 +255,7 @@ func (v Value) Text() (string, bool) { return v.v.Text() }
 // for every other kind.
 func (v Value) Len() int { return len(v.v.Items()) + len(v.v.Members()) }
 
-// Index returns item i of an array, from 0, and whether v is an array that has
-// one.
+// Index returns item i of an array, counting from 0. It reports false if v is not an array or i is out of range.
 func (v Value) Index(i int) (Value, bool) {
 	items := v.v.Items()
 	if i < 0 || i >= len(items) {
@@ -278,8 +276,8 @@ func (v Value) Items() iter.Seq[Value] {
 	}
 }
 
-// Member returns the member of an object that has this name, and whether v is
-// an object that has one. It takes time in proportion to the members.
+// Member returns the named member of an object. It reports false if v is not an object or has no such member. It
+// takes time in proportion to the number of members.
 func (v Value) Member(name string) (Value, bool) {
 	m, ok := v.v.Member(name)
 	return Value{m}, ok

@@ -12,40 +12,39 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
-// Encryption enables encryption and holds the keys that open a database. A new file
-// gets every key that is given here: any one of them opens the file later.
+// Encryption enables encryption and holds the keys that open a database. A new file gets every key that is given
+// here, and any one of those keys opens the file later.
 //
-// Everything in the file is encrypted, and its log too, with AES-256-GCM; see
-// docs/security.md. So is data pushed to a bucket, with the same keys unless the
-// bucket was given its own. Exports are not.
+// Everything in the file and its write-ahead log is encrypted with AES-256-GCM; see docs/security.md. Data pushed
+// to a bucket is encrypted too, with the same keys unless the bucket was given its own. Exports are not encrypted.
 type Encryption struct {
 	// Passphrase opens the file. Each attempt takes a tenth of a second of CPU time and
 	// 64 MiB of memory.
 	Passphrase string
-	// AskPassphrase, if Passphrase is empty, is called when a passphrase is needed: to
-	// make a new file without recipients, or to open one that no identity opens.
+	// AskPassphrase is called if Passphrase is empty and a passphrase is needed: to create a file that has no
+	// recipients, or to open a file that none of the Identities opens.
 	AskPassphrase func(newFile bool) (string, error)
-	// AnotherPassphrase, if not nil, is called when a passphrase does not open a database,
-	// with the number that have failed. It returns the next one to try, or "" to give up.
+	// AnotherPassphrase, if not nil, is called when a passphrase does not open a database. failed is the number of
+	// failed attempts so far. It returns the next passphrase to try, or "" to give up.
 	AnotherPassphrase func(failed int) (string, error)
-	// Opened, if not nil, is told the number of the [Key] that opened a database.
+	// Opened, if not nil, is called with the number of the [Key] that opened a database.
 	Opened func(number int)
-	// Identities are age secret keys. Each is either "AGE-SECRET-KEY-1…" or the
-	// contents of a key file written by age-keygen. Post-quantum identities open nothing,
-	// and a new file is refused with one.
+	// Identities are age secret keys. Each is either "AGE-SECRET-KEY-1…" or the contents of a key file written by
+	// age-keygen. Post-quantum identities are not supported: they open no file, and creating a file with one fails.
 	Identities []string
 	// Recipients are age public keys, each "age1…". A new file is encrypted to them in
 	// addition to Identities.
 	Recipients []string
-	// Like, if not nil, is an open database or an encrypted bucket (see package
-	// bucketdb) whose keys a new file gets. If Like is unencrypted, so is the new file.
-	// The fields above are then ignored.
+	// Like, if not nil, is an open database or an encrypted bucket (see package bucketdb) whose keys a new file
+	// gets. If Like is unencrypted, the new file is unencrypted too. With Like, the passphrase, identity and
+	// recipient fields are ignored.
 	Like interface{ Sealing() *container.Sealing }
 	// Optional also allows opening unencrypted files, and leaves new files unencrypted.
 	// Otherwise an unencrypted file is rejected, so that nobody can substitute it for
 	// an encrypted one.
 	Optional bool
-	// Cache, if not nil, spares later opens the work of deriving a key from the same passphrase.
+	// Cache, if not nil, stores the key that is derived from a passphrase, so that later opens need not derive it
+	// again.
 	Cache *KeyCache
 }
 
@@ -91,8 +90,8 @@ func (e *Encryption) passphrase(newFile bool) (string, error) {
 	return e.AskPassphrase(newFile)
 }
 
-// sealing returns the keys for a new file, or nil for an unencrypted one.
-func (e *Encryption) sealing(cost seal.Cost) (*container.Sealing, error) {
+// newFileSealing returns the encryption key and key slots for a new file, or nil if the file is to be unencrypted.
+func (e *Encryption) newFileSealing(cost seal.Cost) (*container.Sealing, error) {
 	switch {
 	case e == nil || e.Optional:
 		return nil, nil
@@ -107,7 +106,7 @@ func (e *Encryption) sealing(cost seal.Cost) (*container.Sealing, error) {
 	recipients := e.Recipients
 	for _, identity := range list {
 		mine, ok := identity.(*age.X25519Identity)
-		if !ok { // leaving it out would lock out whoever relies on it
+		if !ok { // silently skipping this identity would lock its owner out
 			return nil, invalid("a post-quantum age identity cannot be the key of a database; use one from age-keygen without -pq, or a passphrase")
 		}
 		recipients = append(slices.Clip(recipients), mine.Recipient().String())
@@ -144,8 +143,8 @@ func (e *Encryption) sealing(cost seal.Cost) (*container.Sealing, error) {
 	return s, nil
 }
 
-// errPlain says that a file should have been encrypted.
-func errPlain(path string) error {
+// errNotEncrypted returns the error for a file that should be encrypted and is not.
+func errNotEncrypted(path string) error {
 	return &Error{
 		Status: StatusInvalidArgument, Code: CodeNotEncrypted,
 		Message: path + " is not encrypted, but an encrypted database was expected",
@@ -169,8 +168,8 @@ func keyError(path string, err error) *Error {
 	return e
 }
 
-// Required reports whether an unencrypted database is rejected: e is not nil, not Optional,
-// and not Like something unencrypted.
+// Required reports whether an unencrypted database is rejected. That is the case unless e is nil, Optional is set,
+// or Like is unencrypted.
 func (e *Encryption) Required() bool {
 	return e != nil && !e.Optional && (e.Like == nil || e.Like.Sealing() != nil)
 }
@@ -205,10 +204,10 @@ type Key struct {
 // Keys returns the keys that open the database, none if it is not encrypted. It returns
 // StatusClosed after Close.
 func (db *DB) Keys() ([]Key, error) {
-	if err := db.enter(); err != nil {
+	if err := db.beginCall(); err != nil {
 		return nil, withOp("keys", err)
 	}
-	defer db.calls.Done()
+	defer db.activeCalls.Done()
 	s := db.engine().Container.Sealing()
 	if s == nil {
 		return nil, nil
@@ -219,8 +218,8 @@ func (db *DB) Keys() ([]Key, error) {
 // AddPassphrase adds a passphrase that opens the database. The label describes its
 // purpose and is truncated to 32 bytes. Only the list of keys is rewritten.
 //
-// It returns StatusInvalidArgument for an empty passphrase and with CodeNotEncrypted
-// for a plain database, StatusConflict when there are ten keys, when writes are held and in a guest,
+// It returns StatusInvalidArgument for an empty passphrase, and with CodeNotEncrypted for an unencrypted database.
+// It returns StatusConflict when there are already ten keys, when writes are held, and in a guest. It also returns
 // StatusUnavailable on a read-only database, StatusIO, and StatusClosed.
 func (db *DB) AddPassphrase(passphrase, label string) (Key, error) {
 	return db.addKey(func(key seal.Key) (seal.Slot, error) {
@@ -254,14 +253,13 @@ func (db *DB) addKey(newSlot func(seal.Key) (seal.Slot, error)) (added Key, err 
 	return added, err
 }
 
-// RemoveKey removes the key with the given number. Whoever knew it may have kept the
-// file's own key, or an older copy of the file: only a clone with new keys locks them
-// out.
+// RemoveKey removes the key with the given number. Whoever knew that key may have kept the file's underlying
+// encryption key, or an older copy of the file. Only a clone with new keys locks such a person out.
 //
 // It returns StatusNotFound when there is no such key, StatusConflict when it is the last
 // one, and the errors of AddPassphrase.
 func (db *DB) RemoveKey(number int) error {
-	if err := db.noteRemoval(number); err != nil {
+	if err := db.recordKeyRemoval(number); err != nil {
 		return withOp(opRemoveKey, err)
 	}
 	return db.changeKeys(opRemoveKey, func(_ seal.Key, slots []seal.Slot) ([]seal.Slot, error) {
@@ -269,9 +267,10 @@ func (db *DB) RemoveKey(number int) error {
 	})
 }
 
-// noteRemoval records which slot is about to go, so that pushes remove it from buckets too.
-func (db *DB) noteRemoval(number int) error {
-	if err := db.writable(); err != nil {
+// recordKeyRemoval stores the fingerprint of the key slot that is about to be removed, so that later pushes remove
+// the slot from buckets too.
+func (db *DB) recordKeyRemoval(number int) error {
+	if err := db.checkWritable(); err != nil {
 		return err
 	}
 	if s := db.Sealing(); s != nil && len(s.Slots) > 1 {
@@ -282,9 +281,9 @@ func (db *DB) noteRemoval(number int) error {
 	return nil
 }
 
-// changeKeys replaces the list of keys between two commits.
+// changeKeys replaces the file's key slots with the slots that change returns. The update happens between commits.
 func (db *DB) changeKeys(op string, change func(seal.Key, []seal.Slot) ([]seal.Slot, error)) error {
-	if err := db.writable(); err != nil {
+	if err := db.checkWritable(); err != nil {
 		return withOp(op, err)
 	}
 	if !db.Encrypted() {
@@ -299,8 +298,8 @@ func (db *DB) changeKeys(op string, change func(seal.Key, []seal.Slot) ([]seal.S
 			Message: "another process holds the database, and keys cannot be changed through it; stop that process first",
 		})
 	}
-	return db.run(context.Background(), op, func(context.Context) error {
-		if op == opRemoveKey { // first, so that no crash leaves a removed key behind
+	return db.runTask(context.Background(), op, func(context.Context) error {
+		if op == opRemoveKey { // erase old copies of the key slots first, so that a crash cannot leave a removed key in the file
 			if err := db.engine().Heap.WithHoles(db.engine().Container.EraseStrayTrailers); err != nil {
 				return err
 			}

@@ -14,7 +14,8 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
-// While a reader keeps erased bytes in the file, [DB.Erase] compacts again after these pauses: about three seconds in all.
+// While a reader keeps erased bytes in the file, [DB.Erase] retries the compaction up to eraseRetries times. The
+// pause starts at eraseFirstPause and doubles, which makes about three seconds in all.
 const (
 	eraseRetries    = 5
 	eraseFirstPause = 100 * time.Millisecond
@@ -22,74 +23,84 @@ const (
 
 // EraseOptions are the options of [DB.Erase]. A nil pointer means the zero value.
 type EraseOptions struct {
-	// IfExists accepts a path that no revision has, and still erases the bytes of all that was forgotten.
-	// Set it to repeat an erase, and for a file that may have expired. For such a file it makes a revision,
-	// which has replicas and the next due GC of a bucket erase those bytes too.
+	// IfExists accepts a path that exists in no revision, and still erases the bytes of everything that was
+	// forgotten. Set it to repeat an erase, and for a file that may have expired. For an expired file Erase creates
+	// a revision, which makes replicas and a bucket's next due garbage collection erase those bytes too.
 	IfExists bool
-	// DryRun only reports. It works on a read-only database too, and never reports [StayInUse].
+	// DryRun changes nothing, and only reports what would be erased. It works on a read-only database too, and
+	// never reports [StayInUse].
 	DryRun bool
-	// NoCompact leaves the bytes in the file, and reports [StayUncompacted]. Set it for many erases in a row,
-	// and call [DB.Compact] once after them.
+	// NoCompact leaves the erased bytes in the file, and reports [StayUncompacted]. Set it for many erases in a
+	// row, and call [DB.Compact] once afterwards.
 	NoCompact bool
 }
 
-// EraseReport says what an erase took, and what it left. Its lists are never nil.
+// EraseReport describes what an erase removed, and what it left behind. Its slices are never nil.
 type EraseReport struct {
-	// Paths are all that the erased files and directories ever had, sorted.
+	// Paths lists every path that the erased files and directories ever had, sorted.
 	Paths []string `json:"paths"`
-	// Bytes is the stored size of the content that went.
+	// Bytes is the stored size of the removed content.
 	Bytes int64 `json:"bytes"`
-	// Stays is what the database's file, or one that was set aside, still has of them. If it is empty, there is nothing.
+	// Stays lists what remains of the erased data in the database's file, or in a file that was set aside next to
+	// it. If Stays is empty, nothing remains there.
 	Stays []Stay `json:"stays"`
-	// Places names the [Place]s, which keep their copies until a push, and a gc or compaction there.
+	// Places names the remotes (see [Place]). Each remote keeps its copy of the data until a push, followed by a
+	// garbage collection or compaction of the remote.
 	Places []string `json:"places"`
-	// Policies are the paths whose stored policies went with them.
+	// Policies lists the paths whose stored retention policies were removed with the erased files.
 	Policies []string `json:"policies"`
 }
 
-// StayReason says why something outlasts an erase.
+// StayReason is the reason why some data remains after an erase.
 type StayReason string
 
 const (
-	// StayShared means that another file has the same content, or a part of it. Or an import took that file
-	// for one in the erased directory, moved.
+	// StayShared means that another file has the same content, or a part of it. It can also mean that an import
+	// treated the other file as moved from or to the erased directory.
 	StayShared StayReason = "shared"
-	// StayUnnamed means that a payload without a name has it. [ForgetOptions.Unnamed] frees that.
+	// StayUnnamed means that a payload that no file names has some of the erased content. [ForgetOptions.Unnamed]
+	// frees such payloads.
 	StayUnnamed StayReason = "unnamed"
-	// StayNamesake means that another file had one of the former paths, or is a conflict copy, and may be an earlier version.
+	// StayNamesake means that another file may be an earlier version of an erased file: it had one of the erased
+	// file's former paths, or is a conflict copy.
 	StayNamesake StayReason = "namesake"
-	// StayInUse means that a reader keeps bytes of erased or forgotten files. Erase again, with IfExists, once it has ended.
+	// StayInUse means that an open reader keeps bytes of erased or forgotten files in the database's file. Erase
+	// again, with IfExists, once the reader has finished.
 	StayInUse StayReason = "in_use"
-	// StayUncompacted means that [EraseOptions.NoCompact] has left the bytes to the next [DB.Compact].
+	// StayUncompacted means that [EraseOptions.NoCompact] was set, so the bytes remain until the next [DB.Compact].
 	StayUncompacted StayReason = "uncompacted"
-	// StaySetAside means that an earlier file or log of the database lies beside it, and may have what was erased.
+	// StaySetAside means that an older copy of the database's file or write-ahead log is in the same directory, and
+	// may contain the erased data.
 	StaySetAside StayReason = "set_aside"
 )
 
-// Stay is something that an erase has left in the database's file, or beside it.
+// Stay describes data that an erase has left in the database's file, or in a file next to it.
 type Stay struct {
 	Reason StayReason `json:"reason"`
-	// Path is that of the other file, with StayShared and StayNamesake.
+	// Path is the path of the file that still has the data. It is set for StayShared and StayNamesake.
 	Path string `json:"path,omitempty"`
-	// Revision has that file at Path, with StayShared. It is zero if the file is there now.
+	// Revision, for StayShared, is a revision in which the other file is at Path. It is zero if the file is there
+	// now.
 	Revision int64 `json:"revision,omitempty"`
-	// Bytes counts what stays of the erased content, with StayShared and StayUnnamed.
+	// Bytes is how much of the erased content remains. It is set for StayShared and StayUnnamed.
 	Bytes int64 `json:"bytes,omitempty"`
-	// Message says all that for people, and what to do.
+	// Message explains to the user what remains and what to do about it.
 	Message string `json:"message"`
 }
 
-// Erase removes the file or directory at a path from every revision, and its bytes from the database's
-// file and log. It is [DB.Purge] of one literal path, followed by [DB.Compact]: no character is
-// a wildcard. All versions go, also those under other names, as far as Purge follows them. Check [EraseReport.Stays] for what is left.
+// Erase removes the file or directory at a path from every revision, and removes its bytes from the database's file
+// and write-ahead log. It is a [DB.Purge] of one literal path (no character is a wildcard), followed by
+// [DB.Compact]. All versions are removed, including versions under other names, as far as Purge follows them. Check
+// [EraseReport.Stays] for what is left.
 //
-// The purge costs the history of what it takes. The compaction rewrites the tables while other writes wait.
-// Erases that run at the same time share one rewrite; see also [EraseOptions.NoCompact]. It waits about three
-// seconds for readers of the erased content. It may be called in a guest.
+// The cost of the purge is proportional to the history of the erased files. The compaction rewrites the tables
+// while other writes wait. Concurrent erases share one rewrite; see also [EraseOptions.NoCompact]. Erase waits
+// about three seconds for readers of the erased content. It may be called in a guest.
 //
-// It changes nothing, and returns StatusNotFound, if no revision has the path; and StatusInvalidArgument
-// for the root, or if a file that had the path is still there under another. After any other error of
-// Purge or Compact the bytes may still be there: call it again with IfExists. [DB.Maintain] also finishes it.
+// Erase changes nothing and returns StatusNotFound if no revision has the path. It changes nothing and returns
+// StatusInvalidArgument for the root, or if a file that had the path still exists under another path. After any
+// other error of Purge or Compact, the bytes may still be in the file: call Erase again with IfExists.
+// [DB.Maintain] also finishes an interrupted erase.
 func (db *DB) Erase(ctx context.Context, path string, options *EraseOptions) (*EraseReport, error) {
 	const op = "erase"
 	o := orZero(options)
@@ -97,11 +108,11 @@ func (db *DB) Erase(ctx context.Context, path string, options *EraseOptions) (*E
 	if err != nil {
 		return nil, err
 	}
-	places, err := db.Places(ctx)
+	remotes, err := db.Places(ctx)
 	if err != nil {
 		return nil, err
 	}
-	report := newEraseReport(purged, places)
+	report := newEraseReport(purged, remotes)
 	for _, aside := range db.engine().Container.SetAside() {
 		message := fmt.Sprintf("%s was set aside earlier, and may have it too; delete that file once you need nothing from it", aside)
 		report.Stays = append(report.Stays, Stay{Reason: StaySetAside, Message: message})
@@ -114,7 +125,7 @@ func (db *DB) Erase(ctx context.Context, path string, options *EraseOptions) (*E
 		return report, nil
 	}
 	var inUse bool
-	err = db.run(ctx, op, func(ctx context.Context) (err error) {
+	err = db.runTask(ctx, op, func(ctx context.Context) (err error) {
 		inUse, err = db.eraseForgotten(ctx)
 		return err
 	})
@@ -128,19 +139,20 @@ func (db *DB) Erase(ctx context.Context, path string, options *EraseOptions) (*E
 	return report, nil
 }
 
-// purgePath purges one literal path. The result is empty if no revision has it.
+// purgePath purges one literal path. If no revision has the path, it returns an empty result with o.IfExists, and
+// StatusNotFound without.
 func (db *DB) purgePath(ctx context.Context, path string, o EraseOptions) (erased engine.Erased, err error) {
 	const op = "erase"
-	path, err = runPath("path", path)
+	path, err = canonicalPath("path", path)
 	if err != nil {
 		return erased, withOp(op, err)
 	}
 	if path == "/" {
 		return erased, withOp(op, invalid("the root cannot be erased; to be rid of everything, remove the database's file"))
 	}
-	err = db.run(ctx, op, func(ctx context.Context) (err error) {
+	err = db.runTask(ctx, op, func(ctx context.Context) (err error) {
 		if !o.DryRun {
-			err = db.writable()
+			err = db.checkWritable()
 		}
 		if err == nil {
 			erased, err = db.engine().Erase(ctx, engine.Erasure{Path: path, Expired: o.IfExists}, o.DryRun)
@@ -156,7 +168,8 @@ func (db *DB) purgePath(ctx context.Context, path string, o EraseOptions) (erase
 	return erased, withOp(op, notFound("no revision has the path %s; if it has expired, or an erase was cut short, repeat this erase with the option that accepts a missing path", tree.Quote(path)))
 }
 
-// eraseForgotten compacts, and reports whether a reader has kept forgotten bytes in the file.
+// eraseForgotten compacts the file to erase forgotten bytes, retrying while a reader keeps some of them in use.
+// inUse reports that such bytes are still in the file.
 func (db *DB) eraseForgotten(ctx context.Context) (inUse bool, _ error) {
 	for retries := 0; ; retries++ {
 		report, err := db.engine().Compact(ctx, false, nil)
@@ -169,13 +182,13 @@ func (db *DB) eraseForgotten(ctx context.Context) (inUse bool, _ error) {
 	}
 }
 
-func newEraseReport(purged engine.Erased, places []Place) *EraseReport {
+func newEraseReport(purged engine.Erased, remotes []Place) *EraseReport {
 	r := &EraseReport{
 		Paths: append([]string{}, purged.Paths...), Bytes: purged.ChunkBytes,
 		Stays: []Stay{}, Places: []string{}, Policies: append([]string{}, purged.Policies...),
 	}
-	for _, place := range places {
-		r.Places = append(r.Places, place.Name)
+	for _, remote := range remotes {
+		r.Places = append(r.Places, remote.Name)
 	}
 	for _, remnant := range purged.Remnants {
 		r.Stays = append(r.Stays, stayOf(remnant))
@@ -187,6 +200,7 @@ func newEraseReport(purged engine.Erased, places []Place) *EraseReport {
 	return r
 }
 
+// stayOf converts a payload or path that survives a purge to a [Stay] with a message for the user.
 func stayOf(r engine.Remnant) Stay {
 	stay := Stay{Reason: StayShared, Path: r.Path, Revision: r.Revision, Bytes: r.Bytes}
 	switch {
@@ -203,64 +217,69 @@ func stayOf(r engine.Remnant) Stay {
 	return stay
 }
 
-// PurgeReport says what a purge did, or would do.
+// PurgeReport describes what a purge did, or would do in a dry run.
 type PurgeReport struct {
 	ForgetReport
-	// Paths are all that the purged files and directories ever had, sorted. OtherPaths are
-	// those among them that no pattern matches: their earlier and later names.
+	// Paths lists every path that the purged files and directories ever had, sorted. OtherPaths is the subset of
+	// Paths that no pattern matches: the files' earlier and later names.
 	Paths, OtherPaths []string
-	// Namesakes are those of OtherPaths that other files have had too. These files stay, although
-	// they may be earlier versions that were replaced by a rename. Another purge of such a path takes them.
-	// The conflict copies that a replay made of the purged files are listed here too.
+	// Namesakes is the subset of OtherPaths that other files have had too. Those other files are kept, although
+	// they may be earlier versions that a rename replaced. Another purge of such a path removes them. Namesakes
+	// also lists the conflict copies that a replay made of the purged files.
 	Namesakes []string
-	// Shared counts their payloads that stay, because other files have the same content.
+	// Shared counts the purged files' payloads that are kept because other files have the same content.
 	Shared int64
-	// Remnants lists every payload that stays and has chunks of the purged files, and every path at which
-	// versions of those files stay.
+	// Remnants lists every kept payload that has chunks of the purged files, and every path at which versions of
+	// those files are kept.
 	Remnants []Remnant
-	// Policies are the paths whose stored policies go with them.
+	// Policies lists the paths whose stored retention policies are removed with the purged files.
 	Policies []string
-	// BarsOldReleases says that releases up to 0.7 can no longer forget in this database; see [DB.Purge].
+	// BarsOldReleases reports that releases up to 0.7 refuse to forget in this database after the purge; see
+	// [DB.Purge].
 	BarsOldReleases bool
 }
 
-// Remnant is content of purged files that stays, because another payload has it too.
+// Remnant describes content of purged files that is kept, because another payload has that content too.
 type Remnant struct {
-	// Digest is that payload's.
+	// Digest identifies the kept payload.
 	Digest Digest `json:"digest"`
-	// Path is that of a file with the payload. It is empty if no file has it; then
-	// [ForgetOptions.Unnamed] frees it, unless an upload is using it.
+	// Path is the path of a file with the kept payload. It is empty if no file has the payload. In that case
+	// [ForgetOptions.Unnamed] frees the payload, unless an upload is using it.
 	Path string `json:"path,omitempty"`
-	// Revision has that file at Path. It is zero if the file is there now.
+	// Revision is a revision in which the file is at Path. It is zero if the file is there now.
 	Revision int64 `json:"revision,omitempty"`
-	// Chunks and Bytes count what the payload has of the purged content.
+	// Chunks and Bytes measure the purged content that the kept payload contains.
 	Chunks int64 `json:"chunks"`
 	Bytes  int64 `json:"bytes"`
-	// Moved says that an import took a purged file for this one, moved. It is listed even if they share no content.
+	// Moved reports that an import treated this file and a purged file as one file that had moved. Such a file is
+	// listed even if the two share no content.
 	Moved bool `json:"moved,omitempty"`
 }
 
-// Purge is [DB.Forget] that also removes files and directories from every revision, the
-// latest and tagged ones included. Patterns are as in .gitignore, from the root; [DB.Erase] takes a literal path. What ever had
-// a matching path goes with all of its versions, under whatever names, and with the parts that
-// it was uploaded in. Such paths also leave the marks of runs and the stored policies, except for a
-// former path that a node which stays has had too. Without a
-// Keep option every revision stays. [DB.Compact] then erases the bytes. It makes one revision, and takes
-// a few hundred bytes of memory for each version that the history has.
+// Purge is like [DB.Forget], but also removes files and directories from every revision, including the latest and
+// tagged ones. Patterns are as in .gitignore, relative to the root; [DB.Erase] takes a literal path instead. Every
+// node that ever had a matching path is removed with all of its versions, under any name, and with the parts that
+// it was uploaded in. The purged paths are also removed from the recorded run info and from the stored policies,
+// except for a former path that a surviving node has had too.
 //
-// An import takes equal content at another path for a move. The purge of a directory, or of DIR/*, follows no
-// such move into or out of it. The versions outside stay, and are among the Remnants. If a file moved in and out
-// again, releases up to 0.7 refuse to forget, purge or store a policy afterwards, since they would damage its history.
+// Without a Keep option every revision is kept. Call [DB.Compact] afterwards to erase the bytes. Purge creates one
+// revision, and takes a few hundred bytes of memory for each version in the history.
 //
-// It changes nothing, and returns StatusNotFound, when nothing matches; and StatusInvalidArgument
-// for a malformed pattern, when everything matches, or when a file that would go is still
-// there under a path that does not match. Its other errors are those of Forget.
+// An import treats equal content at another path as a move. The purge of a directory, or of DIR/*, does not follow
+// such a move into or out of the directory. The versions outside are kept, and are listed in Remnants. If a file
+// moved in and out again, releases up to 0.7 refuse to forget, purge or store a policy afterwards, since they would
+// damage that file's history.
+//
+// Purge changes nothing and returns StatusNotFound when nothing matches. It changes nothing and returns
+// StatusInvalidArgument for a malformed pattern, when everything matches, or when a file that would be purged still
+// exists under a path that does not match. Its other errors are those of Forget.
 func (db *DB) Purge(ctx context.Context, patterns []string, options *ForgetOptions) (*PurgeReport, error) {
 	return db.PurgeExcept(ctx, patterns, nil, options)
 }
 
-// PurgeExcept is [DB.Purge] that leaves the nodes with the spared entities, and the directories that they were ever in.
-func (db *DB) PurgeExcept(ctx context.Context, patterns []string, spared []int64, options *ForgetOptions) (*PurgeReport, error) {
+// PurgeExcept is like [DB.Purge], but keeps the nodes whose entities are in exempt, and every directory that ever
+// contained them.
+func (db *DB) PurgeExcept(ctx context.Context, patterns []string, exempt []int64, options *ForgetOptions) (*PurgeReport, error) {
 	const op = "purge"
 	rules := new(ignore.Rules)
 	for _, pattern := range patterns {
@@ -269,7 +288,7 @@ func (db *DB) PurgeExcept(ctx context.Context, patterns []string, spared []int64
 		}
 	}
 	matches := func(path string, directory bool) bool { return rules.Match(localname.Unescape(path), directory) }
-	selection := &tree.Selection{Match: matches, Pattern: !rules.OnlyPaths(), Exempt: spared}
+	selection := &tree.Selection{Match: matches, Pattern: !rules.OnlyPaths(), Exempt: exempt}
 	report, err := db.forget(ctx, op, orZero(options), engine.ForgetOptions{Purge: selection})
 	if err != nil {
 		return nil, err
@@ -293,19 +312,19 @@ func (t *Transaction) Purged() (nodes int64) {
 	for _, f := range t.Facts {
 		count, isDocument := f.Value.(*Document)
 		if isDocument && f.Entity == catalog.Root && f.Attribute == catalog.AttributePurge {
-			_ = count.Decode(&nodes) // what is no number counts as none
+			_ = count.Decode(&nodes) // a value that is not a number counts as zero
 		}
 	}
 	return nodes
 }
 
-// LastPurge returns the revision of the latest purge, or zero if there was none. A program that
-// keeps content of the database elsewhere can tell by it that a missing node was not merely
-// removed. It returns StatusClosed after Close.
+// LastPurge returns the revision of the latest purge, or zero if there was none. A program that keeps copies of the
+// database's content can use it to tell whether a missing node may have been purged, rather than just deleted. It
+// returns StatusClosed after Close.
 func (db *DB) LastPurge() (revision int64, err error) {
 	err = db.view(context.Background(), catalog.Live, false, func(v *catalog.View) error {
-		note, err := v.Annotation(catalog.AttributePurge)
-		revision = note.Revision
+		annotation, err := v.Annotation(catalog.AttributePurge)
+		revision = annotation.Revision
 		return err
 	})
 	return revision, withOp("last_purge", err)

@@ -22,24 +22,24 @@ import (
 // usual spelling, such as "not_found".
 type Status = status.Status
 
-// The statuses. docs/reference/objects.md says when the twelve operations return which.
+// The statuses. docs/reference/objects.md says which statuses each operation returns.
 const (
 	// StatusInvalidArgument: the request is malformed or makes no sense.
 	StatusInvalidArgument = status.InvalidArgument
-	// StatusNotFound: what the request names does not exist.
+	// StatusNotFound: the file, directory, payload or revision that the request names does not exist.
 	StatusNotFound = status.NotFound
-	// StatusConflict: another writer got there first, a name is taken, or writes are
-	// held. Read again, decide, and retry.
+	// StatusConflict: another writer made a conflicting change, a name is taken, or writes are held. Read the
+	// current state again before retrying.
 	StatusConflict = status.Conflict
-	// StatusEvaluationFailed: stored bytes are damaged. Nothing wrong was
-	// returned; restore the payload or the file from a copy.
+	// StatusEvaluationFailed: stored bytes are damaged. No wrong data was returned; restore the payload or the file
+	// from a copy.
 	StatusEvaluationFailed = status.EvaluationFailed
-	// StatusUnavailable: the database does not offer this, because a plugin
-	// is not enabled or the view is read-only.
+	// StatusUnavailable: the database does not offer the operation, because a plugin is not enabled or the view is
+	// read-only.
 	StatusUnavailable = status.Unavailable
 	// StatusClosed: the database, stream or document is closed.
 	StatusClosed = status.Closed
-	// StatusOutOfMemory: the memory budget has no room for the call.
+	// StatusOutOfMemory: the call does not fit in the memory budget.
 	StatusOutOfMemory = status.OutOfMemory
 	// StatusIO: the operating system failed a read or a write, or the disk is
 	// full. Error.Err has the cause.
@@ -49,8 +49,8 @@ const (
 	StatusCanceled = status.Canceled
 )
 
-// The codes that tell errors of one status apart, where a program may want to
-// act on the difference. Other errors have an empty code.
+// The codes distinguish errors of the same status, where a program may want to act on the difference. Other errors
+// have an empty code.
 const (
 	// CodePluginRequired: a write needs a plugin that is not enabled.
 	CodePluginRequired = "plugin_required"
@@ -63,14 +63,14 @@ const (
 	// CodeWritesHeld: the database holds writes (see DB.HoldWrites), or an exclusive batch has kept
 	// the write waiting for 30 seconds.
 	CodeWritesHeld = status.CodeWritesHeld
-	// CodeNoHolder, with StatusUnavailable: the file belongs to "stardust replicate --live", which does
-	// not run, or has not reached its bucket yet. Nothing was done.
+	// CodeNoHolder, with StatusUnavailable: writes to the file must go through "stardust replicate --live", and
+	// that process is not running or has not reached its bucket yet. Nothing was written.
 	CodeNoHolder = status.CodeNoHolder
 	// CodeReadOnly: the database was opened read-only, or the view is a
 	// snapshot of the past.
 	CodeReadOnly = "read_only"
-	// CodeInUse: another writer has the file open, or a writer and a reader would have
-	// it under different names, such as two hard links.
+	// CodeInUse: another writer has the file open, or a writer and a reader would have the file open under
+	// different names, such as two hard links.
 	CodeInUse = status.CodeInUse
 	// CodeNotDatabase: the file is not a Stardust database.
 	CodeNotDatabase = "not_a_database"
@@ -90,8 +90,8 @@ const (
 	CodeNotEmpty = "not_empty"
 	// CodeNoSpace: the disk is full.
 	CodeNoSpace = "no_space"
-	// CodeForgotten: the revision was forgotten, or the content that only such
-	// revisions had (see DB.Forget).
+	// CodeForgotten: the revision was forgotten, or the content belonged only to forgotten revisions (see
+	// DB.Forget).
 	CodeForgotten = status.CodeForgotten
 	// CodeNotLocal: the file is a partial replica, and the requested content is only in
 	// its bucket, or a read of the latest state cannot reach the bucket; see package bucketdb.
@@ -104,10 +104,10 @@ const (
 	CodeIsDirectory = "is_a_directory"
 	// CodeTooLarge: a write does not fit in one commit, or a batch reads too much.
 	CodeTooLarge = "too_large"
-	// CodeUsedUp: [Tree.Atomically] has called a function again whose stream was used up. Not every such
-	// function is noticed, so use [Tree.Exclusively] for uploads.
+	// CodeUsedUp: [Tree.Atomically] retried a function whose input stream an earlier try had consumed. Not every
+	// such case is detected, so use [Tree.Exclusively] for uploads.
 	CodeUsedUp = status.CodeUsedUp
-	// CodeUnknownOutcome: the write was made once or not at all, and only a read can tell which.
+	// CodeUnknownOutcome: the write was applied either once or not at all. Read the state to find out which.
 	CodeUnknownOutcome = status.CodeUnknownOutcome
 )
 
@@ -124,28 +124,32 @@ const (
 //	Message string // what happened to which thing, and what to do
 //	Err     error  // the cause, or nil
 //
-// It unwraps to Err, but never matches io.EOF, even if a connection was closed under a
-// read: callers would take that for the end of the content.
+// An Error unwraps to Err, but never matches io.EOF, even if a connection was closed during a read: callers would
+// mistake io.EOF for the end of the content.
 type Error = status.Error
 
+// invalid returns an error that asError gives StatusInvalidArgument.
 func invalid(format string, args ...any) error {
 	return tree.Refuse(tree.Invalid, format, args...)
 }
 
+// notFound returns an error that asError gives StatusNotFound.
 func notFound(format string, args ...any) error {
 	return tree.Refuse(tree.Missing, format, args...)
 }
 
+// conflict returns an *Error of StatusConflict with the given code.
 func conflict(code, format string, args ...any) error {
 	return &Error{Status: StatusConflict, Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
+// damaged returns an *Error of StatusEvaluationFailed. Its cause err may be nil.
 func damaged(err error, format string, args ...any) error {
 	return &Error{Status: StatusEvaluationFailed, Message: fmt.Sprintf(format, args...), Err: err}
 }
 
-// asError assigns a status to a cause. withOp applies it once, just before an error is
-// returned to the caller.
+// asError converts an internal error to an *Error with the matching status and code. withOp applies it once, just
+// before an error is returned to the caller.
 func asError(err error) error {
 	if err == nil {
 		return nil
@@ -168,7 +172,7 @@ func asError(err error) error {
 			Message: "the disk has failed; the write that met the failure is not there now, but may be after a crash, until a later write succeeds",
 		}
 	case errors.As(err, &r):
-		return refused(r)
+		return refusalToError(r)
 	case errors.As(err, &open):
 		return openError(open.Path, open.Err)
 	case errors.As(err, &exists):
@@ -206,8 +210,8 @@ func asError(err error) error {
 	return &Error{Status: StatusIO, Err: err}
 }
 
-// refused gives a refusal the status and code of its reason.
-func refused(r *tree.RefusedError) *Error {
+// refusalToError converts a refused request to an *Error whose status and code match the reason for the refusal.
+func refusalToError(r *tree.RefusedError) *Error {
 	e := &Error{Message: r.Message}
 	switch r.Reason {
 	case tree.Missing:
@@ -234,8 +238,8 @@ func refused(r *tree.RefusedError) *Error {
 	return e
 }
 
-// withOp names the operation in err, giving a bare cause its status first. Every call
-// ends with it, so lower layers can return plain causes.
+// withOp converts err to an *Error, and sets its Op to op unless it has one. Every public call returns its error
+// through withOp, so lower layers can return plain errors.
 func withOp(op string, err error) error {
 	if err == nil {
 		return nil

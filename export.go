@@ -24,75 +24,79 @@ type ExportOptions struct {
 	Workers int
 	// Progress, if not nil, is called as the export advances, one call at a time.
 	Progress func(Progress)
-	// Problem, if not nil, is called for everything that is left out, one call at
-	// a time.
+	// Problem, if not nil, is called for each file or directory that is not exported, one call at a time.
 	Problem func(Problem)
-	// Replace overwrites files that have other content.
+	// Replace overwrites local files whose content differs from the stored content.
 	Replace bool
-	// ReplaceMetadata gives files and directories that exist their stored permissions and
-	// times, and the owners and extended attributes that Preserve selects. It removes access lists,
-	// capabilities and setuid bits that are not stored. A file with other content still needs Replace.
+	// ReplaceMetadata applies the stored permissions and times to files and directories that already exist, along
+	// with the owners and extended attributes that Preserve selects. It removes access control lists, capabilities
+	// and setuid bits that are not stored. A file with different content still needs Replace.
 	ReplaceMetadata bool
-	// Change, if not nil, is called for every change, one call at a time.
+	// Change, if not nil, is called for each local file or directory that the export changes, one call at a time.
 	Change func(TransferChange)
-	// Delete makes the directory equal to the tree: local files and directories that
-	// the tree does not have are removed at the end, and those of another kind are
-	// replaced. It implies Replace. If the database is in the directory, it is kept,
-	// and so are the files beside it whose names continue its name with "." or "-".
-	// If a file or directory cannot be exported, nothing is removed at the end. Nor is
-	// anything removed from another file system that is mounted beneath the directory.
+	// Delete makes the local directory equal to the tree. Local files and directories that the tree does not have
+	// are removed at the end, and a file in place of a directory (or the reverse) is replaced. Delete implies
+	// Replace.
+	//
+	// If the database is in the directory, it is kept, and so are the files next to it whose names are the
+	// database's name followed by "." or "-" and any suffix. If a file or directory cannot be exported, nothing is
+	// removed at the end. Nothing is removed from another file system that is mounted beneath the directory.
 	Delete bool
 	// Exclude lists gitignore patterns for paths that are neither exported nor removed.
 	// The last matching pattern wins.
 	Exclude []string
 	// DeleteExcluded also removes paths that match Exclude. It implies Delete.
 	DeleteExcluded bool
-	// KeyFiles are the paths of local files that are neither removed nor overwritten,
-	// such as the one with the passphrase. A directory among them is not removed.
+	// KeyFiles are the paths of local files that are neither removed nor overwritten, such as the file that has the
+	// passphrase. A directory in this list is not removed.
 	KeyFiles []string
 	// DryRun changes nothing and reports what the export would do.
 	DryRun bool
-	// Sparse turns zeros into holes in every file, not only in those whose
-	// attributes say that they had some.
+	// Sparse writes runs of zeros as holes in every file, not only in the files whose stored attributes mark them
+	// as sparse.
 	Sparse bool
 	// Preserve selects additional metadata to restore. It applies to files that the
 	// export writes and, with Replace, to files whose content is already up to date.
 	Preserve Preserve
-	// NumericOwners restores owners by their recorded numbers, and not by what their names
-	// mean on this system, which may be a rescue system.
+	// NumericOwners restores owners by their recorded numeric IDs. Otherwise the recorded names are looked up,
+	// which may give the wrong IDs on another system, such as a rescue system.
 	NumericOwners bool
 	// Guards keep Delete from removing files by mistake.
 	Guards Guards
-	// Source names the database in their objections; empty means its path.
+	// Source is the name of the database in the guards' warnings and errors. Empty means the database's path.
 	Source string
 }
 
-// Export copies a file or directory of the tree, with everything beneath it, to a
-// directory of the operating system, which is made when it is missing. A directory's
-// children land in it; a file lands in it under its own name. It writes files in
-// parallel, each without a name or under a temporary one first, so that a file is there whole or not at
-// all; temporary files of an export that was killed are removed. If run again, it
-// resumes where it stopped: files that have the content already are left alone; files
-// with other content are reported, or overwritten if ExportOptions.Replace is set, and
-// then keep their permissions, as do directories that exist, unless ReplaceMetadata is
-// set. Symbolic links become links again. A link in the way of a file is removed with Replace; one in the way of a
-// directory, or that leads to a directory outside, only with Delete.
+// Export copies a file or directory of the tree, with everything beneath it, to the local directory to, which is
+// created if it is missing. A directory's children are written directly into to; a file is written there under its
+// own name.
 //
-// Where the disk takes two names for one, as by ignoring case, the later one is reported
-// and not written.
+// Files are written in parallel. Each is first written unnamed or under a temporary name, so that it appears
+// complete or not at all. Temporary files of a killed export are removed.
 //
-// Nothing is ever written outside the directory, whatever names and symbolic links
-// there are. Entries that the target can't hold, and payloads that are damaged, are
-// reported in TransferReport.Problems, and the export goes on. The error says what
-// ended it: StatusCanceled when ctx ends, StatusNotFound for a missing entity, StatusIO
-// when the directory can't be used, StatusConflict when a guard refuses. The report is valid then too.
+// If run again, Export resumes where it stopped. Files that already have the right content are left alone. Files
+// with different content are reported, or overwritten if ExportOptions.Replace is set. Overwritten files and
+// existing directories keep their permissions, unless ReplaceMetadata is set.
 //
-// A partial file reads what it lacks from its bucket by packs, with up to 96 MiB of memory beside the budget.
+// Symbolic links are restored as links. An existing link in the way of a file is removed with Replace. A link in
+// the way of a directory, or a link to a directory outside the target, is removed only with Delete.
+//
+// If the file system treats two names as the same, for example by ignoring case, the later one is reported and not
+// written.
+//
+// Nothing is ever written outside the target directory, whatever names and symbolic links there are. Entries that
+// the target can't hold, and damaged payloads, are reported in TransferReport.Problems, and the export continues.
+// The error reports what ended the export: StatusCanceled when ctx ends, StatusNotFound for a missing entity,
+// StatusIO when the directory can't be used, StatusConflict when a guard refuses. The report is valid after an
+// error too.
+//
+// A partial replica fetches the content that it lacks from its bucket, pack by pack. That takes up to 96 MiB of
+// memory in addition to the budget.
 func (v Tree) Export(ctx context.Context, entity int64, to string, options *ExportOptions) (*TransferReport, error) {
-	if err := v.enabled(); err != nil {
+	if err := v.checkEnabled(); err != nil {
 		return new(TransferReport), withOp(opExport, err)
 	}
-	inner, end, err := v.db.task(ctx)
+	inner, end, err := v.db.beginTask(ctx)
 	if err != nil {
 		return new(TransferReport), withOp(opExport, err)
 	}
@@ -100,7 +104,7 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 	pinned, unpin, err := v.WithContext(inner).Pin()
 	defer unpin()
 	if err == nil && entity != catalog.Root {
-		_, err = pinned.Get(entity) // before anything is made
+		_, err = pinned.Get(entity) // fail before any local directory is created
 	}
 	if err == nil {
 		report, err = pinned.export(entity, to, orZero(options))
@@ -108,7 +112,7 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 	return report, withOp(opExport, end(err))
 }
 
-// export is Export from a pinned tree.
+// export implements Export. The caller has pinned v's revision.
 func (v Tree) export(entity int64, to string, o ExportOptions) (*TransferReport, error) {
 	var warnings []error
 	ownDirs := v.db.engine().OwnDirectories(v.context(), o.Guards.OwnDirs)
@@ -118,7 +122,7 @@ func (v Tree) export(entity int64, to string, o ExportOptions) (*TransferReport,
 		return new(TransferReport), err
 	}
 	common := transferOptions(v.db.engine().Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
-	common.DryRun, common.Change = o.DryRun, callback(o.Change, newTransferChange)
+	common.DryRun, common.Change = o.DryRun, adaptCallback(o.Change, newTransferChange)
 	source := v.newExportSource()
 	defer source.Close()
 	report, err := exporter.Export(v.context(), source, entity, to, exporter.Options{
@@ -126,7 +130,7 @@ func (v Tree) export(entity int64, to string, o ExportOptions) (*TransferReport,
 		Exclude: rules, DeleteExcluded: o.DeleteExcluded, Protected: slices.Concat(o.KeyFiles, ownDirs), Guard: guard,
 		Preserve: transfer.Preserve(o.Preserve), NumericOwners: o.NumericOwners, Expect: source.Expect(),
 	})
-	report.Revision = v.at
+	report.Revision = v.revision
 	return newTransferReport(report, warnings), err
 }
 
@@ -139,10 +143,10 @@ func (v Tree) export(entity int64, to string, o ExportOptions) (*TransferReport,
 // StatusEvaluationFailed when a payload is damaged, and the writer's error as it is.
 // After an error the archive is incomplete.
 func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserve *Preserve) error {
-	if err := v.enabled(); err != nil {
+	if err := v.checkEnabled(); err != nil {
 		return withOp(opExport, err)
 	}
-	inner, end, err := v.db.task(ctx)
+	inner, end, err := v.db.beginTask(ctx)
 	if err != nil {
 		return withOp(opExport, err)
 	}
@@ -150,17 +154,18 @@ func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserv
 	defer unpin()
 	if err == nil {
 		source := pinned.newExportSource()
-		err = exporter.WriteTar(inner, source, entity, to, preserved(preserve), source.Expect())
+		err = exporter.WriteTar(inner, source, entity, to, preserveOrAll(preserve), source.Expect())
 		source.Close()
 	}
 	return withOp(opExport, end(err))
 }
 
-// Prefetch reads payloads that only the file's bucket has into memory, with few requests. It stops at an
-// eighth of the memory budget, and returns how many to read before calling it for the rest. Unknown digests
-// are skipped, and errors are left to the reads. It is safe for concurrent use.
+// Prefetch loads payloads that are stored only in the database's bucket into memory, with few requests. It stops at
+// an eighth of the memory budget, and returns how many of the digests it covered. Read those payloads before
+// calling Prefetch for the rest. Unknown digests are skipped, and errors surface in the later reads. It is safe for
+// concurrent use.
 func (v Tree) Prefetch(digests []Digest) int {
-	ctx, end, err := v.db.task(v.context())
+	ctx, end, err := v.db.beginTask(v.context())
 	if err != nil {
 		return len(digests)
 	}
@@ -168,23 +173,24 @@ func (v Tree) Prefetch(digests []Digest) int {
 	return v.db.engine().Payloads.Prefetch(ctx, digests)
 }
 
-// WriteReusing writes a payload, and returns how many bytes that was. A file that leaves its content to a
-// bucket fetches only the chunks that old lacks, which is a similar local file or nil. Each chunk is verified.
-// It returns the errors of [Tree.Open] and [Reader.WriteTo], and is safe for concurrent use.
+// WriteReusing writes a payload to a writer, and returns the number of bytes written. old is a similar local file,
+// or nil. A partial replica copies chunks from old where it can, and fetches only the other chunks from its bucket.
+// Each chunk is verified. WriteReusing returns the errors of [Tree.Open] and [Reader.WriteTo], and is safe for
+// concurrent use.
 func (v Tree) WriteReusing(to io.Writer, digest Digest, old io.ReaderAt) (done int64, err error) {
-	if err := v.enabled(); err != nil {
+	if err := v.checkEnabled(); err != nil {
 		return 0, withOp(opExport, err)
 	}
 	done, err = v.db.engine().WriteReusing(v.context(), to, digest, old)
 	if err != nil {
 		return done, withOp(opExport, err)
 	}
-	rest, err := v.writeFrom(to, digest, done)
+	rest, err := v.writePayloadFrom(to, digest, done)
 	return done + rest, err
 }
 
-// writeFrom writes a payload from an offset on.
-func (v Tree) writeFrom(to io.Writer, digest Digest, offset int64) (int64, error) {
+// writePayloadFrom writes the bytes of a payload, from offset to the end, and returns their number.
+func (v Tree) writePayloadFrom(to io.Writer, digest Digest, offset int64) (int64, error) {
 	stream, err := v.Open(digest)
 	if err != nil {
 		return 0, err
@@ -196,7 +202,8 @@ func (v Tree) writeFrom(to io.Writer, digest Digest, offset int64) (int64, error
 	return stream.WriteTo(to)
 }
 
-// newExportSource returns the source of one export from a pinned tree. The caller closes the source.
+// newExportSource returns the adapter through which one export reads v. v's revision must be pinned. The caller
+// closes the source.
 func (v Tree) newExportSource() *engine.ExportSource {
 	return v.db.engine().NewExportSource(v.context(), exportedTree{v})
 }
@@ -231,5 +238,5 @@ func (t exportedTree) RevisionTime(revision int64) (time.Time, error) {
 }
 
 func (t exportedTree) WriteFrom(to io.Writer, digest Digest, offset int64) (int64, error) {
-	return t.pinned.writeFrom(to, digest, offset)
+	return t.pinned.writePayloadFrom(to, digest, offset)
 }

@@ -19,29 +19,29 @@ import (
 
 // PutOptions are the options of [Tree.Put]. A nil pointer means the zero value.
 type PutOptions struct {
-	// Parents makes missing directories on the way, at most MaxNodes.
+	// Parents creates missing parent directories, at most MaxNodes.
 	Parents bool
-	// ExistingParents is how many directories at the start of the path must exist all the same.
+	// ExistingParents is the number of leading directories of the path that must already exist, even with Parents.
 	ExistingParents int
 	// New refuses to replace a file that exists already.
 	New bool
 	// ExpectedRevision refuses the write unless the file is there and has this
 	// revision. Zero skips the check.
 	ExpectedRevision int64
-	// ExpectedEntity also refuses, as a stale revision does, unless the file is this entity. All files of
-	// one commit have the same revision, and the move of a directory can bring another of them to the path.
-	// It needs ExpectedRevision. Zero skips the check.
+	// ExpectedEntity also refuses the write, with the error of a stale revision, unless the file is this entity.
+	// The revision alone can be ambiguous: all files of one commit have the same revision, and moving a directory
+	// can bring another of those files to the path. ExpectedEntity requires ExpectedRevision. Zero skips the check.
 	ExpectedEntity int64
-	// File, if not nil, is kept with the file in the same commit. Without it, a file that
-	// gets new content keeps its permissions and owner, but not its time, and is no longer a link.
+	// File, if not nil, is file system metadata that is stored in the same commit. Without File, a file that gets
+	// new content keeps its permissions and owner, loses its modification time, and is no longer a link.
 	File *FileAttributes
-	// HardLink, if not nil, is kept with File, and ignored without it. Files with the same
-	// identifier and content are hard links to each other; "" means that the file has none.
+	// HardLink, if not nil, is a hard link identifier that is stored with File. It is ignored without File. Files
+	// with the same identifier and content are hard links to each other; "" means that the file has no hard links.
 	HardLink *string
-	// Attributes are given to the file in the same commit: an object whose members
-	// replace the file's attributes of these names; null removes one. Others stay.
-	// Names and sizes are bounded as by [DB.Patch]; StatusInvalidArgument says
-	// which is wrong. Nil changes none.
+	// Attributes are set on the file in the same commit. The document is an object whose members replace the file's
+	// attributes of the same names; a null member removes the attribute. Other attributes are unchanged. Names and
+	// sizes are limited as for [DB.Patch]; a violation is StatusInvalidArgument, with a message that names it. Nil
+	// changes no attributes.
 	Attributes *Document
 }
 
@@ -58,32 +58,32 @@ type PutOptions struct {
 // with CodeStaleRevision when ExpectedRevision is stale; and the errors of
 // [Tree.Upload] and its methods. An error of the reader is returned as it is.
 func (v Tree) Put(path string, from io.Reader, options *PutOptions) (Record, error) {
-	file, err := v.newFile(path, options)
+	file, err := v.putEdit(path, options)
 	if err == nil {
-		err = v.checkEarly(file.Check) // fail early, before reading anything
+		err = v.precheckWrite(file.Check) // fail early, before reading anything
 	}
 	if err != nil {
-		return Record{}, goneError(opPut, err)
+		return Record{}, singleEditError(opPut, err)
 	}
 	stream, err := v.Waiting().upload()
 	if err != nil {
-		return Record{}, goneError(opPut, err)
+		return Record{}, singleEditError(opPut, err)
 	}
-	defer func() { _ = stream.Close() }() // always nil
+	defer func() { _ = stream.Close() }() // Close never fails
 	if _, err := stream.ReadFrom(from); err != nil {
 		return Record{}, err
 	}
-	return v.finishAs(stream, file)
+	return v.finishAsFile(stream, file)
 }
 
-// WriteFile is [Tree.Put] of bytes in memory. It does not keep them.
+// WriteFile is like [Tree.Put], but takes the content as a byte slice. It does not retain data.
 func (v Tree) WriteFile(path string, data []byte, options *PutOptions) (Record, error) {
-	if len(data) > chunk.Max { // worth several processors
+	if len(data) > chunk.Max { // more than one chunk: an upload processes chunks in parallel
 		return v.Put(path, bytes.NewReader(data), options)
 	}
-	file, err := v.newFile(path, options)
+	file, err := v.putEdit(path, options)
 	if err != nil {
-		return Record{}, goneError(opPut, err)
+		return Record{}, singleEditError(opPut, err)
 	}
 	change := changeOf(file)
 	change.Bytes = data
@@ -93,21 +93,22 @@ func (v Tree) WriteFile(path string, data []byte, options *PutOptions) (Record, 
 	return putResult(v.apply(change))
 }
 
+// putResult converts the outcome of a put's commit to the file's record or a public error.
 func putResult(r commit.Result, err error) (Record, error) {
 	if err != nil {
-		return Record{}, goneError(opPut, err)
+		return Record{}, singleEditError(opPut, err)
 	}
 	return newRecord(&r.Nodes[0]), nil
 }
 
-// goneError is withOp for a put or a patch that is no part of a batch. If the node that it expects is gone, it has the
-// code of every stale revision, but the status that says why.
-func goneError(op string, err error) error {
+// singleEditError is like withOp, for a put or a patch outside a batch. If the expected node no longer exists, the
+// error has CodeStaleRevision, but its status is the reason why the node is missing, such as StatusNotFound.
+func singleEditError(op string, err error) error {
 	r, ok := errors.AsType[*tree.RefusedError](err)
 	if !ok || r.Gone == 0 {
 		return withOp(op, err)
 	}
-	e := refused(&tree.RefusedError{Reason: r.Gone, Message: r.Message})
+	e := refusalToError(&tree.RefusedError{Reason: r.Gone, Message: r.Message})
 	e.Code = CodeStaleRevision
 	return withOp(op, e)
 }
@@ -115,44 +116,43 @@ func goneError(op string, err error) error {
 // CheckPut returns the error that [Tree.Put] would return before it reads anything: the
 // path cannot name a file, or a condition does not hold.
 func (v Tree) CheckPut(path string, options *PutOptions) error {
-	file, err := v.newFile(path, options)
+	file, err := v.putEdit(path, options)
 	hasCondition := file.New || file.Expected != 0
 	if err == nil && hasCondition {
 		err = v.db.beforeDecision(v.context())
 	}
 	if err == nil {
-		err = v.checkEarly(file.Check)
+		err = v.precheckWrite(file.Check)
 	}
-	return goneError(opPut, err)
+	return singleEditError(opPut, err)
 }
 
-// PutUpload finishes an upload as the file at a path, as [Tree.Put] does with what a
-// reader yields: payload and name become visible in one commit. It is for callers who
-// write the bytes themselves, best to an upload of [Tree.Waiting].
-// After StatusOutOfMemory or StatusConflict with CodeWritesHeld it may be called again;
-// after it succeeded the upload can only be closed.
+// PutUpload finishes an upload and stores it as the file at a path. As with [Tree.Put], payload and name become
+// visible in one commit. It is for callers that write the bytes themselves, preferably to an upload created through
+// [Tree.Waiting]. After StatusOutOfMemory, or StatusConflict with CodeWritesHeld, it may be called again. After it
+// succeeds, the only valid call on the upload is Close.
 func (v Tree) PutUpload(path string, upload *Upload, options *PutOptions) (Record, error) {
-	file, err := v.newFile(path, options)
+	file, err := v.putEdit(path, options)
 	if err != nil {
-		return Record{}, goneError(opPut, err)
+		return Record{}, singleEditError(opPut, err)
 	}
-	stream := upload.plugin()
+	stream := upload.pluginStream()
 	if stream == nil || stream.db != v.db {
 		return Record{}, withOp(opPut, invalid("upload: does not belong to this database"))
 	}
-	return v.finishAs(stream, file)
+	return v.finishAsFile(stream, file)
 }
 
-// finishAs publishes what was written and names it, in one commit.
-func (v Tree) finishAs(stream *PluginStream, file commit.Edit) (Record, error) {
+// finishAsFile publishes the stream's upload and applies the put edit file, in one commit.
+func (v Tree) finishAsFile(stream *PluginStream, file commit.Edit) (Record, error) {
 	var r commit.Result
 	var refusal error
-	err := stream.write(opPut, func(u *payload.Upload) error {
-		d, err := stream.draftOf(u)
+	err := stream.withUpload(opPut, func(u *payload.Upload) error {
+		d, err := stream.takeDraft(u)
 		if err != nil {
 			return err
 		}
-		r, err = v.db.engine().Apply(stream.ctx, bringing(file, d))
+		r, err = v.db.engine().Apply(stream.ctx, changeWithContent(file, d))
 		stream.deduplicated.Store(err == nil && r.Deduplicated)
 		if tree.Refused(err) {
 			refusal = err
@@ -162,23 +162,24 @@ func (v Tree) finishAs(stream *PluginStream, file commit.Edit) (Record, error) {
 	return putResult(r, cmp.Or(refusal, err))
 }
 
-// bringing returns the change of one put with its content.
-func bringing(file commit.Edit, d *payload.Draft) *engine.Change {
+// changeWithContent returns a change that consists of the put edit file, with the draft d as its content.
+func changeWithContent(file commit.Edit, d *payload.Draft) *engine.Change {
 	engine.Bring(&file, d)
 	change := changeOf(file)
 	change.Drafts = []*payload.Draft{d}
 	return change
 }
 
-// newFile returns the put of a file at a path, without its content, if the database can be written.
-func (v Tree) newFile(path string, options *PutOptions) (none commit.Edit, _ error) {
-	if err := v.writable(); err != nil {
+// putEdit checks that the tree is writable and that the arguments are valid, and returns the edit that puts a file
+// at path. The caller adds the content.
+func (v Tree) putEdit(path string, options *PutOptions) (none commit.Edit, _ error) {
+	if err := v.checkWritable(); err != nil {
 		return none, err
 	}
 	if options == nil {
 		options = new(PutOptions)
 	}
-	at, err := splitPath(path)
+	at, err := pathTarget(path)
 	switch {
 	case err != nil:
 		return none, err
@@ -189,17 +190,17 @@ func (v Tree) newFile(path string, options *PutOptions) (none commit.Edit, _ err
 	case options.New && options.ExpectedRevision != 0:
 		return none, invalid("New: conflicts with ExpectedRevision; give only one")
 	case options.ExpectedEntity != 0 && options.ExpectedRevision == 0:
-		return none, entityWithoutRevision()
+		return none, errEntityWithoutRevision()
 	}
-	value, speaks, err := options.File.encodeLinked(options.HardLink)
+	value, covered, err := options.File.encodeLinked(options.HardLink)
 	if err != nil {
 		return none, err
 	}
-	changes, err := v.db.replacements(options.Attributes, options.File)
+	changes, err := v.db.attributeReplacements(options.Attributes, options.File)
 	if err != nil {
 		return none, err
 	}
-	edit := commit.Edit{Verb: commit.Put, At: at, New: options.New, Expected: options.ExpectedRevision, File: value, Speaks: speaks, Changes: changes}
+	edit := commit.Edit{Verb: commit.Put, At: at, New: options.New, Expected: options.ExpectedRevision, File: value, Speaks: covered, Changes: changes}
 	edit.ExpectedEntity = options.ExpectedEntity
 	if options.Parents {
 		edit.MaxParents, edit.ExistingParents = MaxNodes-1, options.ExistingParents
@@ -207,57 +208,55 @@ func (v Tree) newFile(path string, options *PutOptions) (none commit.Edit, _ err
 	return edit, nil
 }
 
-func entityWithoutRevision() error { return invalid("ExpectedEntity: give ExpectedRevision too") }
+func errEntityWithoutRevision() error { return invalid("ExpectedEntity: give ExpectedRevision too") }
 
-// PutPublished names a payload that is published already, as [Tree.Put] does
-// with what it stores. It also returns StatusNotFound when the payload does not
-// exist.
+// PutPublished creates or replaces the file at a path, as [Tree.Put] does, with a payload that is already
+// published. It returns the errors of Put, and StatusNotFound when the payload does not exist.
 func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Record, error) {
-	file, err := v.newFile(path, options)
+	file, err := v.putEdit(path, options)
 	if err != nil {
-		return Record{}, goneError(opPut, err)
+		return Record{}, singleEditError(opPut, err)
 	}
 	file.Digest = digest
 	return putResult(v.apply(changeOf(file)))
 }
 
-// PutJoined is [Tree.Put] of the bytes of published payloads, one after the other. It reads
-// them to find the digest of the whole, but keeps their chunks instead of cutting again, so
-// that next to nothing is written. Parts may be uploaded in any order, or at the same time.
-// They stay published; see [ForgetOptions.Unnamed].
+// PutJoined stores the concatenation of published payloads as the file at a path, as [Tree.Put] does. It reads the
+// parts to compute the digest of the whole, but reuses their chunks, so almost nothing is written. The parts may
+// have been uploaded in any order, or concurrently. They stay published; see [ForgetOptions.Unnamed].
 //
-// It takes 4.25 MiB of the memory budget, and waits for them. It also returns StatusNotFound when a part is not
-// published, and StatusEvaluationFailed when one is damaged.
+// PutJoined takes 4.25 MiB of the memory budget, and waits until that much is free. It returns the errors of Put,
+// StatusNotFound when a part is not published, and StatusEvaluationFailed when a part is damaged.
 func (v Tree) PutJoined(path string, parts []Digest, options *PutOptions) (Record, error) {
-	file, err := v.newFile(path, options)
+	file, err := v.putEdit(path, options)
 	if err == nil {
-		err = v.checkEarly(file.Check)
+		err = v.precheckWrite(file.Check)
 	}
 	payloads := make([]catalog.Payload, len(parts))
 	for i := 0; i < len(parts) && err == nil; i++ {
 		payloads[i], err = v.payloadInfo(parts[i])
 	}
 	if err != nil {
-		return Record{}, goneError(opPut, err)
+		return Record{}, singleEditError(opPut, err)
 	}
-	ctx, end, err := v.db.task(v.context())
+	ctx, end, err := v.db.beginTask(v.context())
 	if err != nil {
-		return Record{}, goneError(opPut, err)
+		return Record{}, singleEditError(opPut, err)
 	}
 	var r commit.Result
 	d, err := v.db.engine().Payloads.Join(ctx, payloads)
 	if err == nil {
-		r, err = v.db.engine().Apply(ctx, bringing(file, d))
+		r, err = v.db.engine().Apply(ctx, changeWithContent(file, d))
 	}
 	return putResult(r, end(err))
 }
 
-// readFileTrust is the size up to which ReadFile takes a record's word for how much memory it needs.
-const readFileTrust = 64 << 20
+// maxReadPreallocation is the most memory, in bytes, that ReadFile allocates up front on the strength of a file's
+// recorded size. For a larger file the buffer grows as content is read.
+const maxReadPreallocation = 64 << 20
 
-// ReadFile returns the verified content of the file at a path. The caller owns the result.
-// A file of up to 256 KiB that is read repeatedly comes from memory, where it was verified.
-// [DB.Check] always reads the disk.
+// ReadFile returns the verified content of the file at a path. The caller owns the result. A file of up to 256 KiB
+// that is read repeatedly is served from a cache of verified content. [DB.Check] always reads the disk.
 //
 // It returns the errors of [Tree.OpenFile] and [Reader.Read].
 func (v Tree) ReadFile(path string) ([]byte, error) {
@@ -265,8 +264,8 @@ func (v Tree) ReadFile(path string) ([]byte, error) {
 	return data, err
 }
 
-// ReadVersion is [Tree.ReadFile], and also returns the record of the version that it read. A write
-// that depends on the content expects that record's revision.
+// ReadVersion is like [Tree.ReadFile], but also returns the record of the version that it read. A write that
+// depends on the content should pass that record's revision as its expected revision.
 func (v Tree) ReadVersion(path string) (data []byte, r Record, err error) {
 	r, err = v.readWhole(path, readAllInto(&data))
 	if err != nil {
@@ -275,26 +274,26 @@ func (v Tree) ReadVersion(path string) (data []byte, r Record, err error) {
 	return data, r, nil
 }
 
-// readAllInto returns a function that sets data to all that a reader has.
+// readAllInto returns a function that reads a whole payload and stores the bytes in *data.
 func readAllInto(data *[]byte) func(context.Context, *payload.Reader) error {
 	return func(ctx context.Context, reader *payload.Reader) (err error) {
 		size := reader.Size()
 		if size > math.MaxInt/2 {
 			return &Error{Status: StatusOutOfMemory, Message: "the file does not fit in memory; open it and read parts"}
 		}
-		if size <= readFileTrust {
+		if size <= maxReadPreallocation {
 			*data = make([]byte, size)
 			return reader.ReadAll(ctx, *data)
 		}
-		growing := bytes.NewBuffer(make([]byte, 0, readFileTrust))
+		growing := bytes.NewBuffer(make([]byte, 0, maxReadPreallocation))
 		_, _, err = reader.WriteTo(ctx, growing)
 		*data = growing.Bytes()
 		return err
 	}
 }
 
-// ReadInto is [Tree.ReadVersion] into the beginning of a buffer. If that is too short, it reads nothing,
-// and returns the record and StatusInvalidArgument around io.ErrShortBuffer.
+// ReadInto is like [Tree.ReadVersion], but reads the content into the beginning of buffer. If buffer is too short,
+// it reads nothing, and returns the record and an error of StatusInvalidArgument that wraps io.ErrShortBuffer.
 func (v Tree) ReadInto(path string, buffer []byte) (Record, error) {
 	return v.readWhole(path, func(ctx context.Context, reader *payload.Reader) error {
 		if reader.Size() > int64(len(buffer)) {
@@ -304,28 +303,29 @@ func (v Tree) ReadInto(path string, buffer []byte) (Record, error) {
 	})
 }
 
-// readWhole calls read with a reader of the file at a path. It needs no stream, since no caller keeps it.
+// readWhole calls read with a reader of the file at path, and returns the file's record. The reader does not
+// outlive the call, so it need not be registered as a PluginStream.
 func (v Tree) readWhole(path string, read func(context.Context, *payload.Reader) error) (r Record, err error) {
-	reader, err := v.byPath().newReader((*payload.Store).NewWholeReader, func(view *catalog.Lookup) (_ Digest, err error) {
+	reader, err := v.forPathRead().newReader((*payload.Store).NewWholeReader, func(view *catalog.Lookup) (_ Digest, err error) {
 		r, err = recordAt(view, path)
 		return r.Digest, cmp.Or(err, checkFile(path, &r))
 	})
 	if err != nil {
 		return Record{}, withOp(opOpen, err)
 	}
-	return r, v.readWith(reader, read)
+	return r, v.readAndClose(reader, read)
 }
 
-// readWith calls read with a reader, and closes that.
-func (v Tree) readWith(reader *payload.Reader, read func(context.Context, *payload.Reader) error) error {
-	if err := v.db.enter(); err != nil {
+// readAndClose calls read with reader, and then closes reader.
+func (v Tree) readAndClose(reader *payload.Reader, read func(context.Context, *payload.Reader) error) error {
+	if err := v.db.beginCall(); err != nil {
 		reader.Close()
 		return withOp(opOpen, err)
 	}
-	defer v.db.calls.Done()
+	defer v.db.activeCalls.Done()
 	defer reader.Close()
-	if reader.IsQuick() { // so Close can wait for it, and need not end it
+	if reader.IsQuick() { // a short read needs no cancelable task: DB.Close simply waits for it
 		return withOp(opOpenRead, read(v.context(), reader))
 	}
-	return v.db.run(v.context(), opOpenRead, func(ctx context.Context) error { return read(ctx, reader) })
+	return v.db.runTask(v.context(), opOpenRead, func(ctx context.Context) error { return read(ctx, reader) })
 }

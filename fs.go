@@ -15,11 +15,11 @@ import (
 // stable view. Files are read as by [Tree.OpenFile], and described as by [Tree.Stat], so
 // http.FileServerFS can answer 304. Info.Sys returns a [Record].
 //
-// Its errors are *fs.PathError around an [Error]. Test them with errors.Is, which unlike
-// os.IsNotExist looks inside.
+// The file system's errors are *fs.PathError values that wrap an [Error]. Test them with errors.Is, since
+// os.IsNotExist does not unwrap them.
 func (v Tree) FS() fs.FS { return treeFS{tree: v} }
 
-// treeFS is the tree beneath a directory.
+// treeFS implements fs.FS for the part of a Tree beneath one directory.
 type treeFS struct {
 	tree Tree
 	root string // the path of the directory, empty for the root
@@ -33,8 +33,9 @@ var (
 	_ fs.SubFS      = treeFS{}
 )
 
-// inFS runs a call by path for a name of io/fs, and gives its error that package's form.
-func inFS[T any](t treeFS, op, name string, call func(path string) (T, error)) (result T, err error) {
+// callWithFSName converts an io/fs name to a tree path, passes the path to call, and wraps any error in an
+// *fs.PathError.
+func callWithFSName[T any](t treeFS, op, name string, call func(path string) (T, error)) (result T, err error) {
 	switch {
 	case !fs.ValidPath(name):
 		err = fs.ErrInvalid
@@ -56,7 +57,7 @@ func inFS[T any](t treeFS, op, name string, call func(path string) (T, error)) (
 
 // Open opens a file or directory.
 func (t treeFS) Open(name string) (fs.File, error) {
-	return inFS(t, "open", name, func(at string) (fs.File, error) {
+	return callWithFSName(t, "open", name, func(at string) (fs.File, error) {
 		file, info, err := t.tree.openFile(at)
 		info.name = path.Base(name)
 		switch {
@@ -71,7 +72,7 @@ func (t treeFS) Open(name string) (fs.File, error) {
 
 // Stat describes a file or directory.
 func (t treeFS) Stat(name string) (fs.FileInfo, error) {
-	info, err := inFS(t, "stat", name, t.tree.Stat)
+	info, err := callWithFSName(t, "stat", name, t.tree.Stat)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +81,9 @@ func (t treeFS) Stat(name string) (fs.FileInfo, error) {
 }
 
 // ReadFile returns the whole content of a file.
-func (t treeFS) ReadFile(name string) ([]byte, error) { return inFS(t, "open", name, t.tree.ReadFile) }
+func (t treeFS) ReadFile(name string) ([]byte, error) {
+	return callWithFSName(t, "open", name, t.tree.ReadFile)
+}
 
 // ReadDir lists a directory in name order.
 func (t treeFS) ReadDir(name string) ([]fs.DirEntry, error) {
@@ -89,7 +92,7 @@ func (t treeFS) ReadDir(name string) ([]fs.DirEntry, error) {
 		return nil, &fs.PathError{Op: "readdir", Path: name, Err: withOp(opLookup, err)}
 	}
 	defer unpin()
-	r, err := inFS(t, "readdir", name, now.Resolve)
+	r, err := callWithFSName(t, "readdir", name, now.Resolve)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +109,7 @@ func (t treeFS) ReadDir(name string) ([]fs.DirEntry, error) {
 	return entries, nil
 }
 
-// Glob is fs.Glob at one revision.
+// Glob implements fs.GlobFS. It pins one revision, so that all matches are consistent.
 func (t treeFS) Glob(pattern string) (names []string, err error) {
 	var unpin func()
 	t.tree, unpin, err = t.tree.Pin()
@@ -129,7 +132,7 @@ func (t treeFS) Sub(name string) (fs.FS, error) {
 	return t, nil
 }
 
-// dirEntry is a child of a directory. Its time and mode are read when they are asked for.
+// dirEntry implements fs.DirEntry. The modification time and permissions are read lazily, by Info.
 type dirEntry struct {
 	tree   Tree
 	record Record
@@ -137,37 +140,37 @@ type dirEntry struct {
 
 func (e *dirEntry) Name() string      { return e.record.Name }
 func (e *dirEntry) IsDir() bool       { return e.record.Kind == KindDirectory }
-func (e *dirEntry) Type() fs.FileMode { return plainInfo(e.record).mode.Type() }
+func (e *dirEntry) Type() fs.FileMode { return defaultInfo(e.record).mode.Type() }
 func (e *dirEntry) String() string    { return fs.FormatDirEntry(e) }
 
 func (e *dirEntry) Info() (fs.FileInfo, error) {
 	var info FileInfo
-	err := e.tree.look(func(l *catalog.Lookup) error {
-		info = plainInfo(e.record)
+	err := e.tree.lookupRows(func(l *catalog.Lookup) error {
+		info = defaultInfo(e.record)
 		n, found, err := l.Node(e.record.Entity)
-		if found && n.Revision == e.record.Revision { // or else it has changed since it was listed
+		if found && n.Revision == e.record.Revision { // otherwise the node has changed since the listing, so keep the defaults
 			info, err = describe(l, e.record)
 		}
 		return err
 	})
 	err = withOp(opLookup, err)
 	switch {
-	case errors.Is(err, StatusClosed), errors.Is(err, StatusCanceled): // a listing may outlive both
-		return plainInfo(e.record), nil
+	case errors.Is(err, StatusClosed), errors.Is(err, StatusCanceled): // entries stay usable after Close or cancellation
+		return defaultInfo(e.record), nil
 	case err != nil:
 		return nil, &fs.PathError{Op: "stat", Path: e.record.Name, Err: err}
 	}
 	return info, nil
 }
 
-// openDirectory is a directory being read.
+// openDirectory implements fs.ReadDirFile. It loads the entries at the first ReadDir.
 type openDirectory struct {
-	fs     treeFS
-	path   string
-	info   FileInfo
-	loaded bool
-	closed bool
-	rest   []fs.DirEntry
+	fs        treeFS
+	path      string
+	info      FileInfo
+	loaded    bool
+	closed    bool
+	remaining []fs.DirEntry
 }
 
 func (d *openDirectory) Stat() (fs.FileInfo, error) { return d.info, nil }
@@ -191,15 +194,15 @@ func (d *openDirectory) ReadDir(n int) ([]fs.DirEntry, error) {
 		if err != nil {
 			return nil, err
 		}
-		d.rest, d.loaded = entries, true
+		d.remaining, d.loaded = entries, true
 	}
 	if n <= 0 {
-		n = len(d.rest)
-	} else if len(d.rest) == 0 {
+		n = len(d.remaining)
+	} else if len(d.remaining) == 0 {
 		return nil, io.EOF
 	}
-	n = min(n, len(d.rest))
-	out := d.rest[:n:n]
-	d.rest = d.rest[n:]
+	n = min(n, len(d.remaining))
+	out := d.remaining[:n:n]
+	d.remaining = d.remaining[n:]
 	return out, nil
 }

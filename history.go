@@ -21,12 +21,12 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// Version is a node as it was from its Revision on.
+// Version is one state of a node: the record that was current from Record.Revision on.
 type Version struct {
 	Record
-	// Until is the revision that ended it, zero if none has.
+	// Until is the revision that replaced or removed this version. It is zero if the version is still current.
 	Until int64
-	// Removed says that Until removed the node rather than changed it.
+	// Removed reports that the revision Until removed the node, rather than changed it.
 	Removed bool
 }
 
@@ -36,7 +36,7 @@ type Version struct {
 // It returns StatusInvalidArgument when the entity is not a user entity, and
 // StatusNotFound when no node ever had it.
 func (v Tree) History(entity int64) ([]Version, error) {
-	if err := v.enabled(); err != nil {
+	if err := v.checkEnabled(); err != nil {
 		return nil, withOp(opHistory, err)
 	}
 	if err := checkEntity("entity", entity); err != nil {
@@ -82,22 +82,22 @@ func (old Version) MarshalJSON() ([]byte, error) {
 	return dust.AppendJSON(nil, old.value()), nil
 }
 
-// Transaction is what one commit wrote.
+// Transaction describes what one commit wrote.
 type Transaction struct {
 	// ID is the revision of everything that the commit touched.
 	ID int64
-	// Time is what the clock said at the commit, or [RunOptions.Time]. Retention and reads by
-	// time go by it. A later commit may have an earlier time.
+	// Time is the time of the commit according to the writer's clock, or [RunOptions.Time] if that was set.
+	// Retention and reads by time use it. A later commit may have an earlier time.
 	Time time.Time
-	// Facts are in the order in which they were written.
+	// Facts are the transaction's log records, in the order in which they were written.
 	Facts []Fact
-	// Forgotten says that the revision was forgotten: it can't be read, and only the
-	// facts that led to surviving data remain.
+	// Forgotten reports that the revision was forgotten: it can't be read, and Facts has only the facts that led to
+	// surviving data.
 	Forgotten bool
 }
 
-// Fact says that from its transaction on an entity has a value of an attribute,
-// or no longer has it.
+// Fact is one record of the transaction log. It sets an entity's attribute to a value, or removes (retracts) the
+// attribute.
 type Fact struct {
 	Entity    int64
 	Attribute string
@@ -107,9 +107,9 @@ type Fact struct {
 	Retracted bool
 }
 
-// Transactions yields the transactions starting at id from, in order. It sees those
-// that were committed when it began, with at most a few large ones in memory. It works
-// without the objects plugin.
+// Transactions yields the transactions in order, starting at the id from. It sees the transactions that were
+// committed when the iteration began, and keeps at most a few large ones in memory. It works without the objects
+// plugin.
 //
 // Iteration stops at the first error: StatusEvaluationFailed for a damaged record
 // (after yielding the records before it), or StatusClosed.
@@ -145,7 +145,7 @@ func (db *DB) Transactions(from int64) iter.Seq2[Transaction, error] {
 					yield(Transaction{}, withOp(op, bad))
 					return
 				}
-				// A forgotten purge stays in the log only for the record of its paths.
+				// A forgotten purge remains in the transaction log only to record the purged paths, so hide it.
 				hidden := out.Forgotten && len(t.Facts) == 1 && t.Facts[0].Attribute == catalog.AttributePurged
 				if !hidden && !yield(out, nil) {
 					return
@@ -202,34 +202,34 @@ type PathHistory struct {
 // PathVersion is a version of a node during the revisions in which it had a path.
 type PathVersion struct {
 	Record Record
-	// Since is the first of those revisions: the record's own revision, or the later
-	// one that moved a directory above it. Passing it to [DB.KeptFrom] shows the
-	// version at the path.
+	// Since is the first revision in which this version had the path: the record's own revision, or a later
+	// revision that moved one of its parent directories. Passing Since to [DB.KeptFrom] shows the version at the
+	// path.
 	Since int64
-	// Until is the revision that changed it or took it away, zero if none has.
+	// Until is the revision that changed, moved or removed the node. It is zero if this version is still at the
+	// path.
 	Until int64
-	// Removed says that Until removed the node, rather than changed or moved it.
+	// Removed reports that the revision Until removed the node, rather than changed or moved it.
 	Removed bool
 }
 
 const opPathHistory = opHistory
 
-// PathHistory returns the history of a path beneath a directory, 0 for the root. The
-// path is as [Tree.Resolve] takes it. A path that never existed has no versions;
-// versions that only forgotten revisions showed are left out.
+// PathHistory returns the history of a path relative to a directory; the root directory is 0. The path has the
+// syntax of [Tree.Resolve]. A path that never existed has no versions. Versions that only forgotten revisions
+// showed are left out.
 //
 // It returns StatusInvalidArgument when the directory is invalid or a part of the path is
 // not a name.
 func (v Tree) PathHistory(directory int64, path string) (PathHistory, error) {
-	pinned, err := v.pin()
+	pinned, err := v.atFixedRevision()
 	if err = cmp.Or(err, checkParent("directory", directory)); err != nil {
 		return PathHistory{}, withOp(opPathHistory, err)
 	}
 	return PathHistory{tree: pinned, versions: tree.Top(directory)}.Resolve(path)
 }
 
-// Resolve returns the history of a path beneath this one, with the errors of
-// [Tree.PathHistory].
+// Resolve returns the history of a path relative to h's path. Its errors are those of [Tree.PathHistory].
 func (h PathHistory) Resolve(path string) (PathHistory, error) {
 	err := h.tree.read(func(view *catalog.View) error {
 		names, err := tree.SplitPath(path)
@@ -245,16 +245,15 @@ func (h PathHistory) Resolve(path string) (PathHistory, error) {
 	return h, nil
 }
 
-// Of returns the part of the history in which one node had the path. What is resolved beneath it
-// is then what that node held while it was there.
+// Of narrows the history to the revisions in which the given entity had the path. Resolve and Children on the
+// result then show only what that node contained while it was at the path.
 func (h PathHistory) Of(entity int64) PathHistory {
 	h.versions = slices.DeleteFunc(slices.Clone(h.versions), func(v tree.PathVersion) bool { return v.Entity != entity })
 	return h
 }
 
-// Versions returns the versions that have occupied the path, oldest first. If one's
-// Until differs from the next one's Since, the path did not exist in between. The empty
-// path has no versions.
+// Versions returns the versions that have occupied the path, oldest first. If a version's Until differs from the
+// next version's Since, the path did not exist in between. The empty path has no versions.
 func (h PathHistory) Versions() []PathVersion {
 	if h.Name == "" {
 		return nil
@@ -293,86 +292,91 @@ func (h PathHistory) Children(from string) iter.Seq2[PathHistory, error] {
 	}
 }
 
-// RunOptions describe a run. A nil pointer means the zero value.
+// RunOptions describe a run: the commits of one command or job, which retention counts as a unit. A nil pointer
+// means the zero value.
 type RunOptions struct {
-	// Command says what the run is, such as "import".
+	// Command names the kind of run, such as "import".
 	Command string
-	// Sources say where its files come from, for people. The first 64 are recorded.
+	// Sources describe where the run's files come from, for display. The first 64 are recorded.
 	Sources []string
-	// Destinations are the directories in the tree that it brings up to date. The runs with the
-	// same Host and destination are a [Series]. A run without any counts as a single commit does.
-	// Of more than 64, the deepest are replaced by the directories above them until 64 or fewer are left.
+	// Destinations are the directories in the tree that the run brings up to date. Runs with the same Host and
+	// destination form a [Series]. Retention counts a run without destinations like a standalone commit. If there
+	// are more than 64, the deepest are replaced by their parent directories until at most 64 are left.
 	Destinations []string
-	// Host names the machine; empty means its host name.
+	// Host names the machine that makes the run. Empty means this machine's host name.
 	Host string
-	// Stepwise says that each commit leaves a whole state, as when files are removed one by one.
-	// The run then counts even if it is cut short, and takes no commit to finish. Runs of this
-	// kind that put to the same path are a Series; of each run, the first 16 paths count.
+	// Stepwise declares that each commit leaves a complete state, as when files are removed one by one. The run
+	// then counts even if it is interrupted, and needs no extra commit to finish. Stepwise runs that put to the
+	// same path form a Series; only the first 16 paths of each run count.
 	Stepwise bool
-	// Time, if not zero, is the time of its commits, as for a backup that was made earlier.
+	// Time, if not zero, is recorded as the time of the run's commits, for example for a backup that was made
+	// earlier.
 	Time time.Time
-	// Series, if not empty, names the job: the runs with this name are one [Series], whatever their
-	// hosts and paths. It has at most 255 bytes, and looks like neither /PATH nor HOST:/PATH.
+	// Series, if not empty, names the job: all runs with this name form one [Series], whatever their hosts and
+	// paths. The name has at most 255 bytes, and must not have the form /PATH or HOST:/PATH.
 	Series string
-	// Files are paths that a Stepwise run counts as put to, whatever it writes, as when it repeats another run.
+	// Files are paths that a Stepwise run records as put, whatever it actually writes, for example when it replays
+	// another run.
 	Files []string
 }
 
-// Run is what a commit says about the run that it is part of.
+// Run is the information that a commit records about the run it belongs to; see [DB.Run].
 type Run struct {
 	// ID is the same in all commits of a run.
 	ID string `json:"id"`
-	// Finished says that this commit completed the run.
+	// Finished reports that this commit completed the run.
 	Finished     bool     `json:"finished"`
 	Command      string   `json:"command,omitempty"`
 	Host         string   `json:"host,omitempty"`
 	Sources      []string `json:"sources,omitempty"`
 	Destinations []string `json:"destinations,omitempty"`
-	// The totals up to and including this commit: Nodes counts the files and directories that
-	// were made, changed or removed, Bytes the new content as stored, and Failed the things
-	// that an import could not bring.
+	// These fields are the run's totals up to and including this commit. Nodes counts the files and directories
+	// that were created, changed or removed. Bytes is the stored size of the new content. Failed counts the entries
+	// that an import failed to store.
 	Commits int64 `json:"commits"`
 	Nodes   int64 `json:"nodes"`
 	Bytes   int64 `json:"bytes"`
 	Failed  int64 `json:"failed,omitempty"`
-	// Stepwise is that of [RunOptions]. Each commit of such a run is Finished.
+	// Stepwise is the run's [RunOptions.Stepwise]. Each commit of a stepwise run is Finished.
 	Stepwise bool `json:"stepwise,omitempty"`
-	// Series is that of [RunOptions].
+	// Series is the job name from [RunOptions.Series], or empty.
 	Series string `json:"series,omitempty"`
-	// Files are the first 16 paths that a stepwise run has put to.
+	// Files are the first 16 paths at which a stepwise run has stored a file.
 	Files []string `json:"-"`
 }
 
-// maxRunPaths bounds the sources and the destinations that a run records: each of its commits repeats them.
+// maxRunPaths limits the number of sources, and of destinations, that a run records, because every commit of the
+// run repeats them.
 const maxRunPaths = 64
 
-// Run calls fn, and makes one run of the commits that it makes with the context that it is
-// given, as through [Tree.WithContext]. If fn returns nil, the run is marked as finished,
-// by a commit of its own unless an import's last one said so. [DB.Forget] counts finished
-// runs, and keeps only their last revisions. A run that changes nothing is recorded only if another job has
-// stored its files first: see docs/retention.md. Imports make a run by themselves. Within another run,
-// Run only calls fn.
+// Run calls fn, and groups the commits that fn makes with the given context (see [Tree.WithContext]) into one run.
+// If fn returns nil, the run is marked as finished. That takes an extra commit, unless an import's last commit has
+// already finished the run. [DB.Forget] counts finished runs, and keeps only the last revision of each.
 //
-// It returns fn's error; StatusInvalidArgument for a destination or file that is no path, or a bad Series; and
-// the errors of a commit. It is safe for concurrent use.
+// A run that changes nothing is recorded only if another job has stored its files first: see docs/retention.md.
+// Imports create a run automatically. Within another run, Run only calls fn.
+//
+// Run returns fn's error; StatusInvalidArgument for a destination or file that is not a valid path, or for an
+// invalid Series; and the errors of a commit. It is safe for concurrent use.
 func (db *DB) Run(ctx context.Context, options *RunOptions, fn func(context.Context) error) error {
 	const op = "run"
-	ctx, run, isNew, err := db.joinRun(ctx, orZero(options))
+	ctx, run, isNew, err := db.joinOrBeginRun(ctx, orZero(options))
 	if err != nil {
 		return withOp(op, err)
 	}
 	if err := fn(ctx); err != nil || !isNew {
 		return err
 	}
-	return db.run(ctx, op, func(ctx context.Context) error {
+	return db.runTask(ctx, op, func(ctx context.Context) error {
 		_, err := run.Finish(ctx)
 		return err
 	})
 }
 
-// joinRun returns the run that a context carries, or begins one.
-func (db *DB) joinRun(ctx context.Context, o RunOptions) (_ context.Context, run *commit.Run, isNew bool, err error) {
-	if err := db.writable(); err != nil {
+// joinOrBeginRun returns the run that ctx carries. If ctx has none, it begins a run, reports isNew, and returns a
+// context that carries the new run.
+func (db *DB) joinOrBeginRun(ctx context.Context, o RunOptions) (_ context.Context, run *commit.Run, isNew bool, err error) {
+	if err := db.checkWritable(); err != nil {
 		return ctx, nil, false, err
 	}
 	if run := db.engine().Queue.RunOf(ctx); run != nil {
@@ -383,35 +387,35 @@ func (db *DB) joinRun(ctx context.Context, o RunOptions) (_ context.Context, run
 			return ctx, nil, false, invalid("Series: %v", err)
 		}
 	}
-	mark := tree.RunInfo{Command: o.Command, Host: o.Host, Series: o.Series, Stepwise: o.Stepwise}
-	if mark.Host == "" {
-		mark.Host, _ = os.Hostname() // a run without one belongs to every host's series
+	info := tree.RunInfo{Command: o.Command, Host: o.Host, Series: o.Series, Stepwise: o.Stepwise}
+	if info.Host == "" {
+		info.Host, _ = os.Hostname() // on failure the host stays empty, and the run belongs to every host's series
 	}
 	for _, source := range o.Sources[:min(len(o.Sources), maxRunPaths)] {
-		mark.Sources = append(mark.Sources, localname.Stored(source))
+		info.Sources = append(info.Sources, localname.Stored(source))
 	}
 	for _, path := range o.Destinations {
-		path, err := runPath("Destinations", path)
+		path, err := canonicalPath("Destinations", path)
 		if err != nil {
 			return ctx, nil, false, err
 		}
-		mark.Destinations = append(mark.Destinations, path)
+		info.Destinations = append(info.Destinations, path)
 	}
-	mark.Destinations = fewDestinations(mark.Destinations)
+	info.Destinations = limitDestinations(info.Destinations)
 	for _, path := range o.Files {
-		path, err := runPath("Files", path)
+		path, err := canonicalPath("Files", path)
 		if err != nil {
 			return ctx, nil, false, err
 		}
-		mark.AddFile(path)
+		info.AddFile(path)
 	}
-	ctx, run = db.engine().Queue.NewRun(ctx, mark, o.Time)
+	ctx, run = db.engine().Queue.NewRun(ctx, info, o.Time)
 	return ctx, run, true, nil
 }
 
-// fewDestinations sorts paths and removes repeated ones. While there are too many, it replaces
-// the deepest by their directories, so that /etc and a thousand homes become /etc and /home.
-func fewDestinations(paths []string) []string {
+// limitDestinations sorts paths and removes duplicates. While there are more than maxRunPaths, it replaces the
+// deepest paths by their parent directories, so that /etc and a thousand home directories become /etc and /home.
+func limitDestinations(paths []string) []string {
 	for {
 		slices.Sort(paths)
 		paths = slices.Compact(paths)
@@ -430,8 +434,9 @@ func fewDestinations(paths []string) []string {
 	}
 }
 
-// runPath returns the path of an option in the one form that runs and policies record.
-func runPath(option, path string) (string, error) {
+// canonicalPath returns path in the form that runs and policies record: one leading slash, and no doubled or
+// trailing slashes. option names the argument in an error.
+func canonicalPath(option, path string) (string, error) {
 	names, err := tree.SplitPath(path)
 	if err != nil {
 		return "", tree.Within(option, err)
@@ -439,7 +444,7 @@ func runPath(option, path string) (string, error) {
 	return "/" + strings.Join(names, "/"), nil
 }
 
-// Run returns what the commit says about its run, or nil for a commit that stands alone.
+// Run returns the information that the commit recorded about its run, or nil if the commit is not part of a run.
 func (t *Transaction) Run() *Run {
 	for _, f := range slices.Backward(t.Facts) {
 		d, ok := f.Value.(*Document)
@@ -461,8 +466,8 @@ type FinishedRun struct {
 	Time     time.Time
 }
 
-// FinishedRuns returns the finished runs that were not forgotten, the oldest first. Commits
-// that stand alone and stepwise runs are not among them. It returns StatusClosed after Close.
+// FinishedRuns returns the finished runs that were not forgotten, oldest first. Standalone commits and stepwise
+// runs are not included. It returns StatusClosed after Close.
 func (db *DB) FinishedRuns() (runs []FinishedRun, err error) {
 	err = db.viewLatest(context.Background(), true, func(v *catalog.View) error {
 		rows, err := tree.RunRows(v)
@@ -485,8 +490,8 @@ func (db *DB) FinishedRuns() (runs []FinishedRun, err error) {
 	return slices.CompactFunc(runs, func(a, b FinishedRun) bool { return a.Revision == b.Revision }), withOp("runs", err)
 }
 
-// RunRevisions returns, for each kept revision of a run, all kept revisions of that
-// run in order. They share one slice. It returns StatusClosed after Close, and is safe for concurrent use.
+// RunRevisions maps each kept revision that belongs to a run to all kept revisions of that run, in order. The
+// entries of one run share a slice. It returns StatusClosed after Close, and is safe for concurrent use.
 func (db *DB) RunRevisions() (map[int64][]int64, error) {
 	byID, runs := make(map[string][]int64), make(map[int64][]int64)
 	err := db.viewLatest(context.Background(), true, func(v *catalog.View) error {
@@ -509,12 +514,12 @@ func (db *DB) RunRevisions() (map[int64][]int64, error) {
 	return runs, withOp("runs", err)
 }
 
-// UnfinishedRun is a run that was cut short, or is still under way.
+// UnfinishedRun is a run that was interrupted, or is still in progress.
 type UnfinishedRun struct {
 	// Destination is the directory that may lack files, or hold a mix of old and new ones.
 	Destination string
-	// LastFinished is the last revision before it that finished a run into Destination, or restored it whole, and can
-	// still be read. It is zero if there is none.
+	// LastFinished is the last readable revision before this run that finished a run into Destination, or restored
+	// Destination completely. It is zero if there is none.
 	LastFinished int64
 }
 
@@ -531,28 +536,29 @@ func (db *DB) UnfinishedRuns(revision int64) (runs []UnfinishedRun, err error) {
 	return runs, withOp("runs", err)
 }
 
-// WithAuthor returns a context whose commits, as through [Tree.WithContext], name their
-// author. The name is for people, and nothing checks it; an empty one names nobody.
+// WithAuthor returns a context whose commits (see [Tree.WithContext]) record name as their author. The name is only
+// for display, and is not verified. An empty name records no author.
 func WithAuthor(ctx context.Context, name string) context.Context {
 	return commit.WithAuthor(ctx, name)
 }
 
-// Author returns who made the commit, as [WithAuthor] named them; empty if that is not known.
+// Author returns the commit's author as set by [WithAuthor], or "" if none was recorded.
 func (t *Transaction) Author() string {
 	for i := range t.Facts {
 		f := &t.Facts[i]
 		if d, ok := f.Value.(*Document); ok && f.Entity == catalog.Root && f.Attribute == tree.AttributeAuthor {
-			text, _ := d.JSON() // or it is empty, which names nobody
+			text, _ := d.JSON() // after an error text is empty, which gives no author
 			return authorOf(text)
 		}
 	}
 	return ""
 }
 
-// RevisionAuthor is [Transaction.Author] of one revision; empty if the log has no such
-// transaction. It returns StatusEvaluationFailed for a damaged one, and StatusClosed.
+// RevisionAuthor returns the author of one revision, like [Transaction.Author]. The result is empty if the
+// transaction log has no such transaction. It returns StatusEvaluationFailed for a damaged transaction, and
+// StatusClosed.
 func (db *DB) RevisionAuthor(revision int64) (name string, err error) {
-	err = db.viewReaching(revision, func(v *catalog.View) error {
+	err = db.viewCaughtUpTo(revision, func(v *catalog.View) error {
 		return v.Transactions(revision, func(t *catalog.Transaction) bool {
 			for i := range t.Facts {
 				if f := &t.Facts[i]; t.ID == revision && f.Entity == catalog.Root && f.Attribute == tree.AttributeAuthor {
@@ -566,34 +572,35 @@ func (db *DB) RevisionAuthor(revision int64) (name string, err error) {
 }
 
 func authorOf(value []byte) (name string) {
-	_ = json.Unmarshal(value, &name) // another form names nobody
+	_ = json.Unmarshal(value, &name) // a value that is not a JSON string gives no author
 	return name
 }
 
-// VersionMark is a mark on one version of a node, present or past. It is no part of the tree:
-// setting it changes nothing that any revision shows, no copy carries it, and it is forgotten
-// with its version. The S3 endpoint marks the versions that its clients have deleted.
+// VersionMark is a flag on one current or past version of a node. It is not part of the tree: setting it changes
+// nothing that any revision shows, a copy of the node does not inherit it, and it is forgotten with its version.
+// The S3 endpoint uses it to flag the versions that its clients have deleted.
 type VersionMark struct {
-	// Entity and Revision are those of the version's record.
+	// Entity and Revision identify the version. They are the fields of the version's [Record].
 	Entity, Revision int64
-	// Key tells the marks of one version apart. Only a hash of it is stored.
+	// Key distinguishes several marks on one version. Only a hash of the key is stored.
 	Key string
 }
 
-func (m VersionMark) noteName() string {
+// annotationName returns the name of the root directory's attribute that stores m.
+func (m VersionMark) annotationName() string {
 	version := catalog.VersionID{Entity: m.Entity, Revision: m.Revision}
 	return version.AnnotationName(fmt.Sprintf("%.8x", sha256.Sum256([]byte(m.Key))))
 }
 
-// MarkVersions sets marks in one commit, which has a message unless that is empty. It passes over
-// versions that do not exist, and makes no commit if that is all of them. It returns
-// StatusInvalidArgument for a message that is too long or not UTF-8, and the errors of a commit.
+// MarkVersions sets the given marks in one commit. message, if not empty, is the commit's message. It skips
+// versions that do not exist, and makes no commit if none exists. It returns StatusInvalidArgument for a message
+// that is too long or not UTF-8, and the errors of a commit.
 func (db *DB) MarkVersions(ctx context.Context, marks []VersionMark, message string) error {
 	const op = "mark_versions"
 	if err := checkMessage(message); err != nil {
 		return withOp(op, err)
 	}
-	if err := db.writable(); err != nil {
+	if err := db.checkWritable(); err != nil {
 		return withOp(op, err)
 	}
 	_, err := db.commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) error {
@@ -604,7 +611,7 @@ func (db *DB) MarkVersions(ctx context.Context, marks []VersionMark, message str
 				return err
 			}
 			if found && n.Revision == mark.Revision && !marked[mark] {
-				p.Annotate(mark.noteName(), []byte("true"))
+				p.Annotate(mark.annotationName(), []byte("true"))
 				marked[mark] = true
 			}
 		}
@@ -618,17 +625,19 @@ func (db *DB) MarkVersions(ctx context.Context, marks []VersionMark, message str
 	return withOp(op, err)
 }
 
-// MarkedAt returns the revision that last set a mark, up to the tree's own, or zero if none has.
+// MarkedAt returns the last revision, up to the tree's revision, that set the given [VersionMark]. It returns zero
+// if none did.
 func (v Tree) MarkedAt(mark VersionMark) (revision int64, err error) {
 	err = v.readOne(func(view *catalog.View) error {
-		note, err := view.Annotation(mark.noteName())
-		revision = note.Revision
+		annotation, err := view.Annotation(mark.annotationName())
+		revision = annotation.Revision
 		return err
 	})
 	return revision, withOp("marked_at", err)
 }
 
-// MarkedVersions returns the marks that the commit set, without their keys.
+// MarkedVersions returns each [VersionMark] that the commit set. The Key fields are empty, since only their hashes
+// are stored.
 func (t *Transaction) MarkedVersions() (marks []VersionMark) {
 	for _, f := range t.Facts {
 		version, isMark := catalog.VersionOfAnnotation(f.Attribute)

@@ -32,17 +32,16 @@ type ImportOptions struct {
 	Workers int
 	// Progress, if not nil, is called as the import advances, one call at a time.
 	Progress func(Progress)
-	// Problem, if not nil, is called for everything that is left out, one call at
-	// a time.
+	// Problem, if not nil, is called for each file or directory that is not imported, one call at a time.
 	Problem func(Problem)
 	// Change, if not nil, is called for everything that changed, one call at a
 	// time.
 	Change func(TransferChange)
 
-	// Delete makes the directory of the tree equal to the file system. Entries that the
-	// file system no longer has are removed at the end, except those that could not be
-	// read or listed. A new file with the content of one that is gone is moved instead
-	// of created; a file that became a directory, or the other way round, is replaced.
+	// Delete makes the directory in the tree equal to the source file system. Entries that the source no longer has
+	// are removed at the end, except entries that could not be read or listed. A new file with the content of a
+	// vanished file is recorded as a move instead of a creation. A file that became a directory, or the reverse, is
+	// replaced.
 	Delete bool
 	// Exclude lists gitignore patterns for paths that are neither imported nor removed.
 	// The last matching pattern wins.
@@ -60,12 +59,13 @@ type ImportOptions struct {
 	// the top directory, where the operating system can tell.
 	OneFileSystem bool
 
-	// IndexDir is a directory, made if missing, for a file that remembers what the
-	// import saw, so that the next one need not read files with unchanged size,
-	// times and inode. The file is ignored if it is damaged or belongs to another
-	// database, another history of it, or another source. Empty means none. It is
-	// used only on Linux's file systems with real change times. That of an encrypted
-	// database is encrypted with its key. Files of this kind in IndexDir are never imported.
+	// IndexDir is a directory for an index file, and is created if missing. The index records the size, times and
+	// inode of each imported file, so that the next import need not read unchanged files. An index is ignored if it
+	// is damaged, or belongs to another database, another history of this database, or another source. Empty means
+	// no index.
+	//
+	// The index is used only on Linux, on file systems with real change times. The index of an encrypted database
+	// is encrypted with the database's key. Index files in IndexDir are never imported.
 	IndexDir string
 	// Source identifies the imported source in the index, for example by a directory's
 	// absolute path.
@@ -76,12 +76,11 @@ type ImportOptions struct {
 	// Preserve selects additional file metadata to store. Metadata that is not selected
 	// stays unchanged in the tree, with the exceptions in docs/reference/attributes.md.
 	Preserve Preserve
-	// OptionalXattrs reports extended attributes that cannot be read or kept as skipped, so that
-	// they are no failure.
+	// OptionalXattrs reports extended attributes that cannot be read or stored as skipped, rather than as failures.
 	OptionalXattrs bool
 
-	// Message, if not empty, describes the import's last revision: a commit of its
-	// own, which is made even if nothing changed.
+	// Message, if not empty, is the commit message of the import's last revision. That revision is an extra commit,
+	// which is made even if nothing changed.
 	Message string
 
 	// DryRun changes nothing, reads what the import would read, and reports what
@@ -91,40 +90,38 @@ type ImportOptions struct {
 	// JoinedArchives makes [Tree.ImportTar] read to the end of its input, and import
 	// the archives that follow the first. Otherwise it stops at the first end marker.
 	JoinedArchives bool
-	// EndsRun says that the import is the last thing that a [DB.Run] does, which saves that
-	// a commit of its own. Outside of one, an import is a run by itself.
+	// EndsRun declares that the import is the last step of the enclosing [DB.Run], which saves the run an extra
+	// commit to finish. Outside DB.Run, an import is a run by itself.
 	EndsRun bool
-	// Host is the [RunOptions.Host] of the run that the import makes by itself.
+	// Host is the [RunOptions.Host] of the run that an import creates outside [DB.Run].
 	Host string
-	// Series is the [RunOptions.Series] of that run.
+	// Series is the [RunOptions.Series] of the run that an import creates outside [DB.Run].
 	Series string
-	// Time is the [RunOptions.Time] of that run.
+	// Time is the [RunOptions.Time] of the run that an import creates outside [DB.Run].
 	Time time.Time
-	// Guards keep Delete from removing files by mistake. They do not look at the paths of Only.
+	// Guards keep Delete from removing files by mistake. They do not apply if Only limits the import to certain
+	// paths.
 	Guards Guards
 }
 
-// Import copies a file system's files and directories into a directory of the tree. It
-// reads files in parallel, and many share one commit. If run again, it resumes where it
-// stopped: content is not stored twice, files that have it already keep their revision,
-// and files that differ get the new content.
+// Import copies a file system's files and directories into a directory of the tree. It reads files in parallel, and
+// stores many files per commit. If run again, it resumes where it stopped: content is not stored twice, unchanged
+// files keep their revision, and files that differ get the new content.
 //
-// Entries that can't be read, or whose names the tree can't hold, are reported in
-// TransferReport.Problems, and the import goes on; so are special files, leftovers of
-// an interrupted export, and the database itself, under any name. Symbolic links are
-// never followed: where the file system can read them (fs.ReadLinkFS) they are kept as
-// docs/reference/attributes.md says, otherwise skipped and reported. A file that only grows while it
-// is read is stored as it was when it was opened. One that changes otherwise
-// is read again, up to three times; if it changed each time, it is stored as it
-// was last read and also counts as failed. One that is removed meanwhile is skipped. Names
-// that are not UTF-8 are escaped as docs/reference/attributes.md says, and exports restore them.
+// Entries that can't be read, or whose names the tree can't hold, are reported in TransferReport.Problems, and the
+// import continues. Special files, leftovers of an interrupted export, and the database itself (under any name) are
+// reported too. Symbolic links are never followed. If the file system can read them (fs.ReadLinkFS), they are
+// stored as docs/reference/attributes.md describes; otherwise they are skipped and reported.
 //
-// The error says what ended an import: StatusCanceled when ctx ends, StatusIO
-// with CodeNoSpace for a full disk, StatusConflict when writes are held or a guard refuses,
-// StatusOutOfMemory when the memory budget has no room for a worker's upload,
-// StatusInvalidArgument when the target is not a directory and StatusNotFound
-// when it does not exist, StatusClosed. The report is valid then too, and what
-// was committed stays.
+// A file that only grows while it is read is stored as it was when it was opened. A file that changes in another
+// way is read again, up to three times. If it changed each time, it is stored as it was last read, and also counts
+// as failed. A file that is removed during the import is skipped. Names that are not UTF-8 are escaped as
+// docs/reference/attributes.md describes, and exports restore them.
+//
+// The error reports what ended the import: StatusCanceled when ctx ends, StatusIO with CodeNoSpace for a full disk,
+// StatusConflict when writes are held or a guard refuses, StatusOutOfMemory when a worker's upload does not fit in
+// the memory budget, StatusInvalidArgument when the target is not a directory, StatusNotFound when the target does
+// not exist, and StatusClosed. The report is valid after an error too, and completed commits are kept.
 func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *ImportOptions) (*TransferReport, error) {
 	o := orZero(options)
 	rules, err := transfer.NewRules(o.Exclude, importer.DirOf(from), o.Guards.OwnDirs)
@@ -133,14 +130,14 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 	}
 	return v.runImport(ctx, into, &o, func(v Tree, inner *importer.Options, guard *importer.Guard) (*transfer.Report, error) {
 		inner.Exclude = rules
-		place, err := v.placeOf(into)
+		destination, err := v.transferPath(into)
 		if err == nil && guard != nil {
-			err = guard.Check(from, place)
+			err = guard.Check(from, destination)
 		}
 		if err != nil {
 			return nil, err
 		}
-		ctx, target, err := v.importTarget(o.run("import", place), into, &o, nil)
+		ctx, target, err := v.importTarget(o.runOptions("import", destination), into, &o, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -148,22 +145,23 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 	})
 }
 
-// importFunc is what differs between the kinds of import. The guard may be nil, and so may the report.
+// importFunc performs the part of an import that differs between Import, ImportTar and ImportSources. The guard
+// argument may be nil, and so may the returned report.
 type importFunc func(Tree, *importer.Options, *importer.Guard) (*transfer.Report, error)
 
-// runImport checks the options of an import, and runs it as a task of the database.
+// runImport validates an import's options, and runs fn as a task that DB.Close can cancel.
 func (v Tree) runImport(ctx context.Context, into int64, o *ImportOptions, fn importFunc) (*TransferReport, error) {
-	if err := cmp.Or(checkMessage(o.Message), v.db.beforeDecision(ctx), v.WithContext(ctx).checkTarget(into, o.DryRun)); err != nil {
+	if err := cmp.Or(checkMessage(o.Message), v.db.beforeDecision(ctx), v.WithContext(ctx).checkImportTarget(into, o.DryRun)); err != nil {
 		return new(TransferReport), withOp(opImport, err)
 	}
-	ctx, end, err := v.db.task(ctx)
+	ctx, end, err := v.db.beginTask(ctx)
 	if err != nil {
 		return new(TransferReport), withOp(opImport, err)
 	}
 	v = v.WithContext(ctx)
 	common := transferOptions(v.db.engine().Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
-	common.DryRun, common.Change = o.DryRun, callback(o.Change, newTransferChange)
-	index, cipher := v.index(o, into)
+	common.DryRun, common.Change = o.DryRun, adaptCallback(o.Change, newTransferChange)
+	index, cipher := v.indexFile(o, into)
 	inner := &importer.Options{
 		Options: common,
 		Delete:  o.Delete, DeleteExcluded: o.DeleteExcluded, SkipCaches: o.SkipCaches, OneDevice: o.OneFileSystem,
@@ -179,35 +177,38 @@ func (v Tree) runImport(ctx context.Context, into int64, o *ImportOptions, fn im
 	return newTransferReport(cmp.Or(report, new(transfer.Report)), warnings), withOp(opImport, end(err))
 }
 
-// run describes the run that an import to a place makes by itself.
-func (o *ImportOptions) run(command, place string) RunOptions {
-	run := RunOptions{Command: command, Host: o.Host, Series: o.Series, Time: o.Time, Destinations: []string{transfer.StoredForm(place)}}
+// runOptions returns the options of the run that an import into destination creates outside [DB.Run].
+func (o *ImportOptions) runOptions(command, destination string) RunOptions {
+	run := RunOptions{Command: command, Host: o.Host, Series: o.Series, Time: o.Time, Destinations: []string{transfer.StoredForm(destination)}}
 	if o.Source != "" {
 		run.Sources = []string{o.Source}
 	}
 	return run
 }
 
-// importTarget returns the target of an import into a directory, and the context of its run.
-// ofFiles are the destinations that only get single files.
-func (v Tree) importTarget(options RunOptions, into int64, o *ImportOptions, ofFiles []string) (context.Context, *engine.ImportTarget, error) {
+// importTarget returns the target through which the importer writes into the directory into, and a context that
+// carries the import's run. singleFileDestinations are the destinations that receive only individual files, so that
+// nothing else is deleted from them.
+func (v Tree) importTarget(options RunOptions, into int64, o *ImportOptions, singleFileDestinations []string) (context.Context, *engine.ImportTarget, error) {
 	if o.DryRun {
 		return v.context(), v.db.engine().NewImportTarget(into, nil, false), nil
 	}
-	ctx, run, isNew, err := v.db.joinRun(v.context(), options)
+	ctx, run, isNew, err := v.db.joinOrBeginRun(v.context(), options)
 	if err != nil {
 		return ctx, nil, err
 	}
 	target := v.db.engine().NewImportTarget(into, run, isNew || o.EndsRun)
 	if o.Only == nil {
-		run.AddsTo(func(path string) bool { return !o.Delete && !o.DeleteExcluded || slices.Contains(ofFiles, path) })
-		target.Announces = slices.ContainsFunc(options.Destinations, v.isFilled)
+		run.AddsTo(func(path string) bool {
+			return !o.Delete && !o.DeleteExcluded || slices.Contains(singleFileDestinations, path)
+		})
+		target.Announces = slices.ContainsFunc(options.Destinations, v.isNonEmptyDirectory)
 	}
 	return ctx, target, nil
 }
 
-// isFilled reports whether a path is that of a directory with something in it.
-func (v Tree) isFilled(path string) bool {
+// isNonEmptyDirectory reports whether path names a directory that has at least one child.
+func (v Tree) isNonEmptyDirectory(path string) bool {
 	directory, err := v.Resolve(path)
 	if err != nil {
 		return false
@@ -236,11 +237,11 @@ func (v Tree) ImportTar(ctx context.Context, from io.Reader, into int64, options
 	}
 	o.DryRun, o.Delete, o.DeleteExcluded, o.Message = false, false, false, ""
 	return v.runImport(ctx, into, &o, func(v Tree, inner *importer.Options, _ *importer.Guard) (*transfer.Report, error) {
-		place, err := v.placeOf(into)
+		destination, err := v.transferPath(into)
 		if err != nil {
 			return nil, err
 		}
-		ctx, target, err := v.importTarget(o.run("untar", place), into, &o, nil)
+		ctx, target, err := v.importTarget(o.runOptions("untar", destination), into, &o, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -248,26 +249,29 @@ func (v Tree) ImportTar(ctx context.Context, from io.Reader, into int64, options
 	})
 }
 
-// sumIndexName is the kind of [seal.Keys.Sum] that names an index.
-const sumIndexName = 'i'
+// indexNameSumKind is the kind argument of [seal.Keys.Sum] for deriving the name of an import's index file.
+const indexNameSumKind = 'i'
 
-// index returns the path of the index for a source and a target, and its cipher if it has one.
-func (v Tree) index(o *ImportOptions, into int64) (path string, cipher *seal.Cipher) {
+// indexFile returns the path of the import index for o.Source and the directory into, or "" if no index is used.
+// cipher is nil unless the database is encrypted.
+func (v Tree) indexFile(o *ImportOptions, into int64) (path string, cipher *seal.Cipher) {
 	if o.IndexDir == "" || o.Only != nil {
 		return "", nil
 	}
 	about := fmt.Appendf(nil, "%d %s", into, o.Source)
 	which := sha256.Sum256(about)
-	if keys := v.db.engine().Container.Keys(); keys != nil { // or the name would confirm a guess of the source
-		which, cipher = [seal.SumSize]byte(keys.Sum(sumIndexName, about)), keys.Index
+	// Use a keyed hash, or the file name would confirm a guess of the source.
+	if keys := v.db.engine().Container.Keys(); keys != nil {
+		which, cipher = [seal.SumSize]byte(keys.Sum(indexNameSumKind, about)), keys.Index
 	}
 	return filepath.Join(o.IndexDir, fileindex.Name(v.db.engine().Identity(), [8]byte(which[:]))), cipher
 }
 
-func (v Tree) checkTarget(into int64, dry bool) error {
-	err := v.writable()
+// checkImportTarget checks that into is a directory and, unless the import is a dry run, that the tree is writable.
+func (v Tree) checkImportTarget(into int64, dry bool) error {
+	err := v.checkWritable()
 	if dry {
-		err = v.enabled()
+		err = v.checkEnabled()
 	}
 	if err != nil {
 		return err
@@ -282,38 +286,39 @@ func (v Tree) checkTarget(into int64, dry bool) error {
 	return err
 }
 
-// ImportSource is a local file or directory, and where [Tree.ImportSources] puts it.
+// ImportSource is a local file or directory for [Tree.ImportSources], together with its destination in the tree.
 type ImportSource struct {
-	// Local is its path. If that is a symbolic link, the link is followed.
+	// Local is the source's local path. If it is a symbolic link, the link is followed.
 	Local string
-	// Path is its path in the tree. Missing directories are made.
+	// Path is the source's destination path in the tree. Missing directories are created.
 	Path string
-	// Levels is how many of the directories above Path get the metadata of those above Local.
+	// Levels is how many of Path's parent directories get the metadata of the corresponding parent directories of
+	// Local.
 	Levels int
-	// Exclude lists gitignore patterns for this source. They follow [ImportOptions.Exclude].
+	// Exclude lists gitignore patterns for this source. They are applied after [ImportOptions.Exclude].
 	Exclude []string
-	// Excluded leaves out the source itself, as a pattern would.
+	// Excluded skips the source itself, as if an Exclude pattern had matched it.
 	Excluded bool
-	// Under is the directory that [SourcesUnder] has put the source beneath, and otherwise empty. On
-	// Windows, it lets the import choose whether Path has the source's drive in it.
+	// Under is the tree directory that was passed to [SourcesUnder], or empty for other sources. On Windows, it
+	// lets the import decide whether Path includes the source's drive letter.
 	Under string
 }
 
-// SourceInto returns the source that puts a local directory's contents into a directory of the tree,
-// or a local file under its name. It returns an *fs.PathError if that cannot be imported.
+// SourceInto returns an ImportSource that puts a local directory's contents into a directory of the tree, or a
+// local file into that directory under its own name. It returns an *fs.PathError if local cannot be imported.
 func SourceInto(directory, local string) (ImportSource, error) {
 	source, err := importer.Into(directory, local)
 	return ImportSource(source), err
 }
 
-// SourcesUnder returns the sources that put each local path beneath a directory of the tree, as tar
-// does: /etc under /laptop becomes /laptop/etc. It returns StatusInvalidArgument if two would share
-// a path. If none can be imported, the error wraps that of the first.
+// SourcesUnder returns the sources that put each local path beneath a directory of the tree, as tar does: /etc
+// under /laptop becomes /laptop/etc. It returns StatusInvalidArgument if two sources would get the same path. If no
+// source can be imported, the error wraps the first source's error.
 //
-// On Windows, C:\Users under /pc becomes /pc/Users. If that overlaps the path of another drive's source,
-// of this import or an earlier one, it becomes /pc/C/Users. A source stays where it was last imported.
-// On Windows and macOS, it also keeps the letter case that the tree has, if the disk ignores case.
-// So only [TransferReport.Destinations] has the final paths.
+// On Windows, C:\Users under /pc becomes /pc/Users. If that overlaps the path of a source from another drive, in
+// this import or an earlier one, it becomes /pc/C/Users. A source keeps the path at which it was last imported. On
+// Windows and macOS, a source also keeps the letter case that the tree has, if the disk ignores case. So only
+// [TransferReport.Destinations] has the final paths.
 func SourcesUnder(directory string, locals ...string) (sources []ImportSource, _ error) {
 	found, err := importer.Under(directory, locals)
 	for _, source := range found {
@@ -322,12 +327,13 @@ func SourcesUnder(directory string, locals ...string) (sources []ImportSource, _
 	return sources, err
 }
 
-// ImportSources is [Tree.Import] for local files and directories, as the command import makes it. All
-// of them are one run. It also records the metadata of each source's own directory, even at the root.
+// ImportSources imports several local files and directories as one run, as the command "stardust import" does.
+// Unlike [Tree.Import], it also records the metadata of each source's top directory, even if that maps to the root.
 //
-// A source that is missing, or that a guard refuses for being empty, fails alone, and the tree keeps
-// what it has there. If all do, that is the error. The paths of Only and of changes are those in the
-// tree. Problems have local paths, which begin at the source if that is one directory.
+// A source that is missing, or that a guard refuses for being empty, fails without affecting the other sources, and
+// its destination in the tree is left unchanged. If all sources fail, ImportSources returns an error. The paths in
+// Only and in reported changes are paths in the tree. Problems have local paths, which are relative to the source
+// if the only source is a directory.
 //
 // It returns the errors of Import and of [SourcesUnder]. The report is never nil.
 func (v Tree) ImportSources(ctx context.Context, sources []ImportSource, options *ImportOptions) (*TransferReport, error) {
@@ -339,7 +345,7 @@ func (v Tree) ImportSources(ctx context.Context, sources []ImportSource, options
 	if system.Windows || runtime.GOOS == "darwin" {
 		given = importer.Respell(given, v.WithContext(ctx).FS())
 	}
-	past, err := v.WithContext(ctx).pastOfDrives(given, &o)
+	past, err := v.WithContext(ctx).pastImports(given, &o)
 	if err != nil {
 		return new(TransferReport), withOp(opImport, err)
 	}
@@ -369,8 +375,10 @@ func (v Tree) ImportSources(ctx context.Context, sources []ImportSource, options
 	return report, err
 }
 
-// pastOfDrives returns the earlier imports, if they may decide where sources go or what is removed.
-func (v Tree) pastOfDrives(sources []importer.Source, o *ImportOptions) (past importer.Past, _ error) {
+// pastImports returns the sources and destinations of earlier runs, newest first. On Windows they decide whether a
+// destination includes a drive letter, and which paths an import may delete. The result is empty if neither
+// applies.
+func (v Tree) pastImports(sources []importer.Source, o *ImportOptions) (past importer.Past, _ error) {
 	deletes := (o.Delete || o.DeleteExcluded) && (o.Only == nil || slices.Contains(o.Only, "."))
 	mayMove := slices.ContainsFunc(sources, func(s importer.Source) bool { return s.Under != "" })
 	if !system.Windows || !deletes && !mayMove {
@@ -382,7 +390,7 @@ func (v Tree) pastOfDrives(sources []importer.Source, o *ImportOptions) (past im
 		return err
 	})
 	slices.SortFunc(rows, func(a, b tree.RunRow) int { return cmp.Compare(b.Revision, a.Revision) })
-	seen := make(map[string]bool) // most runs repeat another
+	seen := make(map[string]bool) // skip duplicates: most runs have the same paths as an earlier run
 	for _, row := range rows {
 		key := strings.Join(slices.Concat(row.Sources, row.Destinations), "\x00")
 		if !seen[key] {

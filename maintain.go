@@ -12,49 +12,49 @@ import (
 // MaintainOptions are the options of [DB.Maintain] and [DB.Expire]. A nil pointer means the
 // zero value.
 type MaintainOptions struct {
-	// Zone says when a day begins; nil means UTC.
+	// Zone is the time zone that defines the start of a day. Nil means UTC.
 	Zone *time.Location
-	// Logger is told what is forgotten, of series that keep deleted files, of deleted files that no series
-	// has kept, and of Maintain's failures. Nil means the database's.
+	// Logger receives messages about what is forgotten, about series that retain deleted files, about deleted files
+	// that no series has retained, and about failures of Maintain. Nil means the database's logger.
 	Logger *slog.Logger
 }
 
-// Expire applies the stored policies once, if there are any, logs what went, and gives the space
-// back. Unlike [DB.Forget], it gives a policy without KeepWithin one of [UnattendedWindow]. Of the
-// runs before that window, KeepWithin keeps only those of imports that have stopped.
+// Expire applies the stored retention policies once, if there are any, logs what was forgotten, and frees the
+// space. Unlike [DB.Forget], it uses [UnattendedWindow] as the KeepWithin of a policy that has none. Of the runs
+// before that window, KeepWithin keeps only the runs of import jobs that have stopped.
 //
-// With an upstream it ignores Unnamed, since other writers' uploads may be waiting for their
-// names. It returns the errors of Forget and [DB.Compact].
+// A database with an upstream bucket ignores Unnamed, since other writers may have uploads that are not named yet.
+// Expire returns the errors of Forget and [DB.Compact].
 func (db *DB) Expire(ctx context.Context, options *MaintainOptions) error {
 	return db.newMaintenance(options).Expire(ctx)
 }
 
-// Maintain calls [DB.Expire] whenever something may have expired, until ctx ends or the database is
-// closed. Passes follow each other so slowly that they take a small part of the time, but at least
-// every ten minutes, and sooner while the file grows quickly. Calls under way are not disturbed: a
-// revision stays for a second after the next one, and an upload has half an hour to get its name.
-// Failures are logged, at most every ten minutes, and tried again.
+// Maintain calls [DB.Expire] whenever something may have expired, until ctx ends or the database is closed. The
+// passes are spaced so that they take a small fraction of the time. They run at least every ten minutes, and more
+// often while the file grows quickly. Calls in progress are not disturbed: a revision is kept for a second after
+// the next commit, and a finished upload has half an hour to get a name. Failures are logged, at most every ten
+// minutes, and retried.
 //
-// It also finishes a [DB.Erase] that was cut short, or whose bytes a reader has kept. At its start it
-// erases the bytes of any purge that was not followed by [DB.Compact].
+// Maintain also finishes a [DB.Erase] that was interrupted, or whose bytes a reader kept in the file. When it
+// starts, it erases the bytes of any purge that was not followed by [DB.Compact].
 //
-// Meanwhile it keeps 4 MiB of the volume in reserve, so that removing, forgetting and compacting
-// work when the volume is full.
+// While it runs, it reserves 4 MiB of the volume, so that removing, forgetting and compacting work when the volume
+// is full.
 //
-// Several processes may call it on one file, holder or guests. One of them does the work, and another
-// goes on when that one stops.
+// Several processes, holder or guests, may call Maintain on one file. One of them does the work, and another takes
+// over when that one stops.
 //
 // It returns nil when it ends, and StatusUnavailable at once on a read-only database.
 func (db *DB) Maintain(ctx context.Context, options *MaintainOptions) error {
 	const op = "maintain"
-	ctx, end, err := db.task(ctx)
+	ctx, end, err := db.beginTask(ctx)
 	if err != nil {
 		return withOp(op, err)
 	}
 	if db.engine().Queue == nil {
-		return withOp(op, end(db.writable()))
+		return withOp(op, end(db.checkWritable()))
 	}
-	db.newMaintenance(options).Run(ctx, db.opened.Container)
+	db.newMaintenance(options).Run(ctx, db.initialEngine.Container)
 	return end(nil)
 }
 
@@ -68,27 +68,27 @@ type maintainedDB struct{ db *DB }
 
 func (m maintainedDB) Engine() *engine.Engine { return m.db.engine() }
 
-func (m maintainedDB) CheckWritable() error { return m.db.writable() }
+func (m maintainedDB) CheckWritable() error { return m.db.checkWritable() }
 
 func (m maintainedDB) Call(ctx context.Context, op string, fn func(context.Context) error) error {
-	return m.db.run(ctx, op, fn)
+	return m.db.runTask(ctx, op, fn)
 }
 
 // CompactOptions are the options of [DB.Compact]. A nil pointer means the zero
 // value.
 type CompactOptions struct {
-	// Progress, when not nil, is called now and then, one call at a time.
+	// Progress, if not nil, is called periodically, one call at a time.
 	Progress func(CompactProgress)
-	// Quick gives space back, but does not erase the bytes of forgotten content and names that
-	// share a page with others, which takes rewriting the tables.
+	// Quick frees space, but skips rewriting the tables. So it does not erase the bytes of forgotten content and
+	// names that share a page with live data.
 	Quick bool
 }
 
-// CompactProgress says how many bytes of free space were examined. TotalBytes grows when
-// rewriting the tables frees more.
+// CompactProgress reports how many bytes of free space were examined. TotalBytes grows when rewriting the tables
+// frees more space.
 type CompactProgress struct{ Bytes, TotalBytes int64 }
 
-// CompactReport says what a compaction did.
+// CompactReport describes what a compaction did.
 type CompactReport struct {
 	// SizeBefore and SizeAfter are the file's size, StoredBefore and StoredAfter its
 	// disk usage, in bytes.
@@ -97,37 +97,35 @@ type CompactReport struct {
 	// FreeBytes is the free space within the file. It is held in holes, which use no
 	// disk space, except for pieces smaller than a 4096-byte page.
 	FreeBytes int64
-	// Holes says that the file system can make holes. Where it cannot, only the
-	// end of the file was given back.
+	// Holes reports that the file system supports holes. If it does not, only the free space at the end of the file
+	// was released.
 	Holes bool
-	// Tables says that the tables were rewritten without their free pages.
+	// Tables reports that the tables were rewritten without their free pages.
 	Tables bool
-	// Waiting reports that work may be left for the next compaction: a reader was
-	// holding the log, or reading forgotten content.
+	// Waiting reports that work may be left for the next compaction, because a reader was using the write-ahead
+	// log, or reading forgotten content.
 	Waiting bool
-	// Unerased says that bytes of forgotten content or names are among what is left.
+	// Unerased reports that bytes of forgotten content or names are still in the file.
 	Unerased bool
 }
 
-// Compact gives the file's free space back to the file system, while others read and
-// write. It converts tables written by older versions to the smaller format (which
-// those versions then reject as newer_format), rewrites tables with many free pages,
-// cuts free space off the end of the file, and turns the rest into holes. Chunks stay
-// where they are. Space that Forget freed in this session is given back, too, unless a
-// reader is holding the log. Unless the report says Unerased, no byte of forgotten content or
-// names is left in the file afterwards.
+// Compact returns the file's free space to the file system, while others read and write. It converts tables written
+// by older versions to the smaller format (which those versions then reject as newer_format), rewrites tables with
+// many free pages, truncates free space at the end of the file, and turns the rest into holes. Chunks are not
+// moved. Space that Forget freed in this session is released too, unless a reader is using the write-ahead log.
+// Unless the report has Unerased set, no byte of forgotten content or names is left in the file afterwards.
 //
-// Other writes wait while tables are rewritten, about a second for 100 MB, and only
-// briefly otherwise. It can be stopped and restarted at any time.
+// Other writes wait while tables are rewritten, about a second for 100 MB, and only briefly otherwise. A compaction
+// can be stopped and restarted at any time.
 //
 // It returns StatusConflict while the database holds writes, StatusUnavailable on
 // a read-only database, StatusIO when the disk fails or is full, StatusCanceled when
 // ctx ends first, and StatusClosed.
 func (db *DB) Compact(ctx context.Context, options *CompactOptions) (*CompactReport, error) {
-	progress := callback(orZero(options).Progress, func(p engine.CompactProgress) CompactProgress { return CompactProgress(p) })
+	progress := adaptCallback(orZero(options).Progress, func(p engine.CompactProgress) CompactProgress { return CompactProgress(p) })
 	var report engine.CompactReport
-	err := db.run(ctx, "compact", func(ctx context.Context) (err error) {
-		if err = db.writable(); err == nil {
+	err := db.runTask(ctx, "compact", func(ctx context.Context) (err error) {
+		if err = db.checkWritable(); err == nil {
 			report, err = db.engine().Compact(ctx, orZero(options).Quick, progress)
 		}
 		return err

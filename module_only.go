@@ -12,19 +12,21 @@ import (
 // The names in this file are exported only because other packages of this module need them: bucketdb, the
 // commands and the C library. Programs have no use for them.
 
-// Leaving begins what Close does about a holder that is stopped, for a caller that waits for its own
-// calls first. Until stop is called, it hangs up on a holder that does not answer. It is for use within
-// this module.
-func (db *DB) Leaving() (stop func()) { return db.newest().opened.Leaving() }
+// Leaving keeps a suspended holder process from blocking a guest's shutdown. Until stop is called, the guest
+// disconnects from a holder that does not answer, which ends the calls that wait for that holder. Close does the
+// same, so Leaving is for a caller that waits for its own calls before Close. It is for use within this module.
+func (db *DB) Leaving() (stop func()) { return db.currentHandle().initialEngine.Leaving() }
 
-// Outlast returns the context for a write that is made even if ctx ends. It ends only when ctx has, and
-// a guest's holder does not answer. The caller calls stop after the write. It is for use within this module.
+// Outlast returns a context for a write that should complete even if ctx ends. The returned context ends only when
+// ctx has ended and, in a guest, the holder does not answer. The caller calls stop after the write. Outlast is for
+// use within this module.
 func (db *DB) Outlast(ctx context.Context) (_ context.Context, stop func()) {
 	return db.engine().Outlast(ctx)
 }
 
-// Hurry says that a waiting write is about to be canceled, at a deadline that its context does not have. The turn
-// of a retry then yields, and so does an abandoned one. It is for use within this module.
+// Hurry signals that a waiting write is about to be canceled, at a deadline that the write's context does not
+// carry. A retried or abandoned batch that has the turn (the write lock) then gives the turn up. Hurry is for use
+// within this module.
 func (db *DB) Hurry() { db.engine().Hurry() }
 
 // Replica returns row-level access to the database, for the packages of this module
@@ -37,9 +39,9 @@ func (db *DB) Replica() *replica.DB {
 		Depart: e.DepartForOthers, Purge: e.Purge, PinAll: e.PinAll, Path: e.Container.Path(),
 		CheckAtPath: e.Container.CheckAtPath, Pushes: e.Container, Consistent: &e.Consistent, BeforeUpdate: e.BeforeUpdate,
 		BeforeDecision: db.beforeDecision, Reopen: db.reopen, Fence: e.Fence, WarnStale: &e.WarnStale,
-		Listen: func() (func(context.Context), error) { return db.listen(container.RankAny) },
+		Listen: func() (func(context.Context), error) { return db.listenForGuests(container.RankAny) },
 		Begin: func(ctx context.Context) (context.Context, func(error) error, error) {
-			inner, end, err := db.task(ctx)
+			inner, end, err := db.beginTask(ctx)
 			if err != nil {
 				return nil, nil, withOp(op, err)
 			}
@@ -55,7 +57,9 @@ func (db *DB) Sealing() *container.Sealing { return db.engine().Container.Sealin
 
 // NewSealing returns the keys for a new database encrypted according to e, or nil for
 // an unencrypted one. It is for use within this module.
-func (e *Encryption) NewSealing() (*container.Sealing, error) { return e.sealing(seal.DefaultCost()) }
+func (e *Encryption) NewSealing() (*container.Sealing, error) {
+	return e.newFileSealing(seal.DefaultCost())
+}
 
 // Unseal unlocks the key of the named encrypted database, as Open does for a file. It
 // is for use within this module.
@@ -71,11 +75,11 @@ func (e *Encryption) Unseal(name string, slots []seal.Slot) (seal.Key, error) {
 	return key, err
 }
 
-// Slots unlock an encryption key; there is one slot for each user key (see [DB.Keys]).
-// They are for use within this module.
+// Slots is a list of key slots. Each slot stores the database's encryption key, encrypted with one user key (see
+// [DB.Keys]). Slots is for use within this module.
 type Slots []seal.Slot
 
-// Keys describes the slots, given the key that they unlock.
+// Keys returns a description of each slot. key is the database's encryption key, which decrypts the labels.
 func (s Slots) Keys(key seal.Key) []Key {
 	keys := make([]Key, len(s))
 	for i := range s {

@@ -25,16 +25,16 @@ func (v Tree) Get(entity int64) (Record, error) {
 	return newRecord(&n), nil
 }
 
-// node is Get for a node.
+// node implements Get, but returns the catalog's row instead of a Record.
 func (v Tree) node(entity int64) (catalog.Node, error) {
-	if err := v.enabled(); err != nil {
+	if err := v.checkEnabled(); err != nil {
 		return catalog.Node{}, withOp(opGet, err)
 	}
 	if err := checkEntity("entity", entity); err != nil {
 		return catalog.Node{}, withOp(opGet, err)
 	}
 	var n catalog.Node
-	err := v.look(func(view *catalog.Lookup) (err error) {
+	err := v.lookupRows(func(view *catalog.Lookup) (err error) {
 		n, err = tree.Node(view, entity)
 		return err
 	})
@@ -47,7 +47,7 @@ func (v Tree) node(entity int64) (catalog.Node, error) {
 // the parent is a file, and StatusNotFound when there is no such child or the
 // parent does not exist.
 func (v Tree) Lookup(parent int64, name string) (Record, error) {
-	if err := v.enabled(); err != nil {
+	if err := v.checkEnabled(); err != nil {
 		return Record{}, withOp(opLookup, err)
 	}
 	if err := checkParent("parent", parent); err != nil {
@@ -57,7 +57,7 @@ func (v Tree) Lookup(parent int64, name string) (Record, error) {
 		return Record{}, withOp(opLookup, err)
 	}
 	var n catalog.Node
-	err := v.look(func(l *catalog.Lookup) (err error) {
+	err := v.lookupRows(func(l *catalog.Lookup) (err error) {
 		var found bool
 		n, found, err = l.Child(parent, name)
 		if err != nil || found {
@@ -79,12 +79,12 @@ func (v Tree) Lookup(parent int64, name string) (Record, error) {
 // a file, StatusNotFound if it does not exist.
 func (v Tree) Children(parent int64) iter.Seq2[Record, error] { return v.ChildrenAfter(parent, "") }
 
-// ChildrenAfter is [Tree.Children] from the first name greater than after, in byte
-// order. Its cost depends only on how many records are read, unless the revision is long past.
-// Then it also grows with the versions that the directory has had.
+// ChildrenAfter is like [Tree.Children], but starts at the first name greater than after, in byte order. Its cost
+// depends only on how many records are read. At a revision far in the past, the cost also grows with the number of
+// versions that the directory has contained.
 func (v Tree) ChildrenAfter(parent int64, after string) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
-		for page, err := range v.pages(parent, after, nil) {
+		for page, err := range v.childPages(parent, after, nil) {
 			if err != nil {
 				yield(Record{}, withOp(opChildren, err))
 				return
@@ -101,28 +101,28 @@ func (v Tree) ChildrenAfter(parent int64, after string) iter.Seq2[Record, error]
 // Described is a child of a directory with its stored file metadata.
 type Described struct {
 	Record
-	// File is what [Tree.FileAttributes] returns, without Xattrs.
+	// File is the child's metadata as [Tree.FileAttributes] returns it, but without Xattrs.
 	File FileAttributes
 }
 
-// DescribedChildren is [Tree.Children] with the attributes of each child, which
-// costs less than asking for them one by one.
+// DescribedChildren is like [Tree.Children], but also yields each child's file metadata. That costs less than a
+// separate call for each child.
 func (v Tree) DescribedChildren(parent int64) iter.Seq2[Described, error] {
 	return func(yield func(Described, error) bool) {
 		var files []FileAttributes
 		describe := func(view *catalog.View, page []catalog.Node) error {
 			files = files[:0]
 			for i := range page {
-				kept, err := tree.StoredFile(view, page[i].Entity)
+				stored, err := tree.StoredFile(view, page[i].Entity)
 				if err != nil {
 					return err
 				}
-				kept.Xattrs = nil // which may be large
-				files = append(files, newFileAttributes(&kept))
+				stored.Xattrs = nil // extended attributes may be large
+				files = append(files, newFileAttributes(&stored))
 			}
 			return nil
 		}
-		for page, err := range v.pages(parent, "", describe) {
+		for page, err := range v.childPages(parent, "", describe) {
 			if err != nil {
 				yield(Described{}, withOp(opChildren, err))
 				return
@@ -136,8 +136,9 @@ func (v Tree) DescribedChildren(parent int64) iter.Seq2[Described, error] {
 	}
 }
 
-// pages yields the children of a directory at one revision; see [tree.Reader.Pages].
-func (v Tree) pages(parent int64, after string, describe func(*catalog.View, []catalog.Node) error) iter.Seq2[[]catalog.Node, error] {
+// childPages pins one revision, and yields a directory's children in pages. describe, if not nil, is called for
+// each page within its read transaction; see [tree.Reader.Pages].
+func (v Tree) childPages(parent int64, after string, describe func(*catalog.View, []catalog.Node) error) iter.Seq2[[]catalog.Node, error] {
 	return func(yield func([]catalog.Node, error) bool) {
 		pinned, unpin, err := v.Pin()
 		defer unpin()
@@ -149,11 +150,12 @@ func (v Tree) pages(parent int64, after string, describe func(*catalog.View, []c
 	}
 }
 
-// pin returns the same operations at a fixed revision. Unlike [Tree.Pin], it does not keep that from a forget.
-func (v Tree) pin() (Tree, error) {
-	err := v.readable()
-	if err == nil && v.at == catalog.Live {
-		v.at, err = v.db.lastRevision(v.context())
+// atFixedRevision returns a Tree that is fixed at the latest revision, or v if it is fixed already. Unlike
+// [Tree.Pin], it does not keep the revision from being forgotten.
+func (v Tree) atFixedRevision() (Tree, error) {
+	err := v.prepareRead()
+	if err == nil && v.revision == catalog.Live {
+		v.revision, err = v.db.lastRevision(v.context())
 	}
 	return v, err
 }
@@ -163,14 +165,14 @@ func (v Tree) pin() (Tree, error) {
 // It returns StatusInvalidArgument when the entity is not a user entity, and
 // StatusNotFound when the node or one of its ancestors does not exist.
 func (v Tree) Path(entity int64) ([]string, error) {
-	if err := v.enabled(); err != nil {
+	if err := v.checkEnabled(); err != nil {
 		return nil, withOp(opPath, err)
 	}
 	if err := checkParent("entity", entity); err != nil {
 		return nil, withOp(opPath, err)
 	}
 	var names []string
-	err := v.look(func(view *catalog.Lookup) (err error) {
+	err := v.lookupRows(func(view *catalog.Lookup) (err error) {
 		names, err = tree.Path(view, entity)
 		return err
 	})
@@ -200,6 +202,8 @@ func (v Tree) Files(digest Digest) ([]int64, error) {
 	return entities, nil
 }
 
+// checkEntity returns an error unless entity is positive, as every node's is except the root's. member names the
+// argument in the error.
 func checkEntity(member string, entity int64) error {
 	if entity <= 0 {
 		return invalid("%s: %d is not a user entity; they begin at 1", member, entity)
@@ -207,6 +211,8 @@ func checkEntity(member string, entity int64) error {
 	return nil
 }
 
+// checkParent returns an error if entity is negative. It accepts 0, the root. member names the argument in the
+// error.
 func checkParent(member string, entity int64) error {
 	if entity < 0 {
 		return invalid("%s: %d is not an entity; 0 is the root directory", member, entity)
@@ -222,16 +228,16 @@ func checkParent(member string, entity int64) error {
 // StatusInvalidArgument when a part that is not the last is a file, or is not a
 // name.
 func (v Tree) Resolve(path string) (Record, error) {
-	n, err := v.find(path)
+	n, err := v.nodeAtPath(path)
 	if err != nil {
 		return Record{}, err
 	}
 	return newRecord(&n), nil
 }
 
-// find is Resolve for a node. The root is the zero node.
-func (v Tree) find(path string) (n catalog.Node, err error) {
-	err = v.look(func(view *catalog.Lookup) error {
+// nodeAtPath implements Resolve, but returns the catalog's row instead of a Record. The root is the zero node.
+func (v Tree) nodeAtPath(path string) (n catalog.Node, err error) {
+	err = v.lookupRows(func(view *catalog.Lookup) error {
 		names, err := tree.SplitPath(path)
 		if err != nil {
 			return err
@@ -284,7 +290,7 @@ func (v Tree) Walk(entity int64) iter.Seq2[Entry, error] {
 	}
 }
 
-// walk is Walk for nodes, in a tree whose revision the caller has pinned.
+// walk implements Walk, but yields the catalog's rows instead of Records. The caller has pinned v's revision.
 func (v Tree) walk(entity int64) iter.Seq2[tree.Step, error] {
 	return func(yield func(tree.Step, error) bool) {
 		var start catalog.Node
@@ -312,17 +318,16 @@ type NewNode struct {
 	// Name is the node's name in its parent: UTF-8 of 1 to MaxNameLength bytes,
 	// without "/" or NUL, neither "." nor "..".
 	Name string
-	// Parent is the entity of the directory that the node goes into; zero is
-	// the root.
+	// Parent is the entity of the directory in which the node is created; zero is the root.
 	Parent int64
-	// Under puts the node into an earlier directory of the same Create instead,
-	// by its position, the first being 1. Zero means Parent.
+	// Under, if not zero, creates the node inside a directory that appears earlier in the same Create call, instead
+	// of in Parent. It is that directory's position in the call, counting from 1.
 	Under int
 	// Digest is the published payload of a file. Nil makes a directory.
 	Digest *Digest
-	// File, when not nil, is stored with the node in the same commit.
+	// File, if not nil, is file system metadata that is stored with the node in the same commit.
 	File *FileAttributes
-	// Attributes, when not nil, are stored likewise; see [PutOptions.Attributes].
+	// Attributes, if not nil, are stored with the node in the same commit; see [PutOptions.Attributes].
 	Attributes *Document
 }
 
@@ -334,7 +339,7 @@ type NewNode struct {
 // a digest is not published; StatusConflict with CodeNameTaken when a name is
 // taken in its parent or appears twice. The message names the node.
 func (v Tree) Create(nodes ...NewNode) ([]Record, error) {
-	if err := v.writable(); err != nil {
+	if err := v.checkWritable(); err != nil {
 		return nil, withOp(opCreate, err)
 	}
 	edits, err := v.db.createEdits(nodes)
@@ -355,22 +360,20 @@ func (v Tree) Create(nodes ...NewNode) ([]Record, error) {
 	return records, nil
 }
 
-// MakeDirectories makes the directories of a path that are missing, at most MaxNodes, in
-// one commit. It returns the last one's record, and whether it made any. The path is as
-// [Tree.Resolve] takes it.
+// MakeDirectories creates the missing directories of a path, at most MaxNodes, in one commit. It returns the last
+// directory's record, and whether it created any. The path has the syntax of [Tree.Resolve].
 //
-// It returns StatusInvalidArgument when a part of the path is not a name, and
-// StatusConflict with CodeOtherKind when one is a file.
+// It returns StatusInvalidArgument when an element of the path is not a valid name, and StatusConflict with
+// CodeOtherKind when an element is a file.
 func (v Tree) MakeDirectories(path string) (last Record, made bool, err error) {
-	if err := v.writable(); err != nil {
+	if err := v.checkWritable(); err != nil {
 		return Record{}, false, withOp(opCreate, err)
 	}
-	// The path usually exists, and a write would wait for other writes or contact a
-	// bucket.
+	// Try a read first. The path usually exists, and a write would wait for other writes or contact a bucket.
 	if last, err := v.Resolve(path); err == nil && last.Kind == KindDirectory {
 		return last, false, nil
 	}
-	at, err := splitPath(path)
+	at, err := pathTarget(path)
 	var r commit.Result
 	if err == nil {
 		r, err = v.apply(changeOf(commit.Edit{Verb: commit.Mkdir, At: at, MaxParents: MaxNodes - 1}))
@@ -384,8 +387,9 @@ func (v Tree) MakeDirectories(path string) (last Record, made bool, err error) {
 	return newRecord(&r.Nodes[0]), r.Revision != 0, nil
 }
 
-// checkCount comes first, so that a request that is too large costs no work.
-func checkCount(nodes int) error {
+// checkNodeCount returns an error unless a Create has 1 to MaxNodes nodes. It is called first, so that an oversized
+// request costs no work.
+func checkNodeCount(nodes int) error {
 	switch {
 	case nodes == 0:
 		return invalid("nodes: the array is empty")
@@ -396,7 +400,7 @@ func checkCount(nodes int) error {
 }
 
 func (db *DB) createEdits(nodes []NewNode) ([]commit.Edit, error) {
-	if err := checkCount(len(nodes)); err != nil {
+	if err := checkNodeCount(len(nodes)); err != nil {
 		return nil, err
 	}
 	edits := make([]commit.Edit, len(nodes))
@@ -409,7 +413,7 @@ func (db *DB) createEdits(nodes []NewNode) ([]commit.Edit, error) {
 		if err != nil {
 			return nil, invalid("nodes[%d].File: %v", i, err)
 		}
-		changes, err := db.replacements(n.Attributes, n.File)
+		changes, err := db.attributeReplacements(n.Attributes, n.File)
 		if err != nil {
 			return nil, invalid("nodes[%d].%v", i, err)
 		}
@@ -422,7 +426,7 @@ func (db *DB) createEdits(nodes []NewNode) ([]commit.Edit, error) {
 	return edits, nil
 }
 
-// check refuses a node that makes no sense after those before it.
+// check validates the node's name and parent. before has the nodes that precede n in the same Create call.
 func (n *NewNode) check(before []NewNode) error {
 	if err := tree.CheckName(n.Name); err != nil {
 		return err
@@ -453,7 +457,7 @@ func (n *NewNode) check(before []NewNode) error {
 // expectedRevision is stale.
 func (v Tree) Update(entity int64, digest Digest, expectedRevision int64) (Record, error) {
 	edit := commit.Edit{Verb: commit.Put, At: commit.Target{Entity: entity}, Digest: digest, Expected: expectedRevision}
-	return v.edit(opUpdate, edit, checkWrite(entity, expectedRevision))
+	return v.commitEdit(opUpdate, edit, checkWriteArguments(entity, expectedRevision))
 }
 
 // Move renames or moves a node and returns its record. A move to the current
@@ -470,7 +474,7 @@ func (v Tree) Update(entity int64, digest Digest, expectedRevision int64) (Recor
 func (v Tree) Move(entity, parent int64, name string, expectedRevision int64, replace bool) (Record, error) {
 	to := commit.Target{Entity: parent, Names: []string{name}}
 	edit := commit.Edit{Verb: commit.Move, At: commit.Target{Entity: entity}, To: to, Expected: expectedRevision, New: !replace}
-	return v.edit(opMove, edit, cmp.Or(checkWrite(entity, expectedRevision), checkParent("parent", parent), tree.CheckName(name)))
+	return v.commitEdit(opMove, edit, cmp.Or(checkWriteArguments(entity, expectedRevision), checkParent("parent", parent), tree.CheckName(name)))
 }
 
 // Remove removes a file or an empty directory. The payload stays published and
@@ -482,11 +486,11 @@ func (v Tree) Move(entity, parent int64, name string, expectedRevision int64, re
 // expectedRevision is stale.
 func (v Tree) Remove(entity, expectedRevision int64) error {
 	edit := commit.Edit{Verb: commit.Remove, At: commit.Target{Entity: entity}, Expected: expectedRevision}
-	_, err := v.edit(opRemove, edit, checkWrite(entity, expectedRevision))
+	_, err := v.commitEdit(opRemove, edit, checkWriteArguments(entity, expectedRevision))
 	return err
 }
 
-func checkWrite(entity, expected int64) error {
+func checkWriteArguments(entity, expected int64) error {
 	if err := checkEntity("entity", entity); err != nil {
 		return err
 	}
@@ -496,7 +500,7 @@ func checkWrite(entity, expected int64) error {
 	return nil
 }
 
-// MaxRemoval is more than the number of nodes that one commit can remove.
+// MaxRemoval is an upper bound on the number of nodes that one commit can remove.
 const MaxRemoval = 1 << 20
 
 // RemoveAll removes nodes and, for directories, everything in them, as [Tree.DeleteAll] does with Recursive.
@@ -505,7 +509,7 @@ const MaxRemoval = 1 << 20
 // It returns StatusInvalidArgument when an entity is invalid, and StatusNotFound when one of the nodes
 // does not exist.
 func (v Tree) RemoveAll(entities ...int64) error {
-	edits, err := v.editsOf(entities, commit.Edit{Verb: commit.Remove, Recursive: true})
+	edits, err := v.editsForEntities(entities, commit.Edit{Verb: commit.Remove, Recursive: true})
 	if err == nil {
 		_, err = v.removeAll(edits)
 	}
@@ -522,36 +526,37 @@ func (v Tree) MoveInto(parent int64, entities ...int64) error {
 	if err := checkParent("parent", parent); err != nil {
 		return withOp(opMoveInto, err)
 	}
-	edits, err := v.editsOf(entities, commit.Edit{Verb: commit.Move, To: commit.Target{Entity: parent}, New: true})
+	edits, err := v.editsForEntities(entities, commit.Edit{Verb: commit.Move, To: commit.Target{Entity: parent}, New: true})
 	if err == nil && len(edits) > 0 {
 		_, err = v.apply(changeOf(edits...))
 	}
 	return withOp(opMoveInto, err)
 }
 
-// editsOf returns an edit for each of some entities, if the tree can be written.
-func (v Tree) editsOf(entities []int64, edit commit.Edit) (edits []commit.Edit, err error) {
-	err = v.writable()
+// editsForEntities returns one copy of edit for each entity, with that entity as the target. It fails if the tree
+// is not writable or an entity is invalid.
+func (v Tree) editsForEntities(entities []int64, edit commit.Edit) (edits []commit.Edit, err error) {
+	err = v.checkWritable()
 	for _, edit.At.Entity = range entities {
 		edits, err = append(edits, edit), cmp.Or(err, checkEntity("entity", edit.At.Entity))
 	}
 	return edits, err
 }
 
-// EntryPair is what two trees have at one path.
+// EntryPair has the records that two compared trees have at one path.
 type EntryPair struct {
-	// Path is relative to where the comparison began, and empty for that path itself.
+	// Path is relative to the path given to [Tree.Compare], and is empty for that path itself.
 	Path string
-	// Before and After are nil where a tree has nothing.
+	// Before and After are nil if the respective tree has no node at Path.
 	Before, After *Record
 }
 
-// Compare yields the paths, at and beneath one, at which another tree has a different node or a
-// different revision of it, in the order of a walk. The other tree gives Before, and this one After.
-// Package history builds on it to tell what kind of difference each is.
+// Compare yields the paths, at and beneath path, at which v and other have different nodes or different revisions
+// of a node. The order is that of [Tree.Walk]. Before comes from other, and After from v. Package history builds on
+// Compare to classify each difference.
 //
-// For two trees of one DB it takes time in proportion to the lesser of what is beneath the path
-// and what was committed between them. A directory that moved counts with all that is in it.
+// For two trees of one DB, the time is proportional to the smaller of two sizes: the subtree at path, and the
+// changes committed between the two revisions. A directory that moved counts with all of its contents.
 //
 // Iteration stops at the first error: those of [Tree.Resolve], with StatusNotFound only if
 // neither tree has the path, and StatusEvaluationFailed for damage.
@@ -567,7 +572,7 @@ func (v Tree) Compare(other Tree, path string) iter.Seq2[EntryPair, error] {
 }
 
 func (v Tree) compare(other Tree, path string, yield func(tree.Pair) bool) error {
-	var sides [2]tree.Operand
+	var operands [2]tree.Operand
 	var absent error
 	for i, t := range []Tree{other, v} {
 		pinned, unpin, err := t.Pin()
@@ -575,22 +580,22 @@ func (v Tree) compare(other Tree, path string, yield func(tree.Pair) bool) error
 			return err
 		}
 		defer unpin()
-		sides[i] = tree.Operand{Read: pinned.read, At: pinned.at}
-		top, err := pinned.find(path)
+		operands[i] = tree.Operand{Read: pinned.read, At: pinned.revision}
+		top, err := pinned.nodeAtPath(path)
 		e, _ := errors.AsType[*Error](err)
 		switch {
 		case err == nil:
-			sides[i].Top = &top
+			operands[i].Top = &top
 		case e != nil && e.Status == StatusNotFound && e.Code != CodeForgotten:
 			absent = err
 		default:
 			return err
 		}
 	}
-	if sides[0].Top == nil && sides[1].Top == nil {
+	if operands[0].Top == nil && operands[1].Top == nil {
 		return absent
 	}
-	return tree.Compare(sides[0], sides[1], v.db == other.db, yield)
+	return tree.Compare(operands[0], operands[1], v.db == other.db, yield)
 }
 
 func recordOrNil(n *catalog.Node) *Record {
@@ -602,19 +607,19 @@ func recordOrNil(n *catalog.Node) *Record {
 
 // Usage is the space that the files at and beneath a node take. Sizes are in bytes.
 type Usage struct {
-	// Path is relative to the node that was measured: empty, or the name of a directory in it.
+	// Path is relative to the measured node. It is empty for the total, and otherwise the name of a subdirectory.
 	Path    string `json:"path"`
 	Files   int64  `json:"files"`
-	Logical int64  `json:"logical"` // of the files
-	Unique  int64  `json:"unique"`  // of their distinct chunks
-	Stored  int64  `json:"stored"`  // of those chunks in the file, after any compression
+	Logical int64  `json:"logical"` // sum of the files' sizes
+	Unique  int64  `json:"unique"`  // size of the files' distinct chunks
+	Stored  int64  `json:"stored"`  // space that the distinct chunks take in the database file, after any compression
 }
 
-// Usage measures a file or directory, and each directory in it, in name order. A shared chunk
-// counts in each of those that uses it, and once in the total. It costs little more than
-// [Tree.Walk], and about 40 bytes of memory for each distinct chunk.
+// Usage returns the space that a file or directory takes in total, and the space of each of its immediate
+// subdirectories, in name order. A shared chunk counts in each subdirectory that uses it, and once in the total.
+// Usage costs little more than [Tree.Walk], and about 40 bytes of memory for each distinct chunk.
 //
-// Its errors are those of [Tree.Walk]. The first damage ends it.
+// Its errors are those of [Tree.Walk], but it stops at the first damaged node.
 func (v Tree) Usage(entity int64) (total Usage, directories []Usage, err error) {
 	pinned, unpin, err := v.Pin()
 	if err != nil {
@@ -628,9 +633,9 @@ func (v Tree) Usage(entity int64) (total Usage, directories []Usage, err error) 
 	return Usage(sum), directories, withOp(opWalk, err)
 }
 
-// UnfinishedBytes returns the size in bytes of what uploads have sent to a bucket without finishing,
-// whether they were interrupted or are under way. The same upload would use it, and
-// [ForgetOptions.Unnamed] frees it. It reads the rows of all chunks, and returns the errors of [DB.Info].
+// UnfinishedBytes returns the number of bytes that unfinished uploads have sent to a bucket, whether the uploads
+// were interrupted or are still in progress. Repeating an upload reuses its bytes, and [ForgetOptions.Unnamed]
+// frees them. UnfinishedBytes reads the rows of all chunks, and returns the errors of [DB.Info].
 func (db *DB) UnfinishedBytes(ctx context.Context) (size int64, err error) {
 	err = db.view(ctx, catalog.Live, true, func(v *catalog.View) (err error) {
 		size, err = v.LooseBytes()

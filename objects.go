@@ -18,10 +18,10 @@ import (
 // methods may be called concurrently.
 type Objects struct{ tree Tree }
 
-// Tree returns the same operations in Go values.
+// Tree returns the equivalent API that takes and returns Go values instead of documents.
 func (v Objects) Tree() Tree { return v.tree }
 
-// WithContext is [Tree.WithContext].
+// WithContext returns a copy of v whose operations are bound to ctx, as [Tree.WithContext] does.
 func (v Objects) WithContext(ctx context.Context) Objects {
 	return Objects{v.tree.WithContext(ctx)}
 }
@@ -49,7 +49,7 @@ func recordDocument(r Record, err error) (*Document, error) {
 // order. It keeps them all in memory; for directories of any size use
 // [Tree.Children], which has the same errors.
 func (v Objects) Children(parent int64) (*Document, error) {
-	if err := v.tree.enabled(); err != nil {
+	if err := v.tree.checkEnabled(); err != nil {
 		return nil, withOp(opChildren, err)
 	}
 	if err := checkParent("parent", parent); err != nil {
@@ -57,7 +57,7 @@ func (v Objects) Children(parent int64) (*Document, error) {
 	}
 	var items []dust.Value
 	list := func(view *catalog.View) error {
-		arena := recordArena{block: 512}
+		arena := recordArena{blockSize: 512}
 		return view.Children(parent, "", func(n *catalog.Node) bool {
 			r := newRecord(n)
 			items = append(items, arena.value(&r))
@@ -66,7 +66,8 @@ func (v Objects) Children(parent int64) (*Document, error) {
 	}
 	err := v.tree.readOne(list)
 	if err == nil && len(items) == 0 {
-		// Find out why, in a snapshot in which the children may have appeared.
+		// The directory may be empty, missing or a file. Check which, and list again in the same snapshot, since
+		// children may have been added meanwhile.
 		err = v.tree.read(func(view *catalog.View) error {
 			if err := tree.Directory(view, "parent", parent); err != nil {
 				return err
@@ -87,10 +88,10 @@ func (v Objects) Path(entity int64) (*Document, error) {
 	return arrayDocument(names, dust.NewString, err)
 }
 
-// Files returns an ascending array of the entities of the files that hold a
-// payload. It is empty when none does, published or not. See [Tree.Files].
+// Files returns an ascending array of the entities of the files that hold a payload. The array is empty if no file
+// holds the payload, even if the payload is not published. See [Tree.Files].
 func (v Objects) Files(digest string) (*Document, error) {
-	d, err := v.digest(opFiles, digest)
+	d, err := v.parseDigest(opFiles, digest)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +115,7 @@ func arrayDocument[T any](items []T, value func(T) dust.Value, err error) (*Docu
 // payload. It holds the whole list in memory; [Tree.Chunks] streams it. See
 // [Tree.Manifest].
 func (v Objects) Manifest(digest string) (*Document, error) {
-	d, err := v.digest(opManifest, digest)
+	d, err := v.parseDigest(opManifest, digest)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +132,7 @@ func (v Objects) Manifest(digest string) (*Document, error) {
 // position of an earlier directory of the array). A file also has digest
 // {#sha256 hex}, which must be published. See [Tree.Create].
 func (v Objects) Create(nodes *Document) (*Document, error) {
-	if err := v.tree.writable(); err != nil {
+	if err := v.tree.checkWritable(); err != nil {
 		return nil, withOp(opCreate, err)
 	}
 	value, err := nodes.value()
@@ -146,13 +147,13 @@ func (v Objects) Create(nodes *Document) (*Document, error) {
 	return arrayDocument(made, func(r Record) dust.Value { return recordValue(&r) }, err)
 }
 
-// parseNodes reads the request of Create.
+// parseNodes converts the array that [Objects.Create] takes to NewNode values.
 func parseNodes(v dust.Value) ([]NewNode, error) {
 	items := v.Items()
 	if v.Kind() != dust.Array {
 		return nil, invalid("nodes: %v, want an array", v.Kind())
 	}
-	if err := checkCount(len(items)); err != nil {
+	if err := checkNodeCount(len(items)); err != nil {
 		return nil, err
 	}
 	nodes := make([]NewNode, len(items))
@@ -166,11 +167,12 @@ func parseNodes(v dust.Value) ([]NewNode, error) {
 	return nodes, nil
 }
 
-func parseNode(place string, v dust.Value) (n NewNode, err error) {
+// parseNode converts one element of a Create request. label, such as "nodes[2]", names the element in errors.
+func parseNode(label string, v dust.Value) (n NewNode, err error) {
 	if v.Kind() != dust.Object {
-		return n, invalid("%s: %v, want an object", place, v.Kind())
+		return n, invalid("%s: %v, want an object", label, v.Kind())
 	}
-	r := request.New(place, v)
+	r := request.New(label, v)
 	n.Name = r.NeedText("name")
 	if d, ok := r.Digest("digest", false); ok {
 		n.Digest = &d
@@ -192,7 +194,7 @@ func parseNode(place string, v dust.Value) (n NewNode, err error) {
 // Update points a file at another published payload and returns its record. See
 // [Tree.Update].
 func (v Objects) Update(entity int64, digest string, expectedRevision int64) (*Document, error) {
-	d, err := v.writtenDigest(opUpdate, digest)
+	d, err := v.parseDigestForWrite(opUpdate, digest)
 	if err != nil {
 		return nil, err
 	}
@@ -216,7 +218,7 @@ func (v Objects) Upload() (*PluginStream, error) { return v.tree.upload() }
 // Open opens a stream that reads a published payload; see [PluginStream] and
 // [Tree.Open].
 func (v Objects) Open(digest string) (*PluginStream, error) {
-	d, err := v.digest(opOpen, digest)
+	d, err := v.parseDigest(opOpen, digest)
 	if err != nil {
 		return nil, err
 	}
@@ -231,21 +233,21 @@ func (v Objects) History(entity int64) (*Document, error) {
 	return arrayDocument(versions, func(old Version) dust.Value { return old.value() }, err)
 }
 
-// digest reads the digest that an operation is given.
-func (v Objects) digest(op, text string) (Digest, error) {
-	if err := v.tree.enabled(); err != nil {
+// parseDigest checks that the objects plugin is usable, and parses the digest argument of the operation op.
+func (v Objects) parseDigest(op, text string) (Digest, error) {
+	if err := v.tree.checkEnabled(); err != nil {
 		return Digest{}, withOp(op, err)
 	}
 	d, err := digest.Parse(text)
 	return d, withOp(op, err)
 }
 
-// writtenDigest is digest for a write.
-func (v Objects) writtenDigest(op, text string) (Digest, error) {
-	if err := v.tree.writable(); err != nil {
+// parseDigestForWrite is like parseDigest, but first checks that the tree is writable.
+func (v Objects) parseDigestForWrite(op, text string) (Digest, error) {
+	if err := v.tree.checkWritable(); err != nil {
 		return Digest{}, withOp(op, err)
 	}
-	return v.digest(op, text)
+	return v.parseDigest(op, text)
 }
 
 // PluginObjects is the name of the objects plugin in Call and Stream.
@@ -265,14 +267,13 @@ func (db *DB) Call(plugin, operation string, request *Document) (*Document, erro
 	return db.Objects().call(plugin, operation, request)
 }
 
-// Call is [DB.Call] on these operations, which may be of a snapshot or bound to
-// a context.
+// Call runs an operation of the objects plugin by name, like [DB.Call], but with v's snapshot and context.
 func (v Objects) Call(operation string, request *Document) (*Document, error) {
 	return v.call(PluginObjects, operation, request)
 }
 
 func (v Objects) call(plugin, operation string, document *Document) (*Document, error) {
-	op, err := v.admit("call", plugin, operation)
+	op, err := v.checkOperation("call", plugin, operation)
 	if err != nil {
 		return nil, err
 	}
@@ -283,9 +284,9 @@ func (v Objects) call(plugin, operation string, document *Document) (*Document, 
 	if err != nil {
 		return nil, withOp(op, err)
 	}
-	run := v.operation(operation, r)
+	run := v.parseOperation(operation, r)
 	if run == nil {
-		return nil, withOp("call", notCalled(operation))
+		return nil, withOp("call", errNotCallable(operation))
 	}
 	if r.End(); r.Err() != nil {
 		return nil, withOp(op, r.Err())
@@ -293,15 +294,15 @@ func (v Objects) call(plugin, operation string, document *Document) (*Document, 
 	return run()
 }
 
-// admit makes the checks that come before the request's own: that the database
-// is open, that the plugin exists and that it offers the operation. It returns
-// the operation's full name.
-func (v Objects) admit(kind, plugin, operation string) (op string, err error) {
+// checkOperation makes the checks that precede parsing a request: the database is open, the plugin exists and is
+// enabled, and the tree is writable if the operation writes. kind is "call" or "stream". It returns the operation's
+// full name, such as "objects.get".
+func (v Objects) checkOperation(kind, plugin, operation string) (op string, err error) {
 	op = plugin + "." + operation
-	check := v.tree.enabled
+	check := v.tree.checkEnabled
 	switch operation {
 	case "create", "update", "move", "remove", "upload":
-		check = v.tree.writable
+		check = v.tree.checkWritable
 	}
 	if err := check(); err != nil {
 		return op, withOp(op, err)
@@ -312,7 +313,8 @@ func (v Objects) admit(kind, plugin, operation string) (op string, err error) {
 	return op, nil
 }
 
-func notCalled(operation string) error {
+// errNotCallable returns the error for an operation that Call cannot run: a stream operation or an unknown one.
+func errNotCallable(operation string) error {
 	switch operation {
 	case "upload", "open":
 		return invalid("operation: %s opens a stream; use Stream rather than Call", tree.Quote(operation))
@@ -320,9 +322,9 @@ func notCalled(operation string) error {
 	return invalid("operation: %s is not an objects operation", tree.Quote(operation))
 }
 
-// operation reads an operation's parameters and returns the call to make, or
-// nil when there is no such operation.
-func (v Objects) operation(name string, r *request.Request) func() (*Document, error) {
+// parseOperation reads an operation's parameters from r, and returns a function that runs the operation. It returns
+// nil if there is no such operation.
+func (v Objects) parseOperation(name string, r *request.Request) func() (*Document, error) {
 	switch name {
 	case "get":
 		entity := r.NeedInteger("entity")
@@ -366,7 +368,7 @@ func (v Objects) callCreate(document *Document) (*Document, error) {
 		return nil, withOp(opCreate, err)
 	}
 	if value.Kind() != dust.Object {
-		return v.Create(document) // an array, or what Create refuses
+		return v.Create(document) // the bare array form; Create rejects any other kind
 	}
 	r := request.New("", value)
 	nodes, _ := r.Need("nodes")
@@ -383,13 +385,13 @@ func (db *DB) Stream(plugin, operation string, request *Document) (*PluginStream
 	return db.Objects().stream(plugin, operation, request)
 }
 
-// Stream is [DB.Stream] on these operations, which may be bound to a context.
+// Stream opens a plugin's stream by name, like [DB.Stream], but with v's snapshot and context.
 func (v Objects) Stream(plugin, operation string, request *Document) (*PluginStream, error) {
 	return v.stream(plugin, operation, request)
 }
 
 func (v Objects) stream(plugin, operation string, document *Document) (*PluginStream, error) {
-	op, err := v.admit("stream", plugin, operation)
+	op, err := v.checkOperation("stream", plugin, operation)
 	if err != nil {
 		return nil, err
 	}
@@ -426,7 +428,8 @@ func newRequest(document *Document) (*request.Request, error) {
 	return request.New("", v), nil
 }
 
-// nullDocument is the result of an operation that returns none.
+// nullDocument returns a document with the value null, as the result of an operation that has no result. If err is
+// not nil, it returns err instead.
 func nullDocument(err error) (*Document, error) {
 	if err != nil {
 		return nil, err

@@ -25,22 +25,20 @@ import (
 // Open opens the database in a file, and creates it if it is missing and the options
 // allow that. Nil options enable no plugins. Close it when done.
 //
-// Without [Options.Shared], one process at a time may write.
-// Open returns StatusConflict with CodeInUse, naming
-// the holder, when another has the file open for writing after Options.LockTimeout.
-// Opening read-only works meanwhile, but under the same name only: with a second hard
-// link, or after a rename, whichever of a reader and a writer comes later gets CodeInUse.
-// So does a writer while another process still has the file open that this one replaced.
-// It returns StatusInvalidArgument with
-// CodeNotDatabase for a file that is not a Stardust database and with CodeNewerFormat
-// for one of a newer version, and StatusEvaluationFailed for a damaged or truncated
-// one, with CodeLogMissing if its write-ahead log is missing, truncated or damaged; see
-// Options.AcceptMissingLog. Such a file and the files beside it stay as they are, byte
-// for byte. StatusNotFound means that the file must exist and doesn't, and StatusIO
-// reports an operating system error.
+// Without [Options.Shared], only one process at a time may write. If another process still has the file open for
+// writing after Options.LockTimeout, Open returns StatusConflict with CodeInUse, and the message names that
+// process. Opening read-only works meanwhile, but only under the same file name. If a reader and a writer use
+// different names (a second hard link, or after a rename), the later of the two gets CodeInUse. A writer also gets
+// CodeInUse if the file replaced an older file that another process still has open.
+//
+// Open returns StatusInvalidArgument with CodeNotDatabase for a file that is not a Stardust database, and with
+// CodeNewerFormat for a file of a newer version. It returns StatusEvaluationFailed for a damaged or truncated file,
+// with CodeLogMissing if the write-ahead log is missing, truncated or damaged; see Options.AcceptMissingLog. A
+// refused file and its auxiliary files are left unchanged, byte for byte. StatusNotFound means that the file must
+// exist and doesn't, and StatusIO reports an operating system error.
 func Open(path string, options *Options) (*DB, error) {
 	const op = "open"
-	o := options.normalize()
+	o := options.withDefaults()
 	if o.MemoryBudget < 0 {
 		return nil, withOp(op, invalid("MemoryBudget: %d bytes; it cannot be negative", o.MemoryBudget))
 	}
@@ -64,7 +62,7 @@ func Open(path string, options *Options) (*DB, error) {
 	case o.ReadOnly:
 	case o.Shared:
 		open = openShared
-	case o.SharedOnly || o.joins():
+	case o.SharedOnly || o.mayJoinAsGuest():
 		open = openOrJoin
 	}
 	db, err := open(path, o)
@@ -73,10 +71,10 @@ func Open(path string, options *Options) (*DB, error) {
 	}
 	mayBeWorker := o.Shared || o.ReadOnly
 	if err == nil && mayBeWorker {
-		db.reopening.blank.Store(db.isBlank())
+		db.reopenState.isBlank.Store(db.isBlank())
 	}
 	if err == nil && o.Maintain {
-		db.calls.Go(func() { _ = db.Maintain(db.ctx, &MaintainOptions{Zone: time.Local}) }) // fails only if db is closed already
+		db.activeCalls.Go(func() { _ = db.Maintain(db.ctx, &MaintainOptions{Zone: time.Local}) }) // fails only if db is closed already
 	}
 	return db, err
 }
@@ -90,6 +88,8 @@ func OpenTree(path string, options *Options) (*DB, Tree, error) {
 	return db, db.Tree(), err
 }
 
+// openDatabase opens a file directly, without looking for a holder to join. If the file lacks the content of a last
+// commit that was never acknowledged, it opens the file without that commit.
 func openDatabase(path string, o Options) (*DB, error) {
 	e, retry, err := openEngine(path, &o, false)
 	if retry {
@@ -101,16 +101,17 @@ func openDatabase(path string, o Options) (*DB, error) {
 	if err != nil {
 		return nil, withOp("open", openError(path, err))
 	}
-	if o.succeeds != nil {
-		e.TakeOver(o.succeeds)
+	if o.predecessor != nil {
+		e.TakeOver(o.predecessor)
 	}
-	db := &DB{options: o, opened: e, streams: make(map[resource]struct{})}
+	db := &DB{options: o, initialEngine: e, resources: make(map[resource]struct{})}
 	db.latest.Store(e)
 	db.ctx, db.cancel = context.WithCancelCause(context.Background())
 	return db, nil
 }
 
-// openEngine opens a file. After an error, retry says that it may be whole without its last commit.
+// openEngine opens the container at path and starts an engine on it. After an error, retry reports that the file
+// may be intact without its last commit, so the caller should try again with withoutLastCommit.
 func openEngine(path string, o *Options, withoutLastCommit bool) (e *engine.Engine, retry bool, err error) {
 	c, err := openContainer(path, o, withoutLastCommit)
 	if err != nil {
@@ -118,7 +119,7 @@ func openEngine(path string, o *Options, withoutLastCommit bool) (e *engine.Engi
 	}
 	e, err = engine.Open(c, engine.Options{
 		ReadOnly: o.ReadOnly, Shared: o.Shared, MemoryBudget: o.MemoryBudget, Compression: string(o.Compression),
-		Logger: o.Logger, Now: o.Now, Upgraded: o.announce(path, "tables"),
+		Logger: o.Logger, Now: o.Now, Upgraded: o.upgradeNotifier(path, "tables"),
 		AcceptMissingChunks: o.AcceptMissingContent || o.AcceptMissingLog,
 	})
 	return e, errors.Is(err, container.ErrTruncated) && c.LastCommitInherited(), err
@@ -131,8 +132,8 @@ func openContainer(path string, o *Options, withoutLastCommit bool) (*container.
 	}
 	create := !o.ReadOnly && !o.MustExist
 	var sealing *container.Sealing
-	if _, missing := os.Lstat(path); create && errors.Is(missing, fs.ErrNotExist) {
-		if sealing, err = o.Encryption.sealing(o.passphraseCost()); err != nil {
+	if _, statErr := os.Lstat(path); create && errors.Is(statErr, fs.ErrNotExist) {
+		if sealing, err = o.Encryption.newFileSealing(o.passphraseCost()); err != nil {
 			return nil, err
 		}
 	}
@@ -141,21 +142,21 @@ func openContainer(path string, o *Options, withoutLastCommit bool) (*container.
 		Credentials: credentials, Seal: sealing, Watch: o.watch,
 		LockTimeout: o.LockTimeout, Logger: o.Logger,
 		Tentative: true, AcceptMissingLog: o.AcceptMissingLog, WithoutLastCommit: withoutLastCommit,
-		Upgraded: o.announce(path, "file"), Hook: o.hook,
+		Upgraded: o.upgradeNotifier(path, "file"), Hook: o.hook,
 	})
 	if err != nil {
 		return nil, err
 	}
 	if o.Encryption.Required() && c.Keys() == nil {
-		return nil, errors.Join(errPlain(path), c.Close())
+		return nil, errors.Join(errNotEncrypted(path), c.Close())
 	}
 	return c, nil
 }
 
-// openError says why a file was refused, and what to do.
+// openError converts a failure to open path to an *Error with a status, a code and advice for the user.
 func openError(path string, err error) error {
 	if e, ok := errors.AsType[*Error](err); ok {
-		return e // says it all
+		return e // already has a status and a message
 	}
 	if e := keyError(path, err); e != nil {
 		return e
@@ -188,7 +189,7 @@ func openError(path string, err error) error {
 		e.Status = StatusConflict
 	case errors.Is(err, container.ErrReadOnly):
 		e.Status, e.Code = StatusUnavailable, CodeReadOnly
-		if missing(path) {
+		if isMissing(path) {
 			e.Message, e.Err = fmt.Sprintf("cannot create a file in directory %s", filepath.Dir(path)), fs.ErrPermission
 		}
 	case errors.Is(err, container.ErrNotRecovered), errors.Is(err, container.ErrUnsupported):
@@ -196,11 +197,11 @@ func openError(path string, err error) error {
 	case errors.Is(err, fs.ErrNotExist):
 		e.Status = StatusNotFound
 		e.Message = fmt.Sprintf("there is no database at %s", path)
-		if dir := filepath.Dir(path); missing(dir) {
+		if dir := filepath.Dir(path); isMissing(dir) {
 			e.Message = fmt.Sprintf("there is no directory %s", dir)
 		}
-		if missing(path) {
-			e.Err = fs.ErrNotExist // the rest would name the path again; a dangling link is reported
+		if isMissing(path) {
+			e.Err = fs.ErrNotExist // the original error would repeat the path; it is kept only for a dangling link
 		}
 	case errors.Is(err, fs.ErrInvalid):
 		e.Status = StatusInvalidArgument
@@ -210,21 +211,23 @@ func openError(path string, err error) error {
 	return e
 }
 
-// missing reports whether there is nothing of that name, not even a dangling link.
-func missing(path string) bool {
+// isMissing reports whether nothing exists at path, not even a dangling symbolic link.
+func isMissing(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// A temporary database is an ordinary file in a directory of its own.
+// A temporary database is an ordinary file named temporaryName, in its own directory whose name begins with
+// temporaryPrefix.
 const (
 	temporaryPrefix = "stardust-temporary-"
 	temporaryName   = "db"
-	// temporaryGrace is the age below which a directory without a writer may be about to get one.
-	temporaryGrace = time.Minute
+	// temporaryGracePeriod is how old a temporary directory without a writer must be before it counts as abandoned.
+	// A younger directory's creator may be about to open its database.
+	temporaryGracePeriod = time.Minute
 )
 
-// openTemporary is Open with [Options.Temporary].
+// openTemporary implements [Options.Temporary]: it creates a database in a new directory that Close removes.
 func openTemporary(path string, o Options) (*DB, error) {
 	const op = "open"
 	if path != "" || o.ReadOnly || o.MustExist {
@@ -234,51 +237,53 @@ func openTemporary(path string, o Options) (*DB, error) {
 	if err != nil {
 		return nil, withOp(op, &Error{Status: StatusIO, Message: "cannot make the directory of a temporary database", Err: err})
 	}
-	removeAbandoned(dir)
+	removeAbandonedTemporaries(dir)
 	o.Temporary = false
-	dir, _ = filepath.Abs(dir) // the working directory was just used
+	dir, _ = filepath.Abs(dir) // cannot fail: MkdirTemp has just used the working directory
 	db, err := Open(filepath.Join(dir, temporaryName), &o)
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	db.temporary = dir
+	db.temporaryDir = dir
 	return db, nil
 }
 
-// removeAbandoned removes the temporary databases of programs that ended without closing them. They lie
-// beside a directory that was just made, whose time stands for the file system's clock.
-func removeAbandoned(fresh string) {
+// removeAbandonedTemporaries removes the temporary databases of programs that exited without closing them. fresh is
+// a directory that was just created beside them; its modification time serves as the file system's current time.
+func removeAbandonedTemporaries(fresh string) {
 	now, err := os.Stat(fresh)
 	if err != nil {
 		return
 	}
-	entries, _ := os.ReadDir(os.TempDir()) // what cannot be listed or removed stays
+	entries, _ := os.ReadDir(os.TempDir()) // best effort: ignore what cannot be listed or removed
 	for _, entry := range entries {
 		if !entry.IsDir() || !strings.HasPrefix(entry.Name(), temporaryPrefix) {
 			continue
 		}
 		dir := filepath.Join(os.TempDir(), entry.Name())
 		info, err := entry.Info()
-		if err == nil && now.ModTime().Sub(info.ModTime()) > temporaryGrace && container.LacksWriter(filepath.Join(dir, temporaryName)) {
+		if err == nil && now.ModTime().Sub(info.ModTime()) > temporaryGracePeriod && container.LacksWriter(filepath.Join(dir, temporaryName)) {
 			_ = os.RemoveAll(dir)
 		}
 	}
 }
 
-// AcceptGuests lets other processes write the file through this one, if they open it with
-// [Options.Guest], may write it, and have its key. Their commits take turns with this
-// process's. The function that it returns stops that: it waits until no guest is left, or
-// disconnects them when its context ends. Close does not wait for them to leave. Both first let
-// a guest's exclusive batch finish if it has its turn, for at most 30 seconds.
+// AcceptGuests lets other processes write the file through this process. A guest must open the file with
+// [Options.Guest], have permission to write it, and have its key. The guests' commits are serialized with this
+// process's commits.
 //
-// It does not wait for guests with [Options.Shared], which take over.
+// The returned function stops accepting guests. It waits until no guest is left, or disconnects the guests when its
+// context ends. It does not wait for guests with [Options.Shared], since one of those takes over as the holder.
+// Close does not wait for any guests to leave. If a guest's exclusive batch has the turn (the write lock), both
+// stop and Close first let that batch finish, for at most 30 seconds.
 //
-// With Shared and in a guest, the holder accepts guests already. A database with an upstream accepts none, and
-// logs that: they would write to the bucket with this process's credentials. It returns StatusUnavailable on a read-only
-// database and on Windows, StatusIO when it cannot listen, and StatusClosed.
+// AcceptGuests does nothing with Shared or in a guest, since the holder already accepts guests. A database with an
+// upstream bucket accepts no guests, and logs that fact: they would write to the bucket with this process's
+// credentials. AcceptGuests returns StatusUnavailable on a read-only database and on Windows, StatusIO when it
+// cannot listen, and StatusClosed.
 func (db *DB) AcceptGuests() (stop func(context.Context), err error) {
 	const op = "accept_guests"
-	if err := db.writable(); err != nil {
+	if err := db.checkWritable(); err != nil {
 		return nil, withOp(op, err)
 	}
 	if db.engine().IsGuest() || db.options.Shared {
@@ -288,51 +293,53 @@ func (db *DB) AcceptGuests() (stop func(context.Context), err error) {
 		db.options.Logger.Info("a database with an upstream accepts no guests", "path", db.engine().Container.Path())
 		return func(context.Context) {}, nil
 	}
-	stop, err = db.listen(container.RankAny)
+	stop, err = db.listenForGuests(container.RankAny)
 	return stop, withOp(op, err)
 }
 
-// listen accepts guests until stop is called or the database is closed.
-func (db *DB) listen(admits container.Rank) (stop func(context.Context), err error) {
+// listenForGuests accepts guests of at least minRank until stop is called or the database is closed.
+func (db *DB) listenForGuests(minRank container.Rank) (stop func(context.Context), err error) {
 	if system.Windows {
 		return nil, &Error{Status: StatusUnavailable, Err: container.ErrNoGuests}
 	}
-	if err := db.enter(); err != nil {
+	if err := db.beginCall(); err != nil {
 		return nil, err
 	}
-	server, err := db.engine().AcceptGuests(admits, asError)
+	server, err := db.engine().AcceptGuests(minRank, asError)
 	if err != nil {
-		db.calls.Done()
+		db.activeCalls.Done()
 		return nil, err
 	}
 	served := func() {}
-	if admits != container.RankShared { // a command has clients only while they are there
+	// A command admits only RankShared, and protects fresh uploads only while a guest is connected.
+	if minRank != container.RankShared {
 		served = db.engine().Serve()
 	}
-	done := sync.OnceFunc(func() { served(); db.calls.Done() })
+	done := sync.OnceFunc(func() { served(); db.activeCalls.Done() })
 	end := func(ctx context.Context) { server.Shutdown(ctx); done() }
 	context.AfterFunc(db.ctx, func() { end(db.ctx) })
 	return end, nil
 }
 
-// openAsGuest opens a file for reading, and joins its holder. If the holder does not answer within
-// patience, the error wraps holder.ErrNoHolder.
-func openAsGuest(path string, o Options, patience time.Duration) (*DB, error) {
+// openAsGuest opens a file for reading, and connects to the file's holder. If the holder does not answer within
+// timeout, the error wraps holder.ErrNoHolder.
+func openAsGuest(path string, o Options, timeout time.Duration) (*DB, error) {
 	o.ReadOnly = true
 	db, err := openDatabase(path, o)
 	if err != nil {
 		return nil, err
 	}
-	return db.join(patience)
+	return db.joinHolder(timeout)
 }
 
-// join makes a database that is open for reading a guest. It closes it after an error.
-func (db *DB) join(patience time.Duration) (*DB, error) {
+// joinHolder connects a database that is open for reading to the file's holder, which makes the database a guest.
+// It closes the database if that fails.
+func (db *DB) joinHolder(timeout time.Duration) (*DB, error) {
 	db.options.ReadOnly = false
-	o, path := &db.options, db.opened.Container.Path()
-	answer, cancel := context.WithTimeout(context.Background(), patience)
+	o, path := &db.options, db.initialEngine.Container.Path()
+	answer, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	if err := db.opened.Join(answer, o.rank(), db.findHolder); err != nil {
+	if err := db.initialEngine.Join(answer, o.guestRank(), db.findHolder); err != nil {
 		return nil, cmp.Or(db.Close(), err)
 	}
 	if o.Compression != "" {
@@ -347,11 +354,12 @@ func (db *DB) join(patience time.Duration) (*DB, error) {
 // IsGuest reports whether the database writes through another process at present. See [Options.Shared].
 func (db *DB) IsGuest() bool { return db != nil && db.engine().IsGuest() }
 
-// joins reports whether a database may be opened as a guest.
-func (o *Options) joins() bool { return o.Shared || o.Guest && o.Compression == "" }
+// mayJoinAsGuest reports whether the options allow opening the database as a guest.
+func (o *Options) mayJoinAsGuest() bool { return o.Shared || o.Guest && o.Compression == "" }
 
-// rank returns that of a database as a guest.
-func (o *Options) rank() container.Rank {
+// guestRank returns the rank that a database with these options presents to a holder. The holder uses the rank to
+// decide whether to admit the guest.
+func (o *Options) guestRank() container.Rank {
 	switch {
 	case o.Shared:
 		return container.RankShared
@@ -361,8 +369,8 @@ func (o *Options) rank() container.Rank {
 	return container.RankAny
 }
 
-// admits returns the least rank that a database admits as a holder.
-func (o *Options) admits() container.Rank {
+// minAdmittedRank returns the lowest guest rank that a holder with these options admits.
+func (o *Options) minAdmittedRank() container.Rank {
 	switch {
 	case !o.SharedOnly:
 		return container.RankAny
@@ -372,7 +380,8 @@ func (o *Options) admits() container.Rank {
 	return container.RankShared
 }
 
-// openShared is openOrJoin with Shared. It opens a live file as a guest, even if no holder admits it yet.
+// openShared implements [Options.Shared]. It calls openOrJoin, but opens a live database (one that commits directly
+// to a bucket) as a guest even if no holder admits it yet.
 func openShared(path string, o Options) (*DB, error) {
 	o.LockTimeout = cmp.Or(o.LockTimeout, engine.SharedLockTimeout)
 	db, refusal := openOrJoin(path, o)
@@ -384,22 +393,23 @@ func openShared(path string, o Options) (*DB, error) {
 	if err != nil {
 		return nil, refusal
 	}
-	if !db.opened.Catalog.IsLive() {
+	if !db.initialEngine.Catalog.IsLive() {
 		return nil, cmp.Or(db.Close(), refusal)
 	}
-	return db.join(time.Second)
+	return db.joinHolder(time.Second)
 }
 
-// openOrJoin opens a file as a guest if its holder admits this process, and else as the holder.
+// openOrJoin opens a file as a guest if the file has a holder that admits this process. Otherwise it opens the file
+// as the holder.
 func openOrJoin(path string, o Options) (db *DB, _ error) {
-	election := engine.Election{Path: path, Rank: o.rank(), LockTimeout: o.LockTimeout}
+	election := engine.Election{Path: path, Rank: o.guestRank(), LockTimeout: o.LockTimeout}
 	election.Hold = func(lockTimeout time.Duration) (err error) {
 		db, err = openAsHolder(path, o, lockTimeout)
 		return err
 	}
-	if o.joins() {
-		election.Join = func(patience time.Duration) (err error) {
-			db, err = openAsGuest(path, o, patience)
+	if o.mayJoinAsGuest() {
+		election.Join = func(timeout time.Duration) (err error) {
+			db, err = openAsGuest(path, o, timeout)
 			return err
 		}
 	}
@@ -414,13 +424,13 @@ func openAsHolder(path string, o Options, lockTimeout time.Duration) (*DB, error
 	if err != nil || !o.Shared && (!o.SharedOnly || system.Windows) {
 		return db, err
 	}
-	if db.opened.Catalog.IsLive() {
+	if db.initialEngine.Catalog.IsLive() {
 		if o.Shared {
 			return nil, cmp.Or(db.Close(), commit.NoHolder())
 		}
-		return db, nil // a command, which has no bucket for guests
+		return db, nil // a command has no bucket to commit guests' writes to, so it accepts no guests
 	}
-	_, err = db.listen(o.admits())
+	_, err = db.listenForGuests(o.minAdmittedRank())
 	if errors.Is(err, container.ErrNoGuests) || err != nil && !o.Shared {
 		o.Logger.Warn("other programs cannot write while this one runs", "path", path, "error", err)
 		return db, nil
@@ -431,26 +441,27 @@ func openAsHolder(path string, o Options, lockTimeout time.Duration) (*DB, error
 	return db, nil
 }
 
-// findHolder implements engine.FindHolder for a guest.
+// findHolder is called when a guest has lost its holder. It connects to a new holder through dial, or opens the
+// file for writing and takes over. It implements engine.FindHolder.
 func (db *DB) findHolder(admitted container.Rank, dial func(context.Context) error) error {
 	o := db.options
 	o.Shared, o.MustExist, o.Compression = true, true, ""
 	o.SharedOnly = o.SharedOnly && admitted != container.RankAny
-	o.succeeds = db.opened
-	o.AcceptMissingLog, o.AcceptMissingContent = false, false // they were about the file as it was then
+	o.predecessor = db.initialEngine
+	o.AcceptMissingLog, o.AcceptMissingContent = false, false // these options applied only to the file's state at the first Open
 	if db.Encrypted() {
 		o.Encryption = &Encryption{Like: db}
 	}
-	election := engine.Election{Path: db.opened.Container.Path(), LockTimeout: o.LockTimeout, Holds: db.held != nil}
+	election := engine.Election{Path: db.initialEngine.Container.Path(), LockTimeout: o.LockTimeout, Holds: db.holderDB != nil}
 	election.Hold = func(lockTimeout time.Duration) error {
 		held, err := openAsHolder(election.Path, o, lockTimeout)
 		if err != nil {
 			return err
 		}
 		o.Logger.Debug("took over as the holder", "path", election.Path)
-		db.held = held
-		db.latest.Store(held.opened)
+		db.holderDB = held
+		db.latest.Store(held.initialEngine)
 		return nil
 	}
-	return election.ReplaceHolder(db.ctx, db.opened, dial)
+	return election.ReplaceHolder(db.ctx, db.initialEngine, dial)
 }

@@ -13,26 +13,24 @@ import (
 // DefaultMemoryBudget is the default for Options.MemoryBudget, in bytes.
 const DefaultMemoryBudget = 256 << 20
 
-// Options say how to open a database. The zero value, like a nil pointer,
-// enables no plugins.
+// Options configure how a database is opened. The zero value, like a nil pointer, enables no plugins.
 type Options struct {
-	// Plugins are what the database offers beyond its core.
+	// Plugins selects the optional features that the database enables.
 	Plugins Plugins
-	// MemoryBudget bounds, in bytes, the total memory used by upload buffers, the caches
-	// of rows, pages and verified chunks, and read-ahead. Zero means DefaultMemoryBudget. Each upload
-	// needs up to 4 MiB of it. Compression permanently reserves up to an eighth of it
-	// and is off below 20 MiB. A process takes more, since Go's heap grows before it is
-	// collected: about twice the budget and 50 MiB at the peak. Where memory is limited
-	// from outside, set GOMEMLIMIT.
+	// MemoryBudget bounds, in bytes, the total memory used by upload buffers, the caches of rows, pages and
+	// verified chunks, and read-ahead. Zero means DefaultMemoryBudget. Each upload needs up to 4 MiB of the budget.
+	// Compression permanently reserves up to an eighth of the budget, and is disabled if the budget is below 20
+	// MiB. The process uses more than the budget, since Go's heap grows before it is collected: about twice the
+	// budget plus 50 MiB at the peak. If memory is limited externally, set GOMEMLIMIT.
 	MemoryBudget int64
 	// ReadOnly opens the file for reading, also while another process writes
 	// it. The file must exist.
 	ReadOnly bool
 	// MustExist refuses to create the file when it is missing.
 	MustExist bool
-	// Temporary makes a new database for a test, in a directory of its own beneath [os.TempDir]. The path
-	// of Open must be empty; [DB.Info] has the real one. Close removes the directory. One that a program
-	// has left behind is removed by a later Open with Temporary, once it is a minute old.
+	// Temporary creates a new database for a test, in its own directory under [os.TempDir]. The path given to Open
+	// must be empty; [DB.Info] returns the real path. Close removes the directory. If a program leaves such a
+	// directory behind, a later Open with Temporary removes it once it is a minute old.
 	Temporary bool
 	// AcceptMissingLog opens a file even if the write-ahead log with its latest commits
 	// is missing, truncated or damaged, as after a crash when only the database file
@@ -47,76 +45,81 @@ type Options struct {
 	// keeps the current setting: CompressionZstd for a new file, and CompressionNone
 	// for one that predates the setting. It is ignored when read-only.
 	Compression Compression
-	// FastCommits turns on that stored option of the file; see [DB.SetFastCommits]. If that fails, as
-	// beside a process of release 0.7, the Logger gets a warning and the database works without it.
-	// False leaves the file as it is. It is ignored when read-only.
+	// FastCommits enables fast commits, a setting that is stored in the file; see [DB.SetFastCommits]. If enabling
+	// fails, as it does while a process of release 0.7 has the file open, the Logger gets a warning and the
+	// database works without fast commits. False leaves the stored setting unchanged. FastCommits is ignored when
+	// read-only.
 	FastCommits bool
-	// ChecksumReads lets this handle's reads by path go by the stored checksums of blocks of 64 KiB. They then need
-	// not hash a whole chunk first, which is far quicker for a part of a large file. They notice damage by accident,
-	// but not a block that was replaced together with its checksum. Reads by digest, checks, exports, backups and
-	// pushes always verify digests; see also [Reader.VerifyDigests].
+	// ChecksumReads makes this DB's reads by path verify the stored checksums of 64 KiB blocks instead of chunk
+	// digests. A read then need not hash a whole chunk first, which is far quicker for a part of a large file.
+	// Checksums detect accidental damage, but not a block that was replaced together with its checksum. Reads by
+	// digest, checks, exports, backups and pushes always verify digests; see also [Reader.VerifyDigests].
 	ChecksumReads bool
-	// Encryption, if not nil, encrypts a new file, and has the keys of an existing one.
-	// Nil creates and opens only unencrypted files.
+	// Encryption, if not nil, encrypts a new file, and supplies the keys that open an existing file. With nil, only
+	// unencrypted files are created and opened.
 	Encryption *Encryption
 	// LockTimeout is how long to wait for another writer to close the file.
 	// Zero does not wait.
 	LockTimeout time.Duration
-	// Guest writes through the process that has the file open for writing, if that accepts
-	// guests (see [DB.AcceptGuests]) and Compression is empty. A guest can change the tree,
-	// tag, forget, expire and compact. If it tries to change keys, hold writes or pull, the error says why it cannot.
-	// Its writes return StatusUnavailable once that process has ended, unless that had set Shared.
+	// Guest makes this DB write through the process that has the file open for writing (the holder), if the holder
+	// accepts guests (see [DB.AcceptGuests]) and Compression is empty. A guest can change the tree, tag, forget,
+	// expire and compact. It cannot change keys, hold writes or pull; those calls return an error that explains
+	// why. Once the holder has exited, the guest's writes return StatusUnavailable, unless the holder had set
+	// Shared.
 	Guest bool
-	// Shared lets any number of processes, and of DBs in one process, write the file. The first holds
-	// it, and the others are its guests, with the limits of Guest. When the holder ends or is killed, a
-	// guest takes over, and can then do all that the first could. A write that is under way then is made once,
-	// or fails with CodeUnknownOutcome. For that, a guest keeps its uncommitted content in an encrypted temporary file too.
+	// Shared lets any number of processes, and of DBs in one process, write the file. The first becomes the holder,
+	// and the others are its guests, with the limits described at Guest. When the holder exits or is killed, a
+	// guest takes over and can then do everything that the holder could. A write that is in progress during a
+	// takeover is applied exactly once, or fails with CodeUnknownOutcome. To be able to resend a write, a guest
+	// also keeps its uncommitted content in an encrypted temporary file.
 	//
-	// A writer that accepts no guests is waited for: by Open for LockTimeout, where zero means five
-	// seconds, and by a write for at least 30 seconds. Compression counts only if Open finds no holder;
-	// otherwise another one than the file's is logged as a warning.
+	// If the file has a writer that accepts no guests, Open waits for LockTimeout (zero means five seconds), and a
+	// write waits for at least 30 seconds. Compression takes effect only if Open finds no holder; otherwise a value
+	// that differs from the file's setting is logged as a warning.
 	//
 	// Windows has no guests: there the first Open logs a warning, and a second gets CodeInUse.
 	Shared bool
-	// SharedOnly says whom this process admits while it holds the file: programs with Shared, and no others.
-	// Those may rely on having the file to themselves, so they wait for it. The commands open a file with
-	// SharedOnly and Guest. With SharedOnly and Shared, commands are admitted too.
+	// SharedOnly restricts the guests that this process admits while it is the holder to programs that set Shared.
+	// Other programs may rely on having the file to themselves, so they wait for the file instead. The stardust
+	// commands open a file with SharedOnly and Guest. If both SharedOnly and Shared are set, those commands are
+	// admitted too.
 	SharedOnly bool
-	// Maintain runs [DB.Maintain] until Close, with days in the local time zone. So the policy of
-	// [DB.SetRetention] keeps the database bounded. Of several processes that set it, one does the work,
-	// whichever holds the file. Without it, or without a policy, nothing expires. It does not go with ReadOnly.
+	// Maintain runs [DB.Maintain] until Close, with days in the local time zone, so that the policy of
+	// [DB.SetRetention] keeps the database's size bounded. If several processes set Maintain, one of them does the
+	// work, no matter which is the holder. Without Maintain, or without a policy, nothing expires. Maintain cannot
+	// be combined with ReadOnly.
 	Maintain bool
 	// Logger receives messages for operators. Nil discards them.
 	Logger *slog.Logger
-	// Now is the clock for transactions' times and for retention. Nil means time.Now.
-	// Retention and reads by time go by it; the order of commits does not.
+	// Now is the clock for transaction times and for retention. Nil means time.Now. Retention and reads by time
+	// depend on this clock; the order of commits does not.
 	Now func() time.Time
-	// Upgraded, if not nil, is told when a commit has raised a format of a file that an
-	// earlier release made. That release refuses the file from then on. Nothing is raised
-	// in a session that commits nothing. It is called during the commit, and must not call
-	// the database. The Logger gets a warning in any case.
+	// Upgraded, if not nil, is called when a commit has upgraded a format of a file that an earlier release
+	// created. That release refuses the file from then on. A session that commits nothing upgrades nothing.
+	// Upgraded is called during the commit, and must not call the database. The Logger gets a warning in any case.
 	Upgraded func(Upgrade)
 
-	// endsFastCommits turns that option off. A document has it as fastCommits false.
-	endsFastCommits bool
-	// succeeds is the guest that takes over by this open, or nil.
-	succeeds *engine.Engine
-	// hook, for tests, sees every change on its way to the disk.
+	// disablesFastCommits makes Open turn the stored fast commits setting off. ParseOptions sets it for
+	// "fastCommits false".
+	disablesFastCommits bool
+	// predecessor is set when this open is a takeover: it is the engine of the guest that becomes the holder.
+	predecessor *engine.Engine
+	// hook lets tests observe every file operation before it reaches the disk.
 	hook container.Hook
-	// watch, for tests, sees every nonce that something is encrypted with.
+	// watch lets tests observe every nonce that is used for encryption.
 	watch seal.Watch
-	// cheapKeys, for tests, makes passphrases quick to try.
+	// cheapKeys makes key derivation from passphrases cheap, to speed up tests.
 	cheapKeys bool
 }
 
-// Upgrade says that one of a file's formats was raised to a newer version.
+// Upgrade reports that one of a file's formats was upgraded to a newer version.
 type Upgrade struct {
 	Format   string // "file" or "tables"
 	From, To int
 }
 
-// announce returns the function that is told of an upgrade of one format.
-func (o *Options) announce(path, format string) func(from, to int) {
+// upgradeNotifier returns a callback that logs an upgrade of the named format and passes it on to o.Upgraded.
+func (o *Options) upgradeNotifier(path, format string) func(from, to int) {
 	return func(from, to int) {
 		o.Logger.Warn("upgraded a format; earlier releases refuse the file", "path", path, "format", format, "from", from, "to", to)
 		if o.Upgraded != nil {
@@ -134,21 +137,19 @@ type Plugins struct {
 // ObjectsPlugin enables the objects plugin. It has no settings.
 type ObjectsPlugin struct{}
 
-// Compression says how new chunks of a database are stored. Existing chunks are left
-// unchanged and are readable under any setting. Digests, sizes and deduplication are
-// always those of the content itself.
+// Compression selects how a database stores new chunks. Existing chunks are left unchanged and are readable under
+// any setting. Digests, sizes and deduplication always refer to the uncompressed content.
 type Compression string
 
 const (
-	// CompressionNone stores chunks as they are.
+	// CompressionNone stores chunks uncompressed.
 	CompressionNone Compression = "none"
-	// CompressionZstd stores chunks as Zstandard frames of 64 KiB, except those that
-	// hardly get smaller. Versions that predate it cannot open a file that has such a
-	// chunk.
+	// CompressionZstd stores chunks as Zstandard frames of 64 KiB, except for chunks that hardly compress. Releases
+	// without Zstandard support cannot open a file that has a compressed chunk.
 	CompressionZstd Compression = "zstd"
 )
 
-// check refuses anything but the constants and the empty string.
+// check returns an error unless c is CompressionNone, CompressionZstd or empty.
 func (c Compression) check() error {
 	switch c {
 	case "", CompressionNone, CompressionZstd:
@@ -193,7 +194,7 @@ func ParseOptions(document *Document) (*Options, error) {
 	options.AcceptMissingLog, _ = r.Boolean("acceptMissingLog")
 	options.ChecksumReads, _ = r.Boolean("checksumReads")
 	fast, given := r.Boolean("fastCommits")
-	options.FastCommits, options.endsFastCommits = fast, given && !fast
+	options.FastCommits, options.disablesFastCommits = fast, given && !fast
 	timeout, _ := r.Integer("lockTimeout")
 	if timeout < 0 || timeout > int64(24*time.Hour/time.Millisecond) {
 		r.Fail("lockTimeout: %d milliseconds; it can be 0 to one day", timeout)
@@ -212,7 +213,7 @@ func ParseOptions(document *Document) (*Options, error) {
 	return options, nil
 }
 
-// parseEncryption reads the member encryption, if there is one.
+// parseEncryption reads the request's "encryption" member. It returns nil if there is none.
 func parseEncryption(r *request.Request) *Encryption {
 	inner, ok := r.Object("encryption")
 	if !ok {
@@ -232,8 +233,8 @@ func parseEncryption(r *request.Request) *Encryption {
 	return e
 }
 
-// normalize returns the options with the defaults filled in.
-func (o *Options) normalize() Options {
+// withDefaults returns a copy of the options with the defaults filled in. o may be nil.
+func (o *Options) withDefaults() Options {
 	n := orZero(o)
 	if n.MemoryBudget == 0 {
 		n.MemoryBudget = DefaultMemoryBudget
@@ -255,8 +256,9 @@ func orZero[T any](options *T) (o T) {
 	return o
 }
 
-// callback adapts a caller's callback to take the engine's own type. Nil stays nil.
-func callback[From, To any](call func(To), convert func(From) To) func(From) {
+// adaptCallback wraps a caller's callback so that it accepts an internal type, which convert translates. It returns
+// nil if call is nil.
+func adaptCallback[From, To any](call func(To), convert func(From) To) func(From) {
 	if call == nil {
 		return nil
 	}

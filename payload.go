@@ -42,13 +42,12 @@ var (
 	_ io.ReaderFrom  = (*Upload)(nil)
 )
 
-// Upload begins the upload of one payload. Until it finishes or closes it has a buffer
-// from the memory budget, which grows with the payload from 16 KiB to 4 MiB. A large
-// upload uses up to three more buffers to work ahead while nobody else needs the
-// memory.
+// Upload begins the upload of one payload. Until the upload is finished or closed, it holds a buffer from the
+// memory budget, which grows with the payload from 16 KiB to 4 MiB. A large upload uses up to three more buffers to
+// work ahead while nobody else needs the memory.
 //
-// It returns StatusOutOfMemory when the buffer does not fit, and StatusConflict
-// while the database holds writes. [Tree.Waiting] gives uploads that wait for memory instead.
+// It returns StatusOutOfMemory when the buffer does not fit, and StatusConflict while the database holds writes.
+// Uploads created through [Tree.Waiting] wait for memory instead.
 func (v Tree) Upload() (*Upload, error) {
 	stream, err := v.upload()
 	if err != nil {
@@ -58,13 +57,13 @@ func (v Tree) Upload() (*Upload, error) {
 }
 
 func (v Tree) upload() (*PluginStream, error) {
-	if err := v.writable(); err != nil {
+	if err := v.checkWritable(); err != nil {
 		return nil, withOp(opUpload, err)
 	}
 	if err := v.context().Err(); err != nil {
 		return nil, withOp(opUpload, err)
 	}
-	if v.waits {
+	if v.waitsForMemory {
 		return v.newStream(opUpload, &PluginStream{upload: v.db.engine().Payloads.NewWaitingUpload(v.db.engine().NewSpool())})
 	}
 	u, err := v.db.engine().Payloads.NewUpload(v.context())
@@ -81,37 +80,38 @@ func (v Tree) Publish(from io.Reader) (Published, error) {
 	if err != nil {
 		return Published{}, err
 	}
-	defer func() { _ = upload.Close() }() // always nil
+	defer func() { _ = upload.Close() }() // Close never fails
 	if _, err := upload.ReadFrom(from); err != nil {
 		return Published{}, err
 	}
 	return upload.Finish()
 }
 
-// plugin returns the underlying stream; u may be nil.
-func (u *Upload) plugin() *PluginStream {
+// pluginStream returns the underlying stream; u may be nil.
+func (u *Upload) pluginStream() *PluginStream {
 	if u == nil {
 		return nil
 	}
 	return u.stream
 }
 
-// Write is [PluginStream.Write].
-func (u *Upload) Write(p []byte) (n int, err error) { return u.plugin().Write(p) }
+// Write appends bytes to the payload. See [PluginStream.Write] for the errors.
+func (u *Upload) Write(p []byte) (n int, err error) { return u.pluginStream().Write(p) }
 
-// ReadFrom is [PluginStream.ReadFrom].
-func (u *Upload) ReadFrom(r io.Reader) (n int64, err error) { return u.plugin().ReadFrom(r) }
+// ReadFrom appends everything that r yields to the payload. See [PluginStream.ReadFrom] for cancellation and
+// errors.
+func (u *Upload) ReadFrom(r io.Reader) (n int64, err error) { return u.pluginStream().ReadFrom(r) }
 
 // Finish publishes the payload atomically; see [PluginStream.Finish].
-func (u *Upload) Finish() (Published, error) { return u.plugin().finish() }
+func (u *Upload) Finish() (Published, error) { return u.pluginStream().finish() }
 
 // Digest ends the writing, and returns the digest that the payload will have. It publishes nothing. It is for
-// callers who store the digest in the file's attributes by [Tree.PutUpload]. It has the errors of
+// callers that store the digest in the file's attributes with [Tree.PutUpload]. It returns the errors of
 // [Upload.Write], and may be called again.
 func (u *Upload) Digest() (Digest, error) {
 	var d Digest
-	stream := u.plugin()
-	err := stream.write(opUploadWrite, func(upload *payload.Upload) (err error) {
+	stream := u.pluginStream()
+	err := stream.withUpload(opUploadWrite, func(upload *payload.Upload) (err error) {
 		d, err = upload.Digest(stream.ctx)
 		return err
 	})
@@ -119,20 +119,20 @@ func (u *Upload) Digest() (Digest, error) {
 }
 
 // Size returns how many bytes were written so far.
-func (u *Upload) Size() int64 { return u.plugin().Size() }
+func (u *Upload) Size() int64 { return u.pluginStream().Size() }
 
-// Deduplicated reports whether [Tree.PutUpload] has found an equal payload published already.
-func (u *Upload) Deduplicated() bool { return u.plugin() != nil && u.stream.deduplicated.Load() }
+// Deduplicated reports whether [Tree.PutUpload] found that an equal payload was already published.
+func (u *Upload) Deduplicated() bool { return u.pluginStream() != nil && u.stream.deduplicated.Load() }
 
 // Close abandons the upload unless it finished: nothing is published and its space is
 // reclaimed. It may be called again, and returns nil.
-func (u *Upload) Close() error { return u.plugin().Close() }
+func (u *Upload) Close() error { return u.pluginStream().Close() }
 
 // Published is the result of a finished upload.
 type Published struct {
 	Digest Digest `json:"digest"`
 	Size   int64  `json:"size"` // in bytes
-	// Deduplicated says that an equal payload was published already.
+	// Deduplicated reports that an equal payload was already published.
 	Deduplicated bool `json:"deduplicated"`
 }
 
@@ -169,11 +169,12 @@ func (v Tree) Open(digest Digest) (*Reader, error) {
 }
 
 func (v Tree) open(digest Digest) (*PluginStream, error) {
-	return v.openFound(func(*catalog.Lookup) (Digest, error) { return digest, nil })
+	return v.findAndOpen(func(*catalog.Lookup) (Digest, error) { return digest, nil })
 }
 
-// openFound opens the payload that find names, in the same snapshot.
-func (v Tree) openFound(find func(*catalog.Lookup) (Digest, error)) (*PluginStream, error) {
+// findAndOpen opens a stream on the payload whose digest find returns. The lookup and the open see the same
+// snapshot.
+func (v Tree) findAndOpen(find func(*catalog.Lookup) (Digest, error)) (*PluginStream, error) {
 	r, err := v.newReader((*payload.Store).NewReader, find)
 	if err != nil {
 		return nil, withOp(opOpen, err)
@@ -181,19 +182,20 @@ func (v Tree) openFound(find func(*catalog.Lookup) (Digest, error)) (*PluginStre
 	return v.newStream(opOpen, &PluginStream{reader: r})
 }
 
-// opener is [payload.Store.NewReader] or [payload.Store.NewWholeReader].
-type opener func(*payload.Store, *catalog.Lookup, *catalog.Content) (*payload.Reader, error)
+// newReaderFunc creates a payload reader. It is [payload.Store.NewReader] or [payload.Store.NewWholeReader].
+type newReaderFunc func(*payload.Store, *catalog.Lookup, *catalog.Content) (*payload.Reader, error)
 
-// newReader is openFound without the stream.
-func (v Tree) newReader(open opener, find func(*catalog.Lookup) (Digest, error)) (r *payload.Reader, err error) {
+// newReader uses open to create a reader of the payload whose digest find returns, within one snapshot. Unlike
+// findAndOpen, it does not wrap the reader in a stream.
+func (v Tree) newReader(open newReaderFunc, find func(*catalog.Lookup) (Digest, error)) (r *payload.Reader, err error) {
 	discard := func() {
 		if r != nil {
 			r.Close()
 			r = nil
 		}
 	}
-	err = v.look(func(l *catalog.Lookup) error {
-		discard() // that of a first run
+	err = v.lookupRows(func(l *catalog.Lookup) error {
+		discard() // this callback may run twice; close the first run's reader
 		digest, err := find(l)
 		if err != nil {
 			return err
@@ -207,62 +209,62 @@ func (v Tree) newReader(open opener, find func(*catalog.Lookup) (Digest, error))
 	})
 	if err != nil {
 		discard()
-	} else if v.waits {
+	} else if v.waitsForMemory {
 		r.SetWaiting()
-		r.SetByChecksum(v.byChecksum)
+		r.SetByChecksum(v.usesChecksums)
 	}
 	return r, err
 }
 
-// plugin returns the underlying stream; r may be nil.
-func (r *Reader) plugin() *PluginStream {
+// pluginStream returns the underlying stream; r may be nil.
+func (r *Reader) pluginStream() *PluginStream {
 	if r == nil {
 		return nil
 	}
 	return r.stream
 }
 
-// VerifyDigests makes all later reads verify digests, in spite of [Options.ChecksumReads]. It is for a
-// caller that stores the content again, which would give any wrong bytes a right digest.
+// VerifyDigests makes all later reads verify digests, even with [Options.ChecksumReads]. Call it if you store the
+// content again, because damaged bytes would then get a valid digest of their own.
 func (r *Reader) VerifyDigests() {
-	if r.plugin() != nil {
+	if r.pluginStream() != nil {
 		r.stream.reader.SetByChecksum(false)
 	}
 }
 
-// Read is [PluginStream.Read].
-func (r *Reader) Read(p []byte) (n int, err error) { return r.plugin().Read(p) }
+// Read reads verified bytes from the current position. See [PluginStream.Read] for the errors.
+func (r *Reader) Read(p []byte) (n int, err error) { return r.pluginStream().Read(p) }
 
-// ReadAt is [PluginStream.ReadAt].
+// ReadAt reads len(p) bytes at offset, without moving the position. See [PluginStream.ReadAt].
 func (r *Reader) ReadAt(p []byte, offset int64) (n int, err error) {
-	return r.plugin().ReadAt(p, offset)
+	return r.pluginStream().ReadAt(p, offset)
 }
 
-// Seek is [PluginStream.Seek].
+// Seek sets the position of the next read. See [PluginStream.Seek].
 func (r *Reader) Seek(offset int64, whence int) (position int64, err error) {
-	return r.plugin().Seek(offset, whence)
+	return r.pluginStream().Seek(offset, whence)
 }
 
-// WriteTo is [PluginStream.WriteTo].
-func (r *Reader) WriteTo(w io.Writer) (n int64, err error) { return r.plugin().WriteTo(w) }
+// WriteTo writes the payload, from the current position to the end, to w. See [PluginStream.WriteTo].
+func (r *Reader) WriteTo(w io.Writer) (n int64, err error) { return r.pluginStream().WriteTo(w) }
 
-// WriteN is [Reader.WriteTo] of at most limit bytes.
+// WriteN is like [Reader.WriteTo], but writes at most limit bytes.
 func (r *Reader) WriteN(w io.Writer, limit int64) (n int64, err error) {
-	return r.plugin().writeN(w, limit)
+	return r.pluginStream().writeN(w, limit)
 }
 
 // Size returns the payload's size in bytes, also after Close.
-func (r *Reader) Size() int64 { return r.plugin().Size() }
+func (r *Reader) Size() int64 { return r.pluginStream().Size() }
 
 // Close frees what the reader holds. It may be called again, and returns nil.
-func (r *Reader) Close() error { return r.plugin().Close() }
+func (r *Reader) Close() error { return r.pluginStream().Close() }
 
 // Chunk is one chunk of a payload's manifest.
 type Chunk struct {
 	Digest Digest `json:"digest"`
 	Size   int64  `json:"size"` // in bytes
-	// Stored is how many bytes it takes in the file: fewer than Size when it is
-	// compressed, and none when it is not in the file.
+	// Stored is the number of bytes that the chunk takes in the database file. It is less than Size if the chunk is
+	// compressed, and zero if the chunk is not stored locally.
 	Stored int64 `json:"-"`
 }
 
@@ -348,8 +350,8 @@ func (v Tree) payloadInfo(digest Digest) (p catalog.Payload, err error) {
 	return p, err
 }
 
-// segmentChunks returns the chunks of the manifest's segment at an offset, and
-// where the segment ends.
+// segmentChunks returns the chunks of the manifest segment that covers the payload offset at, and the offset at
+// which that segment ends.
 func (v Tree) segmentChunks(p *catalog.Payload, at int64) (chunks []Chunk, end int64, err error) {
 	err = v.read(func(view *catalog.View) error {
 		found, ends, err := payload.Run(view, p, at)

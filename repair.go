@@ -21,7 +21,7 @@ const maxProblems = 1000
 
 // CheckOptions are the options of [DB.Check]. A nil pointer means the zero value.
 type CheckOptions struct {
-	// Progress, when not nil, is called now and then, one call at a time.
+	// Progress, if not nil, is called periodically, one call at a time.
 	Progress func(CheckProgress)
 	// Problem, if not nil, is called for every problem found, one call at a time.
 	Problem func(error)
@@ -33,7 +33,7 @@ type CheckProgress struct {
 	Bytes, TotalBytes   int64
 }
 
-// CheckReport is what a check saw and found.
+// CheckReport has the counts of what a check verified, and the problems that it found.
 type CheckReport struct {
 	CheckProgress
 	Payloads     int64
@@ -46,8 +46,7 @@ type CheckReport struct {
 	// Problems holds the first 1000 problems; Damaged counts all of them.
 	Problems []error
 	Damaged  int64
-	// DamagedPayloads are the payloads that have a damaged chunk. Uploading one
-	// again heals it.
+	// DamagedPayloads are the payloads that have a damaged chunk. Uploading such a payload again repairs it.
 	DamagedPayloads []DamagedPayload
 }
 
@@ -57,15 +56,12 @@ type DamagedPayload struct {
 	Size   int64 // in bytes
 }
 
-// Check verifies the whole file: the tables, by themselves and against each
-// other, the tree, the history, and every chunk against its digest. It reads
-// while others write, and checks what was there when it began. A second check
-// waits for the first. It takes 4 MiB for each processor from the memory
-// budget.
+// Check verifies the whole file: each table, the consistency between the tables, the tree, the history, and every
+// chunk against its digest. It reads while others write, and checks the state at the time it began. A second check
+// waits for the first. Check takes 4 MiB for each processor from the memory budget.
 //
-// Damage is in the report, not the error, which says what ended the check
-// early: StatusCanceled when ctx ends, StatusIO, StatusOutOfMemory,
-// StatusClosed. The report is valid then too.
+// Damage is listed in the report, not returned as the error. The error reports what ended the check early:
+// StatusCanceled when ctx ends, StatusIO, StatusOutOfMemory, StatusClosed. The report is valid after an error too.
 func (db *DB) Check(ctx context.Context, options *CheckOptions) (*CheckReport, error) {
 	o, r := orZero(options), new(CheckReport)
 	problem := func(err error) {
@@ -77,8 +73,8 @@ func (db *DB) Check(ctx context.Context, options *CheckOptions) (*CheckReport, e
 			o.Problem(err)
 		}
 	}
-	progress := callback(o.Progress, func(p engine.ChunkProgress) CheckProgress { return CheckProgress(p) })
-	return r, db.run(ctx, "check", func(ctx context.Context) error {
+	progress := adaptCallback(o.Progress, func(p engine.ChunkProgress) CheckProgress { return CheckProgress(p) })
+	return r, db.runTask(ctx, "check", func(ctx context.Context) error {
 		saw, err := db.engine().Check(ctx, engine.CheckOptions{Progress: progress, Problem: problem})
 		r.CheckProgress, r.Missing = CheckProgress(saw.ChunkProgress), saw.Missing
 		r.Payloads, r.Nodes, r.Versions, r.Transactions = saw.Payloads, saw.Nodes, saw.Versions, saw.Transactions
@@ -91,56 +87,54 @@ func (db *DB) Check(ctx context.Context, options *CheckOptions) (*CheckReport, e
 
 // SalvageOptions are the options of [Salvage]. A nil pointer means the zero value.
 type SalvageOptions struct {
-	// Progress, if not nil, is called now and then, one call at a time.
+	// Progress, if not nil, is called periodically, one call at a time.
 	Progress func(SalvageProgress)
 	// Logger, if not nil, receives messages for operators.
 	Logger *slog.Logger
-	// Encryption has the keys of an encrypted file. The new one gets the same.
+	// Encryption supplies the keys of the damaged file, if it is encrypted. The new file gets the same keys.
 	Encryption *Encryption
-	// NewEncryption, if not nil, gives the new file keys of its own instead.
+	// NewEncryption, if not nil, gives the new file its own keys instead of the damaged file's.
 	NewEncryption *Encryption
 }
 
-// SalvageProgress reports the progress of a salvage: first Read of Size bytes of the
-// damaged file, then Saved of Total bytes of content.
+// SalvageProgress reports the progress of a salvage. In the first phase, Read of the damaged file's Size bytes have
+// been scanned. In the second, Saved of Total bytes of content have been copied.
 type SalvageProgress struct {
 	Read, Size   int64
 	Saved, Total int64
 }
 
-// SalvageReport says what the new file has, and what it lacks.
+// SalvageReport describes what a salvage recovered into the new file, and what was lost.
 type SalvageReport struct {
 	Files, Directories int64
 	Payloads           int64
-	Bytes              int64 // of content
+	Bytes              int64 // total size of the recovered payloads
 	Transactions       int64
 
 	// DamagedPages and DamagedChunks count the damage in the old file.
 	DamagedPages, DamagedChunks int64
-	// MissingChunks counts the chunks that the old file left to its bucket. Files that
-	// need them are among LostFiles, although the bucket has them.
+	// MissingChunks counts the chunks that were stored only in the old file's bucket. Files that need those chunks
+	// are listed in LostFiles, although the bucket has the chunks.
 	MissingChunks int64
-	// Replica reports that the new file has exactly the rows of the old one, so that it
-	// can be pushed to and pulled from wherever that could. Otherwise it has diverged
-	// from every bucket and replica of the old one.
+	// Replica reports that the new file has exactly the rows of the old file, so it can push to and pull from the
+	// same remotes. Otherwise it has diverged from every bucket and replica of the old file.
 	Replica bool
-	// LogWhole says that every transaction was there: the new file has the exact
-	// tree and history, except for the content that is listed as lost.
+	// LogWhole reports that every transaction was recovered: the new file has the exact tree and history, except
+	// for the content that is listed as lost.
 	LogWhole bool
-	// Doubt says why the latest commits may be missing altogether; it is nil if none
-	// are missing.
+	// Doubt explains why the latest commits may be missing altogether. It is nil if none are missing.
 	Doubt error
-	// LostFiles are files without all of their latest content. Each has its last whole version in
-	// the new database, or is left out if there is none.
+	// LostFiles are the files whose latest content was not fully recovered. The new database has each file's last
+	// intact version, or omits the file if there is none.
 	LostFiles []LostFile
 	// Incomplete lists payloads with missing parts, whether or not a file references
 	// them.
 	Incomplete []Digest
-	// Unsure are entities whose latest state or place is not known. They are in the
-	// directory lost+found in their last known state.
+	// Unsure lists the entities whose latest state or path is not known. They are in the directory lost+found, in
+	// their last known state.
 	Unsure []int64
-	// Orphans are payloads, and pieces of incomplete ones, whose names are lost or that
-	// never had one. They are in lost+found under their digests.
+	// Orphans are payloads, and pieces of incomplete payloads, whose file names are lost or that never had a name.
+	// They are in lost+found under their digests.
 	Orphans []Digest
 }
 
@@ -148,13 +142,13 @@ type SalvageReport struct {
 type LostFile struct {
 	Entity int64
 	Path   string
-	Digest Digest // zero when it is not known either
-	// Earlier is the revision of the version that the new database has in its place. It is zero
-	// if the file is left out.
+	Digest Digest // zero if the digest was lost too
+	// Earlier is the revision of the older version that the new database has instead of the lost one. It is zero if
+	// the file is omitted.
 	Earlier int64
 }
 
-// Lossless reports whether the new file has everything that the old one had.
+// Lossless reports whether the new file has everything that the old file had.
 func (r *SalvageReport) Lossless() bool {
 	return r.LogWhole && r.Doubt == nil && len(r.LostFiles) == 0 && len(r.Incomplete) == 0
 }
@@ -166,9 +160,8 @@ func (r *SalvageReport) Lossless() bool {
 // file and its log are only read. The new database keeps the surviving entities,
 // revisions and history, and has its own identity.
 //
-// It takes memory in proportion to the number of files and chunks, a few hundred
-// bytes for each. The new file is written beside its path, under the name with
-// ".partial" added, and renamed when it is whole.
+// It takes memory in proportion to the number of files and chunks, a few hundred bytes for each. The new file is
+// written under its path with ".partial" appended, and renamed when it is complete.
 //
 // It returns StatusInvalidArgument with CodeNotDatabase when nothing of a
 // database is left in the file, and with CodeNewerFormat for one of a newer version;
@@ -187,7 +180,7 @@ func Salvage(ctx context.Context, from, to string, options *SalvageOptions) (*Sa
 	}
 	found, plan, err := engine.Salvage(ctx, from, to, engine.SalvageOptions{
 		Credentials: credentials, Sealing: sealing, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
-		Progress: callback(o.Progress, func(p engine.SalvageProgress) SalvageProgress { return SalvageProgress(p) }),
+		Progress: adaptCallback(o.Progress, func(p engine.SalvageProgress) SalvageProgress { return SalvageProgress(p) }),
 	})
 	if err != nil {
 		return nil, withOp(op, err)
@@ -197,38 +190,37 @@ func Salvage(ctx context.Context, from, to string, options *SalvageOptions) (*Sa
 
 // RepairOptions are the options of [Repair]. A nil pointer means the zero value.
 type RepairOptions struct {
-	// Progress, if not nil, is called now and then, one call at a time.
+	// Progress, if not nil, is called periodically, one call at a time.
 	Progress func(SalvageProgress)
 	// Logger, if not nil, receives messages for operators.
 	Logger *slog.Logger
-	// Encryption has the keys of an encrypted file.
+	// Encryption supplies the keys of the file, if it is encrypted.
 	Encryption *Encryption
-	// Database and Directory, if given, supply the content that the file has lost, as for [DB.Heal].
-	// If any is lost, all files below Directory may be read.
+	// Database and Directory, if given, supply the content that the file has lost, as for [DB.Heal]. If any content
+	// is lost, all files below Directory may be read.
 	Database  *DB
 	Directory string
 
-	// hook, for tests, sees every change on its way to the disk.
+	// hook lets tests observe every file operation before it reaches the disk.
 	hook container.Hook
 }
 
-// RepairReport says what a repaired database has, and what it lacks.
+// RepairReport describes what a repair recovered, and what was lost.
 type RepairReport struct {
 	SalvageReport
-	// Original is the absolute path at which the damaged file is kept, with its log.
+	// Original is the absolute path at which the damaged file is kept, along with its write-ahead log.
 	Original string
-	// StillRead reports that read-only handles, of any process, have the original open. They see no
-	// later commit until they are opened again.
+	// StillRead reports that read-only handles, in any process, still have the damaged file open. They see no later
+	// commit until they are reopened.
 	StillRead bool
 }
 
-// Repair replaces a damaged database with what [Salvage] makes of it, with the same owner,
-// permissions and keys. The damaged file stays, under its name with ".damaged" added. A
-// symbolic link is followed. No writer gets in from the first read to the end, and after a
-// crash the name leads to the damaged database or to the repaired one.
+// Repair replaces a damaged database with the result of [Salvage], keeping the same owner, permissions and keys.
+// The damaged file is kept, under its name with ".damaged" appended. A symbolic link is followed. Writers are
+// locked out for the whole repair. After a crash, the path names either the damaged database or the repaired one.
 //
-// It returns the errors of Salvage; StatusConflict when the name for the damaged file is
-// taken; and StatusUnavailable with CodeNotLocal for a file that left content to its bucket.
+// It returns the errors of Salvage; StatusConflict when the name for the damaged file is taken; and
+// StatusUnavailable with CodeNotLocal for a partial replica, which has some content only in its bucket.
 func Repair(ctx context.Context, path string, options *RepairOptions) (*RepairReport, error) {
 	const op = "repair"
 	o := orZero(options)
@@ -243,7 +235,7 @@ func Repair(ctx context.Context, path string, options *RepairOptions) (*RepairRe
 	done, err := engine.Repair(ctx, path, engine.RepairOptions{
 		Credentials: credentials, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), Hook: o.hook,
 		Copies:   engine.FindCopies(ctx, otherDatabase, o.Directory),
-		Progress: callback(o.Progress, func(p engine.SalvageProgress) SalvageProgress { return SalvageProgress(p) }),
+		Progress: adaptCallback(o.Progress, func(p engine.SalvageProgress) SalvageProgress { return SalvageProgress(p) }),
 	})
 	if err != nil {
 		return nil, withOp(op, err)
@@ -273,27 +265,27 @@ func newSalvageReport(f *salvage.Found, p *salvage.Plan) *SalvageReport {
 	return r
 }
 
-// HealOptions say where [DB.Heal] looks for intact content: in a database, a directory or both.
+// HealOptions tell [DB.Heal] where to find intact content: in another database, a local directory, or both.
 type HealOptions struct {
-	// Database, if not nil, is another database, such as a backup. Where a payload is
-	// damaged in both, their intact chunks are combined.
+	// Database, if not nil, is another database, such as a backup. If a payload is damaged in both databases, the
+	// intact chunks of the two are combined.
 	Database *DB
 	// Directory, if not empty, is a local directory. All files below it that have the size
 	// of a damaged payload are read, whatever their names.
 	Directory string
-	// Progress, if not nil, is called during the checks before and after, one call at a time.
+	// Progress, if not nil, is called during the checks that Heal runs before and after healing, one call at a
+	// time.
 	Progress func(CheckProgress)
-	// Skipped, if not nil, is told of each local file or directory that cannot be read.
+	// Skipped, if not nil, is called for each local file or directory that cannot be read.
 	Skipped func(error)
 }
 
-// HealReport says what a heal found and left.
+// HealReport describes the damage that [DB.Heal] found, and the damage that remains.
 type HealReport struct {
-	// Damaged counts the payloads that were damaged, and NotFound lists those that still are.
+	// Damaged counts the payloads that were damaged. NotFound lists the payloads that are still damaged.
 	Damaged  int64
 	NotFound []DamagedPayload
-	// After is the check at the end. It also has damage that is not of content, which
-	// only [Repair] mends.
+	// After is the report of the final check. It also lists damage to metadata, which only [Repair] can fix.
 	After *CheckReport
 }
 
@@ -324,7 +316,7 @@ func (db *DB) Heal(ctx context.Context, options *HealOptions) (*HealReport, erro
 		return report, nil
 	}
 	target := db.Tree().WithContext(ctx)
-	h := engine.Healer{Open: target.openContent, Store: target.storeAgain, Wanted: make(map[Digest]int64)}
+	h := engine.Healer{Open: target.openContent, Store: target.reupload, Wanted: make(map[Digest]int64)}
 	for _, p := range before.DamagedPayloads {
 		h.Wanted[p.Digest] = p.Size
 	}
@@ -348,7 +340,7 @@ func (db *DB) Heal(ctx context.Context, options *HealOptions) (*HealReport, erro
 	return report, nil
 }
 
-// openContent is [Tree.Open] as an [engine.OpenPayload].
+// openContent opens a payload, like [Tree.Open], but has the signature of [engine.OpenPayload].
 func (v Tree) openContent(digest Digest) (engine.PayloadReader, error) {
 	reader, err := v.Open(digest)
 	if err != nil {
@@ -357,8 +349,8 @@ func (v Tree) openContent(digest Digest) (engine.PayloadReader, error) {
 	return reader, nil
 }
 
-// storeAgain uploads a payload that is published already, which replaces its damaged chunks.
-func (v Tree) storeAgain(from io.Reader) error {
+// reupload uploads a payload that is already published, which replaces its damaged chunks.
+func (v Tree) reupload(from io.Reader) error {
 	upload, err := v.Upload()
 	if err != nil {
 		return err
@@ -373,30 +365,30 @@ func (v Tree) storeAgain(from io.Reader) error {
 // BackupOptions are the options of [DB.Backup]. A nil pointer means the zero
 // value.
 type BackupOptions struct {
-	// Progress, if not nil, is called now and then, one call at a time.
+	// Progress, if not nil, is called periodically, one call at a time.
 	Progress func(BackupProgress)
 }
 
 // BackupProgress reports the progress of a backup.
 type BackupProgress = CheckProgress
 
-// Backup copies the database, as it is when the call begins, to a new file while others
-// read and write. The copy has the same payloads, tree, revisions and history, an
-// identity of its own, and no free space. A copy of an encrypted database is encrypted,
-// too, and the same keys open it. It is written beside the path, under the name with
-// ".partial" added, and renamed when it is complete; what a killed backup left there is
-// removed, and any other file of that name is refused. The tables and every chunk are
-// verified on the way. The copy has the newest file format, which older versions may refuse.
-// Content missing from a partial file is fetched from the bucket; if the bucket is
-// not available, Backup returns StatusUnavailable with CodeNotLocal.
+// Backup copies the database, as it is when the call begins, to a new file while others read and write. The copy
+// has the same payloads, tree, revisions and history, its own identity, and no free space. A copy of an encrypted
+// database is encrypted too, and the same keys open it. The copy has the newest file format, which older versions
+// may refuse.
+//
+// The copy is written under path with ".partial" appended, and renamed when it is complete. A file of that name
+// that a killed backup left behind is removed; any other file of that name is an error. The tables and every chunk
+// are verified as they are copied. Content that a partial replica lacks is fetched from the bucket; if the bucket
+// is not available, Backup returns StatusUnavailable with CodeNotLocal.
 //
 // It returns StatusConflict when the path exists, StatusEvaluationFailed when a
 // row or chunk is damaged, StatusIO when the disk fails or is full, and StatusCanceled
 // when ctx ends first; no new file is left then. StatusConflict with CodeInUse
 // says that another backup is writing to the same path.
 func (db *DB) Backup(ctx context.Context, path string, options *BackupOptions) error {
-	progress := callback(orZero(options).Progress, func(p engine.ChunkProgress) BackupProgress { return BackupProgress(p) })
-	return db.run(ctx, "backup", func(ctx context.Context) error {
+	progress := adaptCallback(orZero(options).Progress, func(p engine.ChunkProgress) BackupProgress { return BackupProgress(p) })
+	return db.runTask(ctx, "backup", func(ctx context.Context) error {
 		if err := db.beforeRead(ctx, catalog.Live); err != nil {
 			return err
 		}

@@ -15,46 +15,46 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// ForgetOptions select the revisions that [DB.Forget] keeps; docs/retention.md has the rules.
-// They count finished runs (see [DB.Run]) and commits that stand alone, in the order of their
-// times: all together, and again each [Series] by itself. Of a run they keep the last revision.
-// Each count keeps that many, or all if it is negative, and the oldest while it has room.
+// ForgetOptions select the revisions that [DB.Forget] keeps; docs/retention.md has the rules. The Keep options
+// count finished runs (see [DB.Run]) and standalone commits, in time order. They are applied once to all runs
+// together, and again to each [Series] separately. Keeping a run means keeping its last revision.
+//
+// Each count keeps that many runs, or all if it is negative. A count that is not used up also keeps the oldest run.
 // Revisions that only set or removed a tag are not counted.
 //
-// A policy that is stored for a path holds there in place of these rules.
+// A policy that is stored for a path overrides these rules for that path.
 type ForgetOptions struct {
-	KeepLast int // the newest revisions
-	// These keep the newest revision in each of the most recent hours, days, weeks
-	// (starting on Monday), months and years that have a revision.
+	KeepLast int // keeps this many of the newest revisions
+	// These options keep the newest revision in each of that many most recent hours, days, weeks (starting on
+	// Monday), months and years. Only periods that have a revision are counted.
 	KeepHourly, KeepDaily, KeepWeekly, KeepMonthly, KeepYearly int
-	// KeepWithin keeps every state that was current at some moment of this much time before
-	// now. It also keeps the runs that are at most this much older than the latest one. A gap
-	// of more than 300 days, which a wrong clock may have made, does not count.
+	// KeepWithin keeps every state that was current at any moment within this duration before now. It also keeps
+	// the runs that are at most this much older than the latest run. A gap of more than 300 days between runs is
+	// not counted, since a wrong clock may have caused it.
 	KeepWithin time.Duration
-	// In, if not empty, limits the rules to the runs that import or put to this path, or beneath
-	// it. All other revisions stay.
+	// In, if not empty, limits the rules to the runs that import or put to this path, or beneath it. All other
+	// revisions are kept.
 	In string
 	// Stored applies the stored policies if no Keep option is set.
 	Stored bool
-	// Zone says when a day begins; nil means UTC.
+	// Zone is the time zone that defines the start of a day. Nil means UTC.
 	Zone *time.Location
-	// Unnamed also frees the payloads that no file ever named. Set it only if
-	// no program finds payloads by digest alone. An upload that has finished but has
-	// no name yet is freed, too: naming it then fails with CodeUnpublished. Without
-	// any of the rules above, every revision is kept.
+	// Unnamed also frees the payloads that no file ever named. Set it only if no program finds payloads by digest
+	// alone. An upload that has finished but has no name yet is freed too: naming it then fails with
+	// CodeUnpublished. Without a Keep option or Stored, every revision is kept.
 	Unnamed bool
-	// Revision, if not zero, is forgotten whatever the rules say, with the other commits of
-	// its run. It must be neither tagged nor the latest. Without rules, all others stay.
+	// Revision, if not zero, is forgotten regardless of the rules, along with the other commits of its run. It must
+	// be neither tagged nor the latest. Without rules, all other revisions are kept.
 	Revision int64
-	// Grace also keeps each revision until another has followed it for this long, so that
-	// reads under way in a running program can finish. It is no rule by itself.
+	// Grace also keeps each revision until the next revision is this old, so that reads in progress in a running
+	// program can finish. Grace alone does not count as a rule.
 	Grace time.Duration
-	// Detach also makes the file forget its origin and the places that it was pushed to, so
-	// that nothing stays for their sake. A file with a part of the content keeps its origin.
-	// Without any of the rules above, every revision is kept.
+	// Detach also removes the file's records of its origin and of the remotes that it was pushed to, so that no
+	// revision is kept for them. A partial replica keeps its origin. Without a Keep option or Stored, every
+	// revision is kept.
 	Detach bool
-	// DetachFrom, if not empty, is Detach for only the [Place] with this name. An unknown one is
-	// StatusNotFound.
+	// DetachFrom, if not empty, is like Detach, but only for the remote ([Place]) with this name. An unknown name
+	// is StatusNotFound.
 	DetachFrom string
 	// DryRun only reports what would be forgotten. It works on a read-only database,
 	// too.
@@ -68,10 +68,10 @@ func (o *ForgetOptions) policy() retain.Policy {
 	}
 }
 
-// Rule lists the Keep options for people, as in "daily 7, within 36h".
+// Rule formats the Keep options for display, as in "daily 7, within 36h".
 func (o *ForgetOptions) Rule() string { return o.policy().String() }
 
-// ForgetReport says what a forget did, or would do.
+// ForgetReport describes what a forget did, or would do in a dry run.
 type ForgetReport struct {
 	// Revisions lists all revisions that were readable before the call, oldest first.
 	Revisions []RetainedRevision
@@ -79,31 +79,32 @@ type ForgetReport struct {
 	Kept, Forgotten int64
 	// Series lists each job, with the rule that was applied to it.
 	Series []Series
-	// Overridden has the reasons, such as a reader or a share link, that would have kept
-	// [ForgetOptions.Revision].
+	// Overridden lists the reasons, such as a reader or a share link, that would have kept [ForgetOptions.Revision]
+	// if it had not been named explicitly.
 	Overridden []string
-	// LostPuts has the paths of deleted files that go, and that a run had put only once. One put is no [Series].
+	// LostPuts lists the paths of deleted files whose last version is removed, and that were put by only one run. A
+	// single put does not form a [Series], so no series protects such a file.
 	LostPuts []string
 
 	Versions     int64 // file and directory versions removed
-	Payloads     int64 // that go
+	Payloads     int64 // payloads removed
 	PayloadBytes int64
-	// Chunks and ChunkBytes count the chunks freed; LeftChunks and LeftBytes count
-	// those still stored.
+	// Chunks and ChunkBytes count the freed chunks. LeftChunks and LeftBytes count the chunks that are still
+	// stored.
 	Chunks, ChunkBytes    int64
 	LeftChunks, LeftBytes int64
-	// ContentBytes is the size of the freed chunks before compression, also of those that only a bucket has.
+	// ContentBytes is the uncompressed size of the freed chunks, including chunks that are stored only in a bucket.
 	ContentBytes int64
 }
 
-// RetainedRevision is a revision, and why it stays.
+// RetainedRevision is a revision with the reasons, if any, for which a forget keeps it.
 type RetainedRevision struct {
 	ID   int64
 	Time time.Time
-	// Reasons are the rules that keep it: last, hourly, daily, weekly, monthly, yearly,
-	// within, oldest, recent, latest, tag and a name, being read, shared with a replica, the reason
-	// of [DB.KeepNeeded], unchanged if it has the tree of the kept revision before it, or all if no
-	// rule applies. It is empty if the revision is forgotten.
+	// Reasons names the rules that keep the revision. The values are "last", "hourly", "daily", "weekly",
+	// "monthly", "yearly", "within", "oldest", "recent", "latest", "tag" followed by a name, "being read", "shared
+	// with a replica", the reason given to [DB.KeepNeeded], "unchanged" if the revision has the same tree as the
+	// previous kept revision, and "all" if no rule applies. Reasons is empty if the revision is forgotten.
 	Reasons []string
 }
 
@@ -113,22 +114,20 @@ type RetainedRevision struct {
 // are kept unless Unnamed is set, or a released [Scratch] held them. The latest state and
 // its revisions do not change, nor does the content of any kept revision.
 //
-// Whatever the options say, it keeps the latest revision, tagged ones, those that a reader
-// in any process is using (see [Snapshot.Pin]), those of [DB.KeepNeeded], and the last one
-// that the file shared with each of its replicas.
+// Regardless of the options, Forget keeps the latest revision, tagged revisions, revisions that a reader in any
+// process is using (see [Snapshot.Pin]), the revisions of [DB.KeepNeeded], and the last revision that the file
+// shared with each of its replicas.
 //
-// Reading a forgotten revision returns StatusNotFound and CodeForgotten.
-// [DB.Transactions] yields what is left of the log: the kept transactions, and those
-// facts of the others that led to surviving versions.
-// Readers that have a payload open, in any process, can keep reading. The space is used again when the
-// database is opened next, or after Compact. Replicas forget the same with their next pull.
+// Reading a forgotten revision returns StatusNotFound and CodeForgotten. [DB.Transactions] yields what is left of
+// the transaction log: the kept transactions, and those facts of forgotten transactions that led to surviving
+// versions. Readers that have a payload open, in any process, can keep reading. The space is reused after the
+// database is next opened, or after Compact. Replicas forget the same revisions at their next pull.
 //
-// The file's holder checks all tables before its first forget, and again after a day. A forget
-// takes short commits, the oldest revisions first. Other writes go on. What they tag, pin or use
-// meanwhile stays. After an error or a crash the history is valid, but only a part may be forgotten:
-// call it again. With Revision, Detach, DetachFrom or an upstream it is one commit, for which other
-// writes wait. So is [DB.EndSeries].
-// It takes memory for each version and chunk it removes.
+// The file's holder checks all tables before its first forget, and again after a day. A forget proceeds in short
+// commits, oldest revisions first, and other writes continue. Anything that those writes tag, pin or use meanwhile
+// is kept. After an error or a crash the history is valid, but the forget may be incomplete: call it again. With
+// Revision, Detach, DetachFrom or an upstream bucket, and in [DB.EndSeries], the forget is a single commit, and
+// other writes wait for it. Forget takes memory for each version and chunk that it removes.
 //
 // It returns StatusInvalidArgument when the options keep nothing;
 // StatusEvaluationFailed when the tables are damaged (nothing is changed
@@ -142,7 +141,8 @@ func (db *DB) Forget(ctx context.Context, options *ForgetOptions) (*ForgetReport
 	return newForgetReport(report), nil
 }
 
-// forget adds a caller's options to the engine's, and runs it.
+// forget implements Forget and its variants. It copies the caller's options o into with, which has the variant's
+// own settings, and runs the engine's forget.
 func (db *DB) forget(ctx context.Context, op string, o ForgetOptions, with engine.ForgetOptions) (report *engine.ForgetReport, err error) {
 	with.Policy, with.Stored, with.Zone = o.policy(), o.Stored, o.Zone
 	with.Unnamed, with.Grace, with.Detach, with.DryRun = o.Unnamed, o.Grace, o.Detach, o.DryRun
@@ -155,12 +155,12 @@ func (db *DB) forget(ctx context.Context, op string, o ForgetOptions, with engin
 	if !selects || o.KeepWithin < 0 {
 		return nil, withOp(op, errKeepsNothing())
 	}
-	if with.In, err = o.in(); err != nil {
+	if with.In, err = o.canonicalIn(); err != nil {
 		return nil, withOp(op, err)
 	}
-	err = db.run(ctx, op, func(ctx context.Context) (err error) {
+	err = db.runTask(ctx, op, func(ctx context.Context) (err error) {
 		if !o.DryRun {
-			err = db.writable()
+			err = db.checkWritable()
 		}
 		if err == nil {
 			report, err = db.engine().Forget(ctx, with)
@@ -170,12 +170,12 @@ func (db *DB) forget(ctx context.Context, op string, o ForgetOptions, with engin
 	return report, err
 }
 
-// in returns In in the form that runs record, or nothing.
-func (o *ForgetOptions) in() (string, error) {
+// canonicalIn returns o.In in the canonical form that runs record, or "" if o.In is empty.
+func (o *ForgetOptions) canonicalIn() (string, error) {
 	if o.In == "" {
 		return "", nil
 	}
-	return runPath("In", o.In)
+	return canonicalPath("In", o.In)
 }
 
 func errKeepsNothing() error {
@@ -204,14 +204,14 @@ func newForgetReport(from *engine.ForgetReport) *ForgetReport {
 	return r
 }
 
-// UnattendedWindow is the KeepWithin of a stored policy that has none, when [DB.Expire] or
-// [DB.Maintain] applies it. So the work of today can always be undone.
+// UnattendedWindow is the KeepWithin that [DB.Expire] and [DB.Maintain] use for a stored policy that has none. It
+// ensures that the last day's work can always be undone.
 const UnattendedWindow = retain.UnattendedWindow
 
-// SetRetention stores a retention policy in the history, as a tag is, so that clones and
-// backups have it. It stores the Keep options and Unnamed. With In, the policy overrides the
-// general one at and beneath that path. The policies of other paths stay. Nil removes all
-// policies. It forgets nothing, and makes no commit if nothing changes.
+// SetRetention stores a retention policy: the Keep options and Unnamed. The policy is part of the history, like a
+// tag, so clones and backups have it. With In, the policy overrides the general policy at and beneath that path.
+// The policies of other paths are unchanged. Nil options remove all policies. SetRetention forgets nothing, and
+// makes no commit if nothing changes.
 //
 // It returns StatusInvalidArgument for options without a rule, or with both In and Unnamed; the
 // errors of [DB.Retention], unless the options are nil; and those of a commit.
@@ -221,7 +221,7 @@ func (db *DB) SetRetention(ctx context.Context, options *ForgetOptions) error {
 		return withOp(op, db.storeRules(ctx, func(*catalog.View) (retain.Rules, error) { return retain.Rules{}, nil }))
 	}
 	policy := options.policy()
-	in, err := options.in()
+	in, err := options.canonicalIn()
 	switch {
 	case err != nil:
 		return withOp(op, err)
@@ -243,9 +243,9 @@ func (db *DB) SetRetention(ctx context.Context, options *ForgetOptions) error {
 	}))
 }
 
-// RemoveRetention removes the policy that is stored for a path, so that the general one holds
-// there again. It returns StatusNotFound if there is none, and the errors of [DB.SetRetention].
-// The empty path removes the general policy, if there is one, and leaves those of paths.
+// RemoveRetention removes the policy that is stored for a path, so that the general policy applies there again. It
+// returns StatusNotFound if the path has no policy, and the errors of [DB.SetRetention]. The empty path removes the
+// general policy, if there is one, and keeps the policies of all paths.
 func (db *DB) RemoveRetention(ctx context.Context, in string) error {
 	const op = "remove_retention"
 	if in == "" {
@@ -254,7 +254,7 @@ func (db *DB) RemoveRetention(ctx context.Context, in string) error {
 			return retain.Rules{In: rules.In}, err
 		}))
 	}
-	in, err := runPath("in", in)
+	in, err := canonicalPath("in", in)
 	if err != nil {
 		return withOp(op, err)
 	}
@@ -268,14 +268,16 @@ func (db *DB) RemoveRetention(ctx context.Context, in string) error {
 	}))
 }
 
-// storeRules commits the rules that a function makes of the latest state.
+// storeRules commits the retention rules that change computes from the latest state. It makes no commit if they
+// equal the stored rules.
 func (db *DB) storeRules(ctx context.Context, change func(*catalog.View) (retain.Rules, error)) error {
-	if err := db.writable(); err != nil {
+	if err := db.checkWritable(); err != nil {
 		return err
 	}
-	// A service stores its policy at each start, which must wait for no turn, and work without its bucket.
+	// A service stores its policy at every start. So compare with a plain read first: an unchanged policy must not
+	// wait for the write lock, and must work while the bucket is unreachable.
 	if db.engine().Catalog.IsLive() || !db.engine().Queue.HasUpstream() {
-		_ = db.beforeDecision(ctx) // in an outage, the policy that the file has will do
+		_ = db.beforeDecision(ctx) // if the bucket is unreachable, compare with the local file's policy
 		differs := true
 		err := db.view(ctx, catalog.Live, true, func(v *catalog.View) (err error) {
 			_, differs, err = changedRules(v, change)
@@ -295,10 +297,11 @@ func (db *DB) storeRules(ctx context.Context, change func(*catalog.View) (retain
 	return err
 }
 
-// changedRules returns the rules that a function makes of a state, as they are stored, and whether the state has others.
+// changedRules calls change, and returns the resulting retention rules in their stored encoding (nil if there are
+// none). differs reports whether v stores different rules.
 func changedRules(v *catalog.View, change func(*catalog.View) (retain.Rules, error)) (value []byte, differs bool, err error) {
 	rules, err := change(v)
-	stored, _ := tree.StoredRules(v) // rules that cannot be read may be removed
+	stored, _ := tree.StoredRules(v) // ignore the error, so that unreadable rules can be removed
 	rules.Interrupted = stored.Interrupted
 	needed := !rules.Empty() || rules.Interrupted
 	if err == nil && needed {
@@ -311,11 +314,11 @@ func changedRules(v *catalog.View, change func(*catalog.View) (retain.Rules, err
 	return value, !bytes.Equal(old.Value, value), err
 }
 
-// Retention returns the stored general policy as options for [DB.Forget], or nil if there is none.
-// Its Zone is nil: whoever applies it says when a day begins.
+// Retention returns the stored general policy as options for [DB.Forget], or nil if there is none. The result's
+// Zone is nil, because the time zone is chosen by whoever applies the policy.
 //
-// It returns StatusInvalidArgument with CodeNewerFormat for a policy with a rule that this
-// release does not know, which might keep more; and StatusClosed.
+// It returns StatusInvalidArgument with CodeNewerFormat for a policy with a rule that this release does not know,
+// since that rule might keep more revisions. It also returns StatusClosed.
 func (db *DB) Retention() (*ForgetOptions, error) {
 	all, err := db.Retentions()
 	if len(all) == 0 || all[0].In != "" {
@@ -324,8 +327,8 @@ func (db *DB) Retention() (*ForgetOptions, error) {
 	return &all[0], nil
 }
 
-// Retentions returns all stored policies: the general one, if there is one, and then those with
-// In, by path. Its errors are those of [DB.Retention].
+// Retentions returns all stored policies: first the general policy, if there is one, and then the per-path
+// policies, sorted by In. Its errors are those of [DB.Retention].
 func (db *DB) Retentions() (all []ForgetOptions, err error) {
 	if err := db.beforeRead(context.Background(), catalog.Live); err != nil {
 		return nil, withOp("retention", err)
@@ -337,10 +340,10 @@ func (db *DB) Retentions() (all []ForgetOptions, err error) {
 	return retentionsOf(rules), nil
 }
 
-// Retentions is [DB.Retentions] as of the snapshot's revision.
+// Retentions returns the policies that were stored at the snapshot's revision, like [DB.Retentions].
 func (s *Snapshot) Retentions() (all []ForgetOptions, err error) {
 	at := s.Tree()
-	err = at.db.view(context.Background(), at.at, true, func(v *catalog.View) error {
+	err = at.db.view(context.Background(), at.revision, true, func(v *catalog.View) error {
 		rules, err := tree.StoredRules(v)
 		all = retentionsOf(rules)
 		return err
@@ -376,40 +379,42 @@ func optionsOf(p retain.Policy) ForgetOptions {
 	}
 }
 
-// Series is the runs of one job: those with one [RunOptions.Series], the imports with the same host
-// and destination, or two or more puts to one path. Only its own newer runs push a run out of it,
-// until [DB.EndSeries] ends it.
+// Series describes the runs of one job. A job is the runs with the same [RunOptions.Series], the imports with the
+// same host and destination, or two or more puts to one path. Retention drops a run of a series only in favor of
+// newer runs of the same series, until [DB.EndSeries] ends the series.
 type Series struct {
-	// Host is empty if its runs have none in common. Of a named series, Host and Destination are
-	// those of the newest run.
+	// Host is empty if the series' runs have no host in common. For a named series, Host and Destination come from
+	// the newest run.
 	Host        string `json:"host,omitempty"`
 	Destination string `json:"destination"`
-	// File says that the job puts to a file, and does not import into a directory.
+	// File reports that the job puts a single file, rather than importing into a directory.
 	File bool `json:"file,omitempty"`
-	// Rule is the policy that holds for it, as [ForgetOptions.Rule] writes it.
+	// Rule is the policy that applies to the series, as [ForgetOptions.Rule] formats it.
 	Rule string `json:"rule"`
-	// Runs counts its readable runs, and Kept those of them that stay.
+	// Runs counts the series' readable runs. Kept counts the runs that the policy keeps.
 	Runs int `json:"runs"`
 	Kept int `json:"kept"`
 	// Newest is the revision of the run with the latest time.
 	Newest     int64     `json:"newest"`
 	NewestTime time.Time `json:"newestTime"`
-	// ID is what EndSeries takes: the Name if there is one, else HOST:DESTINATION or the destination.
+	// ID identifies the series to [DB.EndSeries]. It is Name if there is one, and otherwise HOST:DESTINATION or
+	// just the destination.
 	ID   string `json:"id"`
 	Name string `json:"name,omitempty"`
-	// Idle says that the job may have stopped: the rules keep its newest run only for a series, and
-	// that run is its only one or over 35 days old.
+	// Idle reports that the job may have stopped. Its newest run is kept only because it belongs to a series, and
+	// is either the job's only run or more than 35 days old.
 	Idle bool `json:"idle,omitempty"`
-	// Deleted is the path of one deleted file that the newest run has, if the rules keep that run only
-	// for a series. The file is in its destination, or nothing else keeps it. Only a [ForgetReport] has it.
+	// Deleted is the path of one deleted file that the newest run still contains. It is set only in a
+	// [ForgetReport], and only if that run is kept solely because it belongs to a series. The file is either in the
+	// series' destination, or kept by nothing else.
 	Deleted string `json:"deleted,omitempty"`
 }
 
-// Series returns the jobs whose runs the history has, by name, destination and host, with what the
-// stored policies keep of them. The zone says when a day begins; nil means UTC. It changes
-// nothing, and returns the errors of [DB.Retention].
+// Series returns the jobs that have runs in the history, sorted by name, destination and host, with the number of
+// runs that the stored policies keep. zone defines the start of a day; nil means UTC. Series changes nothing, and
+// returns the errors of [DB.Retention].
 func (db *DB) Series(ctx context.Context, zone *time.Location) (list []Series, err error) {
-	err = db.run(ctx, "series", func(ctx context.Context) error {
+	err = db.runTask(ctx, "series", func(ctx context.Context) error {
 		choice, err := db.engine().Choose(ctx, engine.ForgetOptions{Stored: true, Zone: zone})
 		if err == nil {
 			list = newSeries(choice.Series)
@@ -419,12 +424,12 @@ func (db *DB) Series(ctx context.Context, zone *time.Location) (list []Series, e
 	return list, err
 }
 
-// EndSeries is [DB.Forget] that first ends the series with these ids. A destination alone stands for
-// the series of all hosts. Their runs count only among all runs from then on, and a later run begins a
-// new series. Without a Keep option every revision stays.
+// EndSeries ends the series with the given ids, and then forgets as [DB.Forget] does. A destination without a host
+// selects that destination's series of all hosts. From then on, the runs of an ended series are counted only
+// together with all other runs, and a later run begins a new series. Without a Keep option every revision is kept.
 //
-// It changes nothing, and returns StatusNotFound with a list of the series, if an id is unknown or
-// empty, or if there is none. Its other errors are those of Forget.
+// If ids is empty, or an id is unknown or empty, EndSeries changes nothing and returns StatusNotFound, with a list
+// of the series in the message. Its other errors are those of Forget.
 func (db *DB) EndSeries(ctx context.Context, ids []string, options *ForgetOptions) (*ForgetReport, error) {
 	if len(ids) == 0 {
 		ids = []string{""}
@@ -447,22 +452,23 @@ func newSeries(all []retain.Series) (list []Series) {
 	return list
 }
 
-// Place is a file or a bucket that the database pushes to or pulls from.
+// Place is a remote: a file or a bucket that the database pushes to or pulls from.
 type Place struct {
-	// Name is its URL or absolute path. If that was not recorded, it begins with "unnamed-".
+	// Name is the remote's URL or absolute path. If neither was recorded, Name begins with "unnamed-".
 	Name string `json:"name"`
-	// Origin says that the database was cloned from there.
+	// Origin reports that the database was cloned from this remote.
 	Origin bool `json:"origin,omitempty"`
-	// Revision is the last one shared with it, which [DB.Forget] keeps. It is zero if none is known.
+	// Revision is the last revision that the database shares with the remote, or zero if none is known. [DB.Forget]
+	// keeps that revision.
 	Revision int64 `json:"revision,omitempty"`
 }
 
-// Places returns the places that the file remembers. It asks none of them, and is safe for concurrent
+// Places returns the remotes that are recorded in the file. It contacts none of them, and is safe for concurrent
 // use. It returns StatusCanceled and StatusClosed.
 func (db *DB) Places(ctx context.Context) (list []Place, err error) {
 	err = db.view(ctx, catalog.Live, true, func(v *catalog.View) error {
-		places, err := db.engine().Remotes(v)
-		for _, p := range places {
+		remotes, err := db.engine().Remotes(v)
+		for _, p := range remotes {
 			list = append(list, Place{Name: p.Name, Origin: p.Origin, Revision: p.Bookmark.Revision})
 		}
 		return err
@@ -470,15 +476,14 @@ func (db *DB) Places(ctx context.Context) (list []Place, err error) {
 	return list, withOp("places", err)
 }
 
-// ForgetVersions drops earlier versions of files from every revision, as if they had never been
-// written: a revision that showed one shows the version before it, or no file. Of each record
-// only Entity and Revision are read. Versions that are gone already are passed over. Every
-// revision stays readable, and the latest does not change. Otherwise it is as [DB.Forget],
-// whose errors it returns.
+// ForgetVersions drops earlier versions of files from every revision, as if they had never been written. A revision
+// that showed a dropped version shows the preceding version instead, or no file. Only Entity and Revision of each
+// record are used. Versions that no longer exist are skipped. Every revision stays readable, and the latest does
+// not change. Otherwise ForgetVersions behaves like [DB.Forget], and returns the same errors.
 //
-// It changes nothing, and returns StatusInvalidArgument, for a version that is current, is a
-// directory's, is shown by a tagged revision, or began with a move; and for one whose path, or
-// that of the version before it, was changed by the move of a directory.
+// It changes nothing, and returns StatusInvalidArgument, for a version that is current, belongs to a directory, is
+// shown by a tagged revision, or began with a move. It does the same if a directory move changed the path of the
+// version or of the preceding version.
 func (db *DB) ForgetVersions(ctx context.Context, versions []Record) (*ForgetReport, error) {
 	report, err := db.forget(ctx, "forget_versions", ForgetOptions{}, engine.ForgetOptions{Versions: versionIDs(versions)})
 	if err != nil {
@@ -487,8 +492,8 @@ func (db *DB) ForgetVersions(ctx context.Context, versions []Record) (*ForgetRep
 	return newForgetReport(report), nil
 }
 
-// CheckForgetVersions returns the refusal that [DB.ForgetVersions] would, without looking at
-// anything but those files' histories.
+// CheckForgetVersions returns the error with which [DB.ForgetVersions] would refuse these versions, or nil. It
+// changes nothing, and reads only the histories of the affected files.
 func (db *DB) CheckForgetVersions(ctx context.Context, versions []Record) error {
 	return withOp("forget_versions", db.view(ctx, catalog.Live, true, func(v *catalog.View) error {
 		return tree.CheckDrop(v, versionIDs(versions))

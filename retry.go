@@ -12,139 +12,146 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// RetryTimeout is for how long [Tree.Atomically] tries again, if the tree's context has no deadline.
+// RetryTimeout is how long [Tree.Atomically] keeps retrying if the tree's context has no deadline.
 const RetryTimeout = 30 * time.Second
 
-// deadlineSkew is how much earlier than its context a write may notice their deadline.
+// deadlineSkew is how much earlier than the context itself a write may report that the context's deadline has
+// passed.
 const deadlineSkew = 100 * time.Millisecond
 
-// Retry gives the batches of [Tree.Atomically] one by one, to a caller that cannot pass a function.
-// It belongs to one goroutine at a time.
+// Retry provides the retry loop of [Tree.Atomically] to a caller that cannot pass a function: [Retry.Next] returns
+// the batch for each try. A Retry must be used by one goroutine at a time.
 type Retry struct {
-	tree     Tree
-	patience context.Context //nolint:containedctx // ends the tries
-	cancel   context.CancelFunc
+	tree        Tree
+	deadlineCtx context.Context //nolint:containedctx // its end stops the retries
+	cancel      context.CancelFunc
 
-	last      *Batch
-	conflict  error // the last that another writer has caused
-	conflicts int
-	streams   commit.StreamGuard
+	lastBatch     *Batch
+	lastConflict  error // the most recent conflict that another writer caused
+	conflictCount int
+	streamGuard   commit.StreamGuard
 }
 
-// NewRetry begins the tries of one transaction. The caller closes it.
+// NewRetry returns the [Retry] for one transaction. The caller must close it.
 func (v Tree) NewRetry() *Retry {
-	r := &Retry{tree: v, patience: v.context(), cancel: func() {}}
-	_, limited := r.patience.Deadline()
+	r := &Retry{tree: v, deadlineCtx: v.context(), cancel: func() {}}
+	_, limited := r.deadlineCtx.Deadline()
 	if !limited {
-		r.patience, r.cancel = context.WithTimeout(r.patience, RetryTimeout)
+		r.deadlineCtx, r.cancel = context.WithTimeout(r.deadlineCtx, RetryTimeout)
 	}
 	return r
 }
 
-// Next closes the batch of the last try, and returns that of the next, which the caller fills and commits.
-// failure is the error that has ended the last try, and nil for the first. If there is no next try, Next
-// returns what [Tree.Atomically] would.
+// Next closes the previous try's batch, and returns a batch for the next try, which the caller fills and commits.
+// failure is the error that ended the previous try, or nil for the first try. If the transaction cannot be retried,
+// Next returns the error that [Tree.Atomically] would.
 func (r *Retry) Next(failure error) (*Batch, error) {
-	if r.last != nil { // first, since no other error may hide an unknown outcome
+	if r.lastBatch != nil { // examine failure first, so that no other error can hide CodeUnknownOutcome
 		if err := r.endTry(failure); err != nil {
 			return nil, err
 		}
 	}
 	b := r.tree.NewBatch(nil)
 	b.try = new(commit.Try)
-	if r.last != nil && b.Err() == nil {
-		if err := r.prepare(b); err != nil {
-			_ = b.Close() // always nil
+	if r.lastBatch != nil && b.Err() == nil {
+		if err := r.prepareRetry(b); err != nil {
+			_ = b.Close() // Close never fails
 			return nil, err
 		}
 	}
 	if err := b.Err(); err != nil {
-		return nil, r.outcome(err)
+		return nil, r.finalError(err)
 	}
-	r.last = b
+	r.lastBatch = b
 	return b, nil
 }
 
-// endTry returns the transaction's error, unless another try can get past a failure.
+// endTry closes the previous try's batch. It returns nil if another try may succeed despite failure, and otherwise
+// the transaction's final error.
 func (r *Retry) endTry(failure error) error {
-	last := r.last
-	_ = last.Close() // always nil
+	last := r.lastBatch
+	_ = last.Close() // Close never fails
 	e, known := errors.AsType[*Error](failure)
 	if !known || e.Code != CodeStaleRevision || !last.Retryable() {
-		return r.outcome(cmp.Or(failure, errBatchEnded()))
+		return r.finalError(cmp.Or(failure, errBatchEnded()))
 	}
 	if !last.try.AsksForRepeat() {
-		r.conflict = failure
-		r.conflicts++
+		r.lastConflict = failure
+		r.conflictCount++
 	}
 	return nil
 }
 
-// prepare makes a batch the next try, or returns the transaction's error.
-func (r *Retry) prepare(b *Batch) error {
-	*b.try = r.streams.Next(r.last.try)
+// prepareRetry sets b up as the next try. It waits for the turn (the write lock), unless the try is a rehearsal,
+// which is never committed. An error is the transaction's final error.
+func (r *Retry) prepareRetry(b *Batch) error {
+	*b.try = r.streamGuard.Next(r.lastBatch.try)
 	if b.try.IsRehearsal() {
 		return nil
 	}
 	if err := r.awaitTurn(b); err != nil {
-		return r.outcome(withOp(opBatch, err))
+		return r.finalError(withOp(opBatch, err))
 	}
 	return nil
 }
 
+// awaitTurn backs off after repeated conflicts, and then takes the turn (the write lock) for b.
 func (r *Retry) awaitTurn(b *Batch) error {
-	if r.conflicts > 1 { // a turn was not enough, as against another machine
-		if err := clock.Sleep(r.patience, clock.ConflictPause(r.conflicts-1)); err != nil {
+	if r.conflictCount > 1 { // the turn did not prevent the last conflict, which may come from another machine: back off
+		if err := clock.Sleep(r.deadlineCtx, clock.ConflictPause(r.conflictCount-1)); err != nil {
 			return err
 		}
 	}
-	// A function that writes outside its batch waits for its own turn, and must have time left after that.
-	deadline, _ := r.patience.Deadline()
+	// If the transaction's function writes outside its batch, that write blocks on the batch's own turn until the
+	// turn expires. Limit the turn to half of the remaining time, so that the function can still finish.
+	deadline, _ := r.deadlineCtx.Deadline()
 	patience := min(commit.Patience, time.Until(deadline)/2)
 	if patience <= 0 {
 		return context.DeadlineExceeded
 	}
-	return b.takeTurn(r.patience, patience)
+	return b.takeTurn(r.deadlineCtx, patience)
 }
 
-// outcome returns the last conflict in place of an error that says that the time is over.
-func (r *Retry) outcome(err error) error {
-	if errors.Is(err, context.DeadlineExceeded) && clock.Sleep(r.patience, deadlineSkew) != nil {
-		return cmp.Or(r.conflict, err)
+// finalError returns the last conflict if err reports that the retry deadline has passed. Otherwise, or if there
+// was no conflict, it returns err.
+func (r *Retry) finalError(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) && clock.Sleep(r.deadlineCtx, deadlineSkew) != nil {
+		return cmp.Or(r.lastConflict, err)
 	}
 	return err
 }
 
-// Close ends the tries, and closes the last batch. It may be called again.
+// Close ends the retry loop, and closes the last batch. It may be called more than once.
 func (r *Retry) Close() {
 	r.cancel()
-	if r.last != nil {
-		_ = r.last.Close() // always nil
-		r.streams.Close(r.last.try)
+	if r.lastBatch != nil {
+		_ = r.lastBatch.Close() // Close never fails
+		r.streamGuard.Close(r.lastBatch.try)
 	}
 }
 
-// Retryable reports whether another try can get past the conflict that has ended the batch. It cannot if
-// nothing was committed since the batch began, or if an expected revision was stale before that already.
+// Retryable reports whether another try could avoid the conflict that ended the batch. It is false if nothing was
+// committed since the batch began, or if an expected revision was already stale when the batch began.
 func (b *Batch) Retryable() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.try.AsksForRepeat() {
 		return true
 	}
-	now, _ := b.tree.local().pin() // the next batch meets the same error
-	return now.at != b.began && !b.staleBefore
+	now, _ := b.tree.withoutCatchUp().atFixedRevision() // the next batch will report any error
+	return now.revision != b.startRevision && !b.wasStaleAtStart
 }
 
-// wasStale reports whether the revision that an edit expects was stale when the batch began. Otherwise the
-// caller may have read it since, outside the batch, and would read it again. b.mu is held.
-func (b *Batch) wasStale(index int) bool {
+// expectedStaleAtStart reports whether the revision that edit index expects was already stale when the batch began.
+// If it was not, the caller may have read that revision outside the batch, and a retry would read the new one. b.mu
+// must be held.
+func (b *Batch) expectedStaleAtStart(index int) bool {
 	expected := b.edits[index].Expected
-	if expected == 0 || expected > b.began {
+	if expected == 0 || expected > b.startRevision {
 		return false
 	}
-	err := b.tree.db.view(b.tree.context(), b.began, true, func(view *catalog.View) error {
-		return commit.NewStaging(b.began).Stage(view, b.edits[:index+1])
+	err := b.tree.db.view(b.tree.context(), b.startRevision, true, func(view *catalog.View) error {
+		return commit.NewStaging(b.startRevision).Stage(view, b.edits[:index+1])
 	})
 	refused, ok := errors.AsType[*commit.EditError](err)
 	return ok && refused.Index == index && tree.ReasonOf(refused) == tree.Stale

@@ -42,10 +42,10 @@ func (db *DB) Snapshot() (*Snapshot, error) {
 }
 
 func (db *DB) lastRevision(ctx context.Context) (last int64, err error) {
-	if err := db.enter(); err != nil {
+	if err := db.beginCall(); err != nil {
 		return 0, err
 	}
-	defer db.calls.Done()
+	defer db.activeCalls.Done()
 	err = db.engine().Catalog.Look(ctx, catalog.Live, func(l *catalog.Lookup) (err error) {
 		last, err = l.LastRevision()
 		return err
@@ -61,34 +61,32 @@ func (db *DB) lastRevision(ctx context.Context) (last int64, err error) {
 // StatusNotFound when it is later than the last commit, and with CodeForgotten when
 // it was forgotten, and StatusClosed.
 func (db *DB) AsOf(revision int64) (*Snapshot, error) {
-	return db.snapshotFor("as_of", revision, func(v *catalog.View) (int64, error) { return revision, v.Readable(revision) })
+	return db.findSnapshot("as_of", revision, func(v *catalog.View) (int64, error) { return revision, v.Readable(revision) })
 }
 
-// KeptFrom returns a view of the first revision, from the given one on, that was not
-// forgotten. Use it to read a node version that may have begun in a forgotten revision.
+// KeptFrom returns a view of the first revision at or after the given one that was not forgotten. Use it to read a
+// node version that may have begun in a forgotten revision.
 //
 // Its errors are those of AsOf, except CodeForgotten.
 func (db *DB) KeptFrom(revision int64) (*Snapshot, error) {
-	return db.snapshotFor("kept_from", revision, func(v *catalog.View) (int64, error) { return v.KeptFrom(revision) })
+	return db.findSnapshot("kept_from", revision, func(v *catalog.View) (int64, error) { return v.KeptFrom(revision) })
 }
 
-// KeptBefore returns a view of the last revision before the given one that was
-// not forgotten: the tree that a transaction changed, as far as it is known.
-// Revision 0, the empty tree, is before all others.
+// KeptBefore returns a view of the last revision before the given one that was not forgotten. That is the closest
+// available state to the one that the given transaction changed. Revision 0, the empty tree, precedes all others.
 //
 // Its errors are those of AsOf, except CodeForgotten.
 func (db *DB) KeptBefore(revision int64) (*Snapshot, error) {
-	return db.snapshotFor("kept_before", revision, func(v *catalog.View) (int64, error) { return v.KeptBefore(revision) })
+	return db.findSnapshot("kept_before", revision, func(v *catalog.View) (int64, error) { return v.KeptBefore(revision) })
 }
 
-// snapshotFor returns the snapshot that find chooses for a revision, which must be one
-// of this database's.
-func (db *DB) snapshotFor(op string, revision int64, find func(*catalog.View) (int64, error)) (*Snapshot, error) {
+// findSnapshot checks that revision has been committed, and returns a snapshot at the revision that find returns.
+func (db *DB) findSnapshot(op string, revision int64, find func(*catalog.View) (int64, error)) (*Snapshot, error) {
 	if revision < 0 {
 		return nil, withOp(op, invalid("revision: %d is negative", revision))
 	}
 	s := &Snapshot{db: db}
-	err := db.viewReaching(revision, func(v *catalog.View) error {
+	err := db.viewCaughtUpTo(revision, func(v *catalog.View) error {
 		err := checkCommitted(v, revision)
 		if err == nil {
 			s.revision, err = find(v)
@@ -101,7 +99,7 @@ func (db *DB) snapshotFor(op string, revision int64, find func(*catalog.View) (i
 	return s, nil
 }
 
-// checkCommitted refuses a revision that does not exist yet.
+// checkCommitted returns a not-found error if revision is negative or later than the last commit.
 func checkCommitted(v *catalog.View, revision int64) error {
 	last, err := v.LastRevision()
 	if err == nil && (revision < 0 || revision > last) {
@@ -124,10 +122,10 @@ func (s *Snapshot) Tree() Tree {
 	if s == nil {
 		return Tree{}
 	}
-	return Tree{db: s.db, at: s.revision}
+	return Tree{db: s.db, revision: s.revision}
 }
 
-// Objects is Tree with documents.
+// Objects is like [Snapshot.Tree], but returns the API that takes and returns documents.
 func (s *Snapshot) Objects() Objects { return Objects{s.Tree()} }
 
 // MaxTagLength and MaxMessageLength are the maximum lengths, in bytes, of a tag name
@@ -156,7 +154,7 @@ func (db *DB) SetTag(ctx context.Context, name string, revision int64) error {
 	if err := tree.CheckTag(name); err != nil {
 		return withOp(op, err)
 	}
-	if err := db.writable(); err != nil {
+	if err := db.checkWritable(); err != nil {
 		return withOp(op, err)
 	}
 	value, err := json.Marshal(tree.Tag{Revision: revision, Time: db.options.Now().UTC()})
@@ -176,11 +174,11 @@ func (db *DB) SetTag(ctx context.Context, name string, revision int64) error {
 	return withOp(op, err)
 }
 
-// RemoveTag removes a name. It returns StatusNotFound when there is no such
-// tag, and StatusConflict when the database holds writes.
+// RemoveTag removes a tag. It returns StatusNotFound when there is no such tag, and StatusConflict when the
+// database holds writes.
 func (db *DB) RemoveTag(ctx context.Context, name string) error {
 	const op = "remove_tag"
-	if err := db.writable(); err != nil {
+	if err := db.checkWritable(); err != nil {
 		return withOp(op, err)
 	}
 	_, err := db.commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
@@ -216,10 +214,11 @@ func (db *DB) TagRevision(name string) (int64, error) {
 	return tag.Revision, withOp("tags", err)
 }
 
-// RevisionAt returns the revision with the latest time that is not after when, according
-// to the writers' clocks; of several with that time, the last. It returns StatusNotFound when there is none, and with
-// CodeForgotten when it was forgotten; the result is then one of the forgotten revisions
-// between the same two kept ones.
+// RevisionAt returns the revision with the latest commit time that is not after when, according to the writers'
+// clocks. If several revisions have that time, it returns the last.
+//
+// It returns StatusNotFound if there is no such revision, and with CodeForgotten if the revision was forgotten.
+// With CodeForgotten, the result is some forgotten revision that lies between the same two kept revisions.
 func (db *DB) RevisionAt(when time.Time) (int64, error) {
 	var revision int64
 	err := db.viewLatest(context.Background(), true, func(v *catalog.View) error {
@@ -233,11 +232,10 @@ func (db *DB) RevisionAt(when time.Time) (int64, error) {
 	return revision, withOp("revision_at", err)
 }
 
-// RevisionTime returns when a revision was committed, by the clock of whoever wrote it,
-// without reading its facts. It returns StatusNotFound when the log has no such
-// transaction.
+// RevisionTime returns when a revision was committed, according to its writer's clock. It does not read the
+// transaction's facts. It returns StatusNotFound when the transaction log has no such transaction.
 func (db *DB) RevisionTime(revision int64) (at time.Time, err error) {
-	err = db.viewReaching(revision, func(v *catalog.View) error {
+	err = db.viewCaughtUpTo(revision, func(v *catalog.View) error {
 		when, found, err := v.Time(revision)
 		if found {
 			at = when
@@ -283,60 +281,63 @@ func checkMessage(text string) error {
 	return nil
 }
 
-// Pin keeps the snapshot's revision from being forgotten, by this process or any other, until
-// unpin is called or the database is closed. It works on a read-only database. A purge overrides
-// it, as does [ForgetOptions.Revision]. Listings, walks, exports and backups pin by themselves.
+// Pin keeps the snapshot's revision from being forgotten, by this process or any other, until unpin is called or
+// the database is closed. It works on a read-only database. A purge overrides a pin, as does
+// [ForgetOptions.Revision]. Listings, walks, exports and backups pin their revision automatically.
 //
-// It waits for a forget that is under way, and returns StatusNotFound with CodeForgotten if the
-// revision is gone; StatusUnavailable with CodeInUse if that forget takes more than 30 seconds to commit;
-// StatusCanceled; and StatusClosed. Calling unpin again does nothing.
+// Pin waits for a forget that is in progress. It returns StatusNotFound with CodeForgotten if the revision was
+// forgotten; StatusUnavailable with CodeInUse if that forget takes more than 30 seconds to commit; StatusCanceled;
+// and StatusClosed. Calling unpin again does nothing.
 func (s *Snapshot) Pin(ctx context.Context) (unpin func(), err error) {
 	db := s.Tree().db
-	err = db.run(ctx, "pin", func(ctx context.Context) (err error) {
+	err = db.runTask(ctx, "pin", func(ctx context.Context) (err error) {
 		unpin, err = db.engine().PinSurely(ctx, s.revision)
 		return err
 	})
 	return unpin, err
 }
 
-// Pin returns the same operations at one revision, which is the latest unless the tree is a snapshot's. No
-// forget takes that revision until unpin is called. unpin is not nil, even after an error. The errors are those of [Snapshot.Pin].
+// Pin returns a Tree that is fixed at one revision: the snapshot's revision if v comes from a snapshot, and
+// otherwise the latest. That revision cannot be forgotten until unpin is called. unpin is never nil, even after an
+// error. The errors are those of [Snapshot.Pin].
 func (v Tree) Pin() (_ Tree, unpin func(), _ error) {
 	for forgotten := int64(-1); ; {
-		pinned, err := v.pin()
+		pinned, err := v.atFixedRevision()
 		if err == nil {
-			err = v.db.enter()
+			err = v.db.beginCall()
 		}
 		if err != nil {
 			return v, func() {}, asError(err)
 		}
-		unpin, err = v.db.engine().PinSurely(v.context(), pinned.at)
-		v.db.calls.Done()
+		unpin, err = v.db.engine().PinSurely(v.context(), pinned.revision)
+		v.db.activeCalls.Done()
 		if err == nil {
 			return pinned, unpin, nil
 		}
-		if !errors.As(err, new(*catalog.ForgottenError)) || pinned.at == forgotten {
+		if !errors.As(err, new(*catalog.ForgottenError)) || pinned.revision == forgotten {
 			return v, func() {}, asError(err)
 		}
-		forgotten = pinned.at // the latest revision is another by now
+		forgotten = pinned.revision // a newer revision is the latest by now, so try again
 	}
 }
 
-// PinHistory is [Snapshot.Pin] for all revisions, also those that are yet to come.
+// PinHistory keeps all revisions from being forgotten, including future ones, until unpin is called. Otherwise it
+// behaves like [Snapshot.Pin].
 func (db *DB) PinHistory(ctx context.Context) (unpin func(), err error) {
-	err = db.run(ctx, "pin", func(ctx context.Context) (err error) {
+	err = db.runTask(ctx, "pin", func(ctx context.Context) (err error) {
 		unpin, err = db.engine().PinHistory(ctx)
 		return err
 	})
 	return unpin, err
 }
 
-// ReadHistory calls read, which looks at several revisions, so that no forget comes between its looks. It
-// holds up no forget at first. If one has come between, it calls read again, under [DB.PinHistory].
+// ReadHistory runs read, a function that reads several revisions, so that no forget takes effect in the middle of
+// it. The first call of read does not block forgets. If a forget happened during that call, ReadHistory calls read
+// again under [DB.PinHistory].
 func (db *DB) ReadHistory(ctx context.Context, read func() error) error {
-	before, _ := db.forgetMark(ctx) // read meets the same error
+	before, _ := db.forgetGeneration(ctx) // read will report the same error
 	err := read()
-	after, _ := db.forgetMark(ctx)
+	after, _ := db.forgetGeneration(ctx)
 	if after == before || ctx.Err() != nil {
 		return err
 	}
@@ -345,7 +346,7 @@ func (db *DB) ReadHistory(ctx context.Context, read func() error) error {
 		return err
 	}
 	defer unpin()
-	for { // only a purge overrides the pin
+	for { // repeat if a purge intervened, since a purge overrides the pin
 		before, _ := db.LastPurge()
 		err := read()
 		after, _ := db.LastPurge()
@@ -355,34 +356,35 @@ func (db *DB) ReadHistory(ctx context.Context, read func() error) error {
 	}
 }
 
-func (db *DB) forgetMark(ctx context.Context) (mark catalog.ForgetGeneration, err error) {
+// forgetGeneration returns a value that changes with every forget.
+func (db *DB) forgetGeneration(ctx context.Context) (generation catalog.ForgetGeneration, err error) {
 	err = db.view(ctx, catalog.Live, true, func(v *catalog.View) (err error) {
-		mark, err = v.ForgetGeneration()
+		generation, err = v.ForgetGeneration()
 		return err
 	})
-	return mark, err
+	return generation, err
 }
 
 // Need is a revision that something outside the database refers to, such as a share link.
 type Need struct {
 	Revision int64
-	// Until is when the need ends at the latest.
+	// Until is the latest time at which the revision is still needed.
 	Until time.Time
 }
 
-// needsPoll is how often KeepNeeded asks.
-const needsPoll = time.Second
+// needsPollInterval is how often KeepNeeded calls its needs function.
+const needsPollInterval = time.Second
 
-// KeepNeeded keeps the revisions that needs returns from being forgotten, and reports reason for
-// them, until stop is called or the database is closed. It calls needs at once, then once a second
-// and before each forget, one call at a time. needs must not write to the database.
+// KeepNeeded keeps the revisions that needs returns from being forgotten, until stop is called or the database is
+// closed. A forget reports reason as the reason for keeping them. KeepNeeded calls needs immediately, then once a
+// second and before each forget, one call at a time. needs must not write to the database.
 //
-// The last answer is stored in the file under the reason, without a commit, so it holds for later
-// processes too. A database that is read-only keeps the revisions only until stop.
-// Failures to store are logged to the database's logger. It returns StatusClosed after Close.
+// The last result of needs is stored in the file under reason, without a commit, so it also applies to later
+// processes. A read-only database keeps the revisions only until stop. A failure to store the result is logged to
+// the database's logger. KeepNeeded returns StatusClosed after Close.
 func (db *DB) KeepNeeded(reason string, needs func() []Need) (stop func(), err error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	ctx, end, err := db.task(ctx)
+	ctx, end, err := db.beginTask(ctx)
 	if err != nil {
 		cancel()
 		return nil, withOp("keep_needed", err)
@@ -404,12 +406,12 @@ func (db *DB) KeepNeeded(reason string, needs func() []Need) (stop func(), err e
 	update()
 	var work sync.WaitGroup
 	work.Go(func() {
-		for clock.Sleep(ctx, needsPoll) == nil {
+		for clock.Sleep(ctx, needsPollInterval) == nil {
 			update()
 		}
 		update()
 		remove()
-		_ = end(nil) // which it returns
+		_ = end(nil) // end(nil) returns nil
 	})
 	return func() {
 		cancel()

@@ -26,16 +26,16 @@ type PluginStream struct {
 	deduplicated atomic.Bool
 	// ctx ends when the request's context (from Objects.WithContext) ends or the
 	// database closes.
-	ctx    context.Context //nolint:containedctx // see above
-	cancel *func()         // a pointer keeps the type comparable
-	// request is the context of Objects.WithContext alone. A Finish that is under
-	// way when the database closes is waited for.
-	request context.Context //nolint:containedctx // see above
+	ctx    context.Context //nolint:containedctx // io.Reader and io.Writer take no context
+	cancel *func()         // cancels ctx; a pointer keeps PluginStream comparable
+	// requestCtx is the context from Objects.WithContext. Unlike ctx, it does not end when the database closes.
+	// Finish uses it, so DB.Close waits for a Finish in progress instead of canceling it.
+	requestCtx context.Context //nolint:containedctx // Finish takes no context
 
-	activity *commit.Activity // of its batch, or nil
+	activity *commit.Activity // idle tracker of the batch that opened the stream, or nil
 
-	turn turn
-	// Exactly one of the two is set.
+	gate callGate
+	// Exactly one of upload and reader is set.
 	upload *payload.Upload
 	reader *payload.Reader
 }
@@ -50,56 +50,60 @@ var (
 	_ io.Closer     = (*PluginStream)(nil)
 )
 
-// begin marks a call as under way; the caller defers s.db.calls.Done.
-func (s *PluginStream) begin() error {
+// beginCall registers a call in progress, unless the database is closed or the stream's context has ended. After
+// success the caller must call s.db.activeCalls.Done.
+func (s *PluginStream) beginCall() error {
 	if s == nil {
 		return &Error{Status: StatusClosed, Message: "the stream is nil"}
 	}
 	s.activity.Touch()
-	if err := s.db.enter(); err != nil {
+	if err := s.db.beginCall(); err != nil {
 		return err
 	}
 	if err := s.ctx.Err(); err != nil {
-		s.db.calls.Done()
+		s.db.activeCalls.Done()
 		return s.asError(err)
 	}
 	return nil
 }
 
-// write runs fn on the upload, one call at a time.
-func (s *PluginStream) write(op string, fn func(*payload.Upload) error) error {
-	if err := s.enter(); err != nil {
+// withUpload calls fn with the stream's upload, excluding other calls on the stream. It fails if the stream is a
+// reader.
+func (s *PluginStream) withUpload(op string, fn func(*payload.Upload) error) error {
+	if err := s.beginExclusiveCall(); err != nil {
 		return withOp(op, err)
 	}
-	defer s.leave()
+	defer s.endExclusiveCall()
 	if s.upload == nil {
 		return withOp(op, invalid("the stream reads a payload and cannot write one"))
 	}
 	return withOp(op, s.asError(fn(s.upload)))
 }
 
-// read runs fn on the reader, one call at a time.
-func (s *PluginStream) read(op string, fn func(*payload.Reader) error) error {
-	if err := s.enter(); err != nil {
+// withReader calls fn with the stream's reader, excluding other calls on the stream except ReadAt. It fails if the
+// stream is an upload.
+func (s *PluginStream) withReader(op string, fn func(*payload.Reader) error) error {
+	if err := s.beginExclusiveCall(); err != nil {
 		return withOp(op, err)
 	}
-	defer s.leave()
+	defer s.endExclusiveCall()
 	if s.reader == nil {
 		return withOp(op, invalid("the stream uploads a payload and cannot read one"))
 	}
 	return s.readError(op, fn(s.reader))
 }
 
-// readError is withOp, except for io.EOF, which callers compare with ==.
+// readError converts a read's error to an *Error for the operation op. It returns io.EOF unchanged, since callers
+// compare it with ==.
 func (s *PluginStream) readError(op string, err error) error {
-	if err == io.EOF { // only the bare value means the end
+	if err == io.EOF { // only the unwrapped io.EOF means the end of the payload
 		return err
 	}
 	return withOp(op, s.asError(err))
 }
 
-// asError gives an error its status: closed, if the stream's context ended
-// because the stream or the database was closed.
+// asError converts err to an *Error. A cancellation becomes StatusClosed if the stream's context ended because the
+// stream or the database was closed.
 func (s *PluginStream) asError(err error) error {
 	err = asError(err)
 	if cause := asError(context.Cause(s.ctx)); errors.Is(err, StatusCanceled) && errors.Is(cause, StatusClosed) {
@@ -108,37 +112,35 @@ func (s *PluginStream) asError(err error) error {
 	return err
 }
 
-// Write appends bytes to the payload of an upload. It returns StatusIO when the
-// disk fails or is full, and StatusOutOfMemory when the memory budget has no room
-// for a larger working buffer, or for the list of a very large payload's chunks:
-// 768 KiB for each 4096 of them, about 4 GiB, after the first. The first n bytes
-// are part of the payload then, and the rest may be written again when there is
-// room: the upload stays as it is.
+// Write appends bytes to the payload of an upload. It returns StatusIO when the disk fails or is full. It returns
+// StatusOutOfMemory when the memory budget cannot supply a larger working buffer, or memory for the chunk list of a
+// very large payload. That list takes 768 KiB for each 4096 chunks (about 4 GiB of content) after the first 4096.
+// After these errors the first n bytes are part of the payload, and the upload is still usable: the rest may be
+// written again once space or memory is free.
 func (s *PluginStream) Write(p []byte) (n int, err error) {
-	err = s.write(opUploadWrite, func(u *payload.Upload) (err error) {
+	err = s.withUpload(opUploadWrite, func(u *payload.Upload) (err error) {
 		n, err = u.Write(s.ctx, p)
 		return err
 	})
 	return n, err
 }
 
-// ReadFrom appends everything that r yields. An error of r is returned as it is
-// and leaves the upload usable, as do those of Write.
+// ReadFrom appends everything that r yields. An error of r is returned unwrapped. The upload is still usable after
+// an error of r, and after the errors described at Write.
 //
-// It ends before the next read of r when the stream's context ends, or the
-// stream or the database is closed. A read under way cannot be interrupted;
-// neither Close waits for it.
+// ReadFrom returns before the next read of r when the stream's context ends, or when the stream or the database is
+// closed. A read of r that is in progress cannot be interrupted, and neither the stream's nor the database's Close
+// waits for it.
 //
-// It returns StatusInvalidArgument when r is the database's own file, whose end
-// an upload would never reach.
+// It returns StatusInvalidArgument when r is the database's own file, whose end an upload would never reach.
 func (s *PluginStream) ReadFrom(r io.Reader) (n int64, err error) {
-	if s.readsItself(r) {
+	if s.isDatabaseFile(r) {
 		return 0, withOp(opUploadWrite, invalid("the reader is the database itself"))
 	}
 	var source error
-	err = s.write(opUploadWrite, func(u *payload.Upload) (err error) {
+	err = s.withUpload(opUploadWrite, func(u *payload.Upload) (err error) {
 		n, source, err = u.ReadFrom(s.ctx, callersReader{s, r})
-		if s.turn.gone {
+		if s.gate.isDBClosed {
 			return commit.ErrClosed
 		}
 		return err
@@ -153,12 +155,11 @@ func (s *PluginStream) ReadFrom(r io.Reader) (n int64, err error) {
 // size and deduplicated, which says whether an equal payload was published
 // already. The upload can only be closed afterwards.
 //
-// It returns StatusConflict while the database holds writes, StatusIO when the disk
-// fails or is full, StatusCanceled when the stream's context ended, and
-// StatusOutOfMemory when the memory budget has no room for the list of a very large
-// payload's chunks. Nothing is published then and nothing is lost: Finish may be called
-// again, when writes are released or there is room. Whether more may be written depends
-// on how far Finish got; Write fails if not.
+// It returns StatusConflict while the database holds writes, StatusIO when the disk fails or is full,
+// StatusCanceled when the stream's context ended, and StatusOutOfMemory when the chunk list of a very large payload
+// does not fit in the memory budget. After these errors nothing is published and nothing is lost: Finish may be
+// called again once writes are released, or space or memory is free. Whether more bytes may be written depends on
+// how far Finish got; if not, Write fails.
 func (s *PluginStream) Finish() (*Document, error) {
 	published, err := s.finish()
 	if err != nil {
@@ -168,42 +169,41 @@ func (s *PluginStream) Finish() (*Document, error) {
 }
 
 func (s *PluginStream) finish() (published Published, err error) {
-	err = s.write(opUploadFinish, func(u *payload.Upload) error {
+	err = s.withUpload(opUploadFinish, func(u *payload.Upload) error {
 		if u.Err() == nil && s.db.engine().Queue.Held() {
 			return commit.ErrHeld
 		}
-		p, err := u.Finish(s.request, func(d *payload.Draft) error { return s.db.engine().Publish(s.request, d) })
+		p, err := u.Finish(s.requestCtx, func(d *payload.Draft) error { return s.db.engine().Publish(s.requestCtx, d) })
 		published = Published(p)
 		return err
 	})
 	return published, err
 }
 
-// Read reads from the stream's position on. Every chunk is verified against its
-// digest first: it returns StatusEvaluationFailed when stored bytes do not
-// match, and never a wrong byte, and StatusOutOfMemory when the memory budget has
-// no room for the chunk. At the end it returns io.EOF.
+// Read reads from the stream's current position. Every chunk is verified against its digest first, so Read never
+// returns a wrong byte. It returns StatusEvaluationFailed when stored bytes do not match, and StatusOutOfMemory
+// when the chunk does not fit in the memory budget. At the end it returns io.EOF.
 func (s *PluginStream) Read(p []byte) (n int, err error) {
-	err = s.read(opOpenRead, func(r *payload.Reader) (err error) {
+	err = s.withReader(opOpenRead, func(r *payload.Reader) (err error) {
 		n, err = r.Read(s.ctx, p)
 		return err
 	})
 	return n, err
 }
 
-// WriteTo writes everything from the position on to w, as io.Copy does. An
-// error of w is returned as it is.
+// WriteTo writes everything from the current position on to w, as io.Copy does. An error of w is returned
+// unwrapped.
 //
-// It ends before the next write to w when the stream's context ends, or the
-// stream or the database is closed. A write under way cannot be interrupted;
-// neither Close waits for it.
+// WriteTo returns before the next write to w when the stream's context ends, or when the stream or the database is
+// closed. A write to w that is in progress cannot be interrupted, and neither the stream's nor the database's Close
+// waits for it.
 func (s *PluginStream) WriteTo(w io.Writer) (n int64, err error) { return s.writeN(w, math.MaxInt64) }
 
 func (s *PluginStream) writeN(w io.Writer, limit int64) (n int64, err error) {
 	var target error
-	err = s.read(opOpenRead, func(r *payload.Reader) (err error) {
+	err = s.withReader(opOpenRead, func(r *payload.Reader) (err error) {
 		n, target, err = r.WriteN(s.ctx, callersWriter{s, w}, limit)
-		if s.turn.gone {
+		if s.gate.isDBClosed {
 			return commit.ErrClosed
 		}
 		return err
@@ -217,21 +217,21 @@ func (s *PluginStream) writeN(w io.Writer, limit int64) (n int64, err error) {
 // Seek moves the position of a reader, which may lie beyond the end. It returns
 // StatusInvalidArgument for a negative position or another whence.
 func (s *PluginStream) Seek(offset int64, whence int) (position int64, err error) {
-	err = s.read(opOpenSeek, func(r *payload.Reader) (err error) {
+	err = s.withReader(opOpenSeek, func(r *payload.Reader) (err error) {
 		position, err = r.Seek(offset, whence)
 		return err
 	})
 	return position, err
 }
 
-// ReadAt reads len(p) bytes at an offset, without moving the position, as io.ReaderAt
-// specifies. Any number may run at once on one stream. Calls that follow each other through
-// the payload are read ahead for, but hold no memory in between.
+// ReadAt reads len(p) bytes at an offset, without moving the position, as io.ReaderAt specifies. Any number of
+// calls may run at once on one stream. Sequential calls trigger read-ahead, but the stream holds no memory between
+// calls.
 func (s *PluginStream) ReadAt(p []byte, offset int64) (n int, err error) {
-	if err := s.begin(); err != nil {
+	if err := s.beginCall(); err != nil {
 		return 0, withOp(opOpenRead, err)
 	}
-	defer s.db.calls.Done()
+	defer s.db.activeCalls.Done()
 	if s.reader == nil {
 		return 0, withOp(opOpenRead, invalid("the stream uploads a payload and cannot read one"))
 	}
@@ -252,20 +252,19 @@ func (s *PluginStream) Size() int64 {
 	return s.upload.Size()
 }
 
-// Close frees what the stream uses. An unfinished upload is abandoned: nothing is
-// published and its space is reclaimed. Close ends a call under way, except a Finish,
-// for which it waits. It may be called again, also by a reader or writer that a call
-// uses, and returns nil.
+// Close frees the stream's resources. An unfinished upload is abandoned: nothing is published and its space is
+// reclaimed. Close cancels a call in progress, except for Finish, which it waits for. Close may be called more than
+// once, even from the io.Reader or io.Writer that a call on the stream is using. It returns nil.
 func (s *PluginStream) Close() error {
 	if s != nil && s.db != nil {
-		s.shut()
+		s.terminate()
 		s.db.untrack(s)
 	}
 	return nil
 }
 
-// readsItself reports whether a reader is a file of the stream's own database.
-func (s *PluginStream) readsItself(r io.Reader) bool {
+// isDatabaseFile reports whether r reads the stream's own database file, or one of its auxiliary files.
+func (s *PluginStream) isDatabaseFile(r io.Reader) bool {
 	file, ok := r.(interface{ Stat() (fs.FileInfo, error) })
 	if !ok || s == nil || s.db == nil {
 		return false
@@ -274,70 +273,74 @@ func (s *PluginStream) readsItself(r io.Reader) bool {
 	return err == nil && s.db.Owns(info)
 }
 
-// turn lets one call of a stream at a time do its work. While that call waits for its
-// caller's own reader or writer, which may take forever, Close may go ahead: whoever
-// has a token of either kind has exclusive use of the stream.
-type turn struct {
-	// work holds a token while a call is under way; away holds one while the call is
-	// inside its caller's reader or writer.
-	work, away chan struct{}
-	// gone says that the database closed while the call was away. Only that call uses
-	// it.
-	gone bool
+// callGate serializes the calls on a stream. A call may block forever in its caller's io.Reader or io.Writer, so
+// Close must be able to proceed during that time. Close therefore gets exclusive use of the stream in either of two
+// ways: by sending to callToken, or by taking the token out of callerIOToken.
+type callGate struct {
+	// callToken contains a token while a call is in progress. callerIOToken contains a token while that call is
+	// inside its caller's io.Reader or io.Writer.
+	callToken, callerIOToken chan struct{}
+	// isDBClosed is set if the database closed while the current call was inside its caller's io.Reader or
+	// io.Writer. Only the current call accesses it.
+	isDBClosed bool
 }
 
-func newTurn() turn { return turn{work: make(chan struct{}, 1), away: make(chan struct{}, 1)} }
+func newCallGate() callGate {
+	return callGate{callToken: make(chan struct{}, 1), callerIOToken: make(chan struct{}, 1)}
+}
 
-// enter marks a call as under way and waits for its turn, unless the stream or
-// the database closes, or the stream's context ends. The caller calls leave.
-func (s *PluginStream) enter() error {
-	if err := s.begin(); err != nil {
+// beginExclusiveCall registers a call in progress, and waits until the stream's previous call has ended. It fails
+// if the stream or the database closes, or the stream's context ends. After success the caller must call
+// endExclusiveCall.
+func (s *PluginStream) beginExclusiveCall() error {
+	if err := s.beginCall(); err != nil {
 		return err
 	}
 	select {
-	case s.turn.work <- struct{}{}:
+	case s.gate.callToken <- struct{}{}:
 		return nil
 	case <-s.ctx.Done():
-		s.db.calls.Done()
+		s.db.activeCalls.Done()
 		return s.asError(s.ctx.Err())
 	}
 }
 
-func (s *PluginStream) leave() {
-	gone := s.turn.gone
-	s.turn.gone = false
-	<-s.turn.work
+func (s *PluginStream) endExclusiveCall() {
+	gone := s.gate.isDBClosed
+	s.gate.isDBClosed = false
+	<-s.gate.callToken
 	if !gone {
-		s.db.calls.Done()
+		s.db.activeCalls.Done()
 	}
 }
 
-// stepOut allows the stream or the database to be closed during the call.
-func (s *PluginStream) stepOut() {
-	s.turn.away <- struct{}{}
-	s.db.calls.Done()
+// beginCallerIO is called before the current call enters its caller's io.Reader or io.Writer. Until endCallerIO,
+// the stream or the database can be closed without waiting for the call.
+func (s *PluginStream) beginCallerIO() {
+	s.gate.callerIOToken <- struct{}{}
+	s.db.activeCalls.Done()
 }
 
-// stepIn undoes stepOut. It reports false when the database closed meanwhile; then the
-// call must return without using the database.
-func (s *PluginStream) stepIn() bool {
+// endCallerIO undoes beginCallerIO. It reports false if the database was closed meanwhile; the call must then
+// return without using the database.
+func (s *PluginStream) endCallerIO() bool {
 	s.activity.Touch()
-	<-s.turn.away
-	s.turn.gone = s.db.enter() != nil
-	return !s.turn.gone
+	<-s.gate.callerIOToken
+	s.gate.isDBClosed = s.db.beginCall() != nil
+	return !s.gate.isDBClosed
 }
 
-// shut frees what the stream holds, once. It waits for a call under way, which
-// ends soon since its context has ended.
-func (s *PluginStream) shut() {
+// terminate cancels the stream's context and frees its upload or reader. It waits for a call in progress, which
+// returns soon because of the cancellation. It may be called more than once.
+func (s *PluginStream) terminate() {
 	(*s.cancel)()
 	select {
-	case s.turn.work <- struct{}{}:
+	case s.gate.callToken <- struct{}{}:
 		s.free()
-		<-s.turn.work
-	case token := <-s.turn.away:
+		<-s.gate.callToken
+	case token := <-s.gate.callerIOToken:
 		s.free()
-		s.turn.away <- token
+		s.gate.callerIOToken <- token
 	}
 }
 
@@ -349,45 +352,46 @@ func (s *PluginStream) free() {
 	}
 }
 
-// callersReader is a caller's reader, to which a call steps out.
+// callersReader wraps the io.Reader passed to ReadFrom, so that the stream or the database can be closed while a
+// Read blocks.
 type callersReader struct {
 	s *PluginStream
 	r io.Reader
 }
 
 func (c callersReader) Read(p []byte) (n int, err error) {
-	c.s.stepOut()
+	c.s.beginCallerIO()
 	defer func() {
-		if !c.s.stepIn() {
+		if !c.s.endCallerIO() {
 			n, err = 0, commit.ErrClosed
 		}
 	}()
 	return c.r.Read(p)
 }
 
-// callersWriter is a caller's writer, to which a call steps out.
+// callersWriter wraps the io.Writer passed to WriteTo, so that the stream or the database can be closed while a
+// Write blocks.
 type callersWriter struct {
 	s *PluginStream
 	w io.Writer
 }
 
 func (c callersWriter) Write(p []byte) (n int, err error) {
-	c.s.stepOut()
+	c.s.beginCallerIO()
 	defer func() {
-		if !c.s.stepIn() {
+		if !c.s.endCallerIO() {
 			err = commit.ErrClosed
 		}
 	}()
 	return c.w.Write(p)
 }
 
-// newStream gives a stream its context, which also ends with the database, and
-// registers it, so that Close can end it. A database that closed meanwhile closes
-// the stream at once.
+// newStream initializes s with a context that also ends when the database closes, and registers s so that DB.Close
+// can end it. If the database is already closed, newStream frees s and returns an error.
 func (v Tree) newStream(op string, s *PluginStream) (*PluginStream, error) {
 	db := v.db
-	s.db, s.request, s.turn = db, v.context(), newTurn()
-	ctx, cancel := context.WithCancelCause(s.request)
+	s.db, s.requestCtx, s.gate = db, v.context(), newCallGate()
+	ctx, cancel := context.WithCancelCause(s.requestCtx)
 	stop := context.AfterFunc(db.ctx, func() { cancel(context.Cause(db.ctx)) })
 	s.ctx = ctx
 	s.cancel = new(func() {
@@ -395,41 +399,41 @@ func (v Tree) newStream(op string, s *PluginStream) (*PluginStream, error) {
 		cancel(payload.ErrClosed)
 	})
 	if err := db.track(s); err != nil {
-		s.shut()
+		s.terminate()
 		return nil, withOp(op, err)
 	}
 	return s, nil
 }
 
-// resource is a stream or a batch, which its caller may leave open.
-type resource interface{ shut() }
+// resource is a stream or a batch. DB.Close terminates the resources that callers have left open.
+type resource interface{ terminate() }
 
-// track has Close end a resource, unless the database has closed already.
+// track registers a resource for DB.Close to terminate. It returns commit.ErrClosed if the database is already
+// closed.
 func (db *DB) track(s resource) error {
 	db.mu.Lock()
 	defer db.mu.Unlock()
 	if db.closed.Load() {
 		return commit.ErrClosed
 	}
-	db.streams[s] = struct{}{}
+	db.resources[s] = struct{}{}
 	return nil
 }
 
 func (db *DB) untrack(s resource) {
 	db.mu.Lock()
 	defer db.mu.Unlock()
-	delete(db.streams, s)
+	delete(db.resources, s)
 }
 
-// closeStreams ends the streams that were left open. No call is under way any
-// more, except those that wait for their caller's reader or writer, and none
-// can begin.
-func (db *DB) closeStreams() {
+// closeResources terminates the streams and batches that callers left open. By now no call can begin, and the only
+// calls in progress are blocked in their caller's io.Reader or io.Writer.
+func (db *DB) closeResources() {
 	db.mu.Lock()
-	streams := db.streams
-	db.streams = nil
+	streams := db.resources
+	db.resources = nil
 	db.mu.Unlock()
 	for s := range streams {
-		s.shut()
+		s.terminate()
 	}
 }

@@ -17,14 +17,14 @@ import (
 
 // Progress reports the progress of an import or export. Numbers only grow.
 type Progress struct {
-	Directories int64 // made, or there already
-	Files       int64 // done, whatever the outcome was
-	Bytes       int64 // of file content read or written so far
+	Directories int64 // directories created, or found to exist
+	Files       int64 // files processed, whatever the outcome
+	Bytes       int64 // bytes of file content read or written so far
 }
 
 // Problem is a file or directory that an import or export left out.
 type Problem struct {
-	// Path is its slash-separated path. It may hold any bytes: print it with %q.
+	// Path is the entry's slash-separated path. It may contain any bytes, so print it with %q.
 	Path string
 	Err  error
 	// Skipped reports that the entry is of an unsupported kind, such as a socket, or was
@@ -32,54 +32,56 @@ type Problem struct {
 	Skipped bool
 }
 
-// TransferReport says what an import or export did. Its Bytes leave out those of
-// files that failed halfway.
+// TransferReport describes what an import or export did. Its Bytes field excludes the bytes of files that failed
+// partway.
 type TransferReport struct {
 	Progress
 	Created   int64 // files made
 	Updated   int64 // files given new content
 	Unchanged int64 // files that had the content already
-	Moved     int64 // files that an import found elsewhere, with their content
-	Removed   int64 // files and directories
-	Skipped   int64 // of an unsupported kind
+	Moved     int64 // files that an import found at a new path with the same content
+	Removed   int64 // files and directories removed
+	Skipped   int64 // entries skipped because their kind is not supported
 	Failed    int64
 	// Revision is the latest revision when an import ended, or the one that an export
 	// read.
 	Revision int64
-	// OtherMetadata counts the files and directories that an export left with other
-	// permissions, owners or times than the stored ones; see [ExportOptions.ReplaceMetadata].
+	// OtherMetadata counts the files and directories that an export left with permissions, owners or times that
+	// differ from the stored ones; see [ExportOptions.ReplaceMetadata].
 	OtherMetadata int64
-	// Excluded counts what patterns, SkipCaches and OneFileSystem left out. A directory counts once.
+	// Excluded counts the entries that Exclude patterns, SkipCaches and OneFileSystem left out. A directory counts
+	// once.
 	Excluded int64
-	// Omitted counts what an export wrote without metadata that is recorded.
+	// Omitted counts the entries that an export wrote without some of their recorded metadata.
 	Omitted Omitted
-	// Ownerless counts the files that an export was to give their owners, and that have none recorded.
+	// Ownerless counts the files whose owner an export was asked to restore, but that have no recorded owner.
 	Ownerless int64
-	// RemovedNewer counts the local files that an export removed, and that were modified after the last import
-	// of their directory. No backup may have them: an import that is killed early leaves no trace.
+	// RemovedNewer counts the local files that an export removed although they were modified after the last import
+	// of their directory. Such files may be in no backup: an import that is killed early leaves no trace.
 	RemovedNewer int64
 	// Problems are the first 1000 things that failed, and after them the first
 	// 1000 that were skipped.
 	Problems []Problem
-	// Warnings are the objections of the [Guards] that did not refuse.
+	// Warnings are the problems that the [Guards] detected without refusing the transfer.
 	Warnings []error
 	// Destinations are the directories that [Tree.ImportSources] brought up to date.
 	Destinations []string
 }
 
-// Omitted counts the files and directories that an export wrote without recorded metadata,
-// because its [Preserve] did not select that.
+// Omitted counts the files and directories that an export wrote without some recorded metadata, because the
+// export's [Preserve] option did not select that metadata.
 type Omitted struct {
-	Owners     int64 `json:"owners,omitempty"`     // recorded for another user or group than the process's
-	Xattrs     int64 `json:"xattrs,omitempty"`     // with extended attributes of users
-	HardLinks  int64 `json:"hardLinks,omitempty"`  // names that became files of their own
-	Privileges int64 `json:"privileges,omitempty"` // with special bits, an access list, or other extended attributes of the system
+	Owners    int64 `json:"owners,omitempty"`    // entries whose recorded user or group is not the process's
+	Xattrs    int64 `json:"xattrs,omitempty"`    // entries with "user." extended attributes
+	HardLinks int64 `json:"hardLinks,omitempty"` // hard links that became independent files
+	// Entries with special mode bits, an access list, or other system extended attributes.
+	Privileges int64 `json:"privileges,omitempty"`
 }
 
 // TransferAction is what an import or export did to a file or directory.
 type TransferAction string
 
-// The actions.
+// The values of TransferAction.
 const (
 	ActionCreated TransferAction = "created"
 	ActionChanged TransferAction = "changed"
@@ -87,7 +89,7 @@ const (
 	ActionRemoved TransferAction = "removed"
 )
 
-// TransferChange is something that an import or export did.
+// TransferChange describes one change that an import or export made to a file or directory.
 type TransferChange struct {
 	Action TransferAction
 	// Path is the slash-separated path relative to the root of the transfer; From is
@@ -100,8 +102,8 @@ func newTransferChange(c transfer.Change) TransferChange {
 	return TransferChange{TransferAction(c.Action), c.Path, c.From, c.Directory}
 }
 
-// newProblem assigns a status to a refusal by the tree. A file's own error stays as it
-// is.
+// newProblem converts an internal problem to a [Problem]. If the tree refused the entry, the error becomes an
+// *Error with a status. An error from the local file is left unchanged.
 func newProblem(p transfer.Problem) Problem {
 	if tree.Refused(p.Err) {
 		p.Err = asError(p.Err)
@@ -114,33 +116,32 @@ func newProblem(p transfer.Problem) Problem {
 // if the file system lacks this metadata or does not allow restoring it: an export
 // reports what it could not restore and still writes the file.
 //
-// An export restores none of it by default, since a database may come from an untrusted
-// source. It can claim any owners, links and, above all, privileges; the caller decides
-// whether to accept them.
+// An export restores none of this metadata by default, since a database may come from an untrusted source. Such a
+// database can claim any owners, links and, above all, privileges; the caller decides whether to accept them.
 type Preserve struct {
 	// Owner is the user and the group, by number and name. An export looks for the
 	// names first and falls back to the numbers if the names do not exist.
 	Owner bool
-	// Xattrs are extended attributes of files and directories, at most 512 KiB per
-	// file: those whose names begin with "user.", or all of them with Privileges. They
+	// Xattrs selects the extended attributes of files and directories, at most 512 KiB per file. It covers the
+	// attributes whose names begin with "user.", or all attributes if Privileges is set too. Extended attributes
 	// are supported on Linux.
 	Xattrs bool
-	// HardLinks records which files are hard links to each other. An export links those
-	// that an import noted as such and that still have the same content and attributes.
+	// HardLinks records which files are hard links to each other. An export links the files that an import recorded
+	// as hard links, if they still have the same content and attributes.
 	HardLinks bool
-	// Privileges are the setuid, setgid and sticky bits, which imports always keep, and
-	// with Xattrs also extended attributes of other kinds, such as capabilities and
-	// access lists. Exports and archives have setuid and setgid only on a file whose
-	// owner they have, too. They always have a directory's sticky bit, and where an access
-	// list is left out, permissions that grant nobody more than it did.
+	// Privileges selects the setuid, setgid and sticky bits, which imports always store. Together with Xattrs, it
+	// also selects extended attributes outside "user.", such as capabilities and access control lists. Exports and
+	// archives set setuid and setgid on a file only if they also restore its owner. They always restore a
+	// directory's sticky bit. If they omit an access control list, the file gets permissions that grant nobody more
+	// than the list did.
 	Privileges bool
 }
 
-// PreserveAll selects everything.
+// PreserveAll returns a [Preserve] that selects all metadata.
 func PreserveAll() Preserve { return Preserve(transfer.PreserveAll()) }
 
-// preserved converts p; nil selects everything.
-func preserved(p *Preserve) transfer.Preserve {
+// preserveOrAll converts p to the internal type. A nil p selects all metadata.
+func preserveOrAll(p *Preserve) transfer.Preserve {
 	if p == nil {
 		return transfer.PreserveAll()
 	}
@@ -150,16 +151,16 @@ func preserved(p *Preserve) transfer.Preserve {
 // maxWorkers bounds how many files a transfer handles at a time.
 const maxWorkers = 256
 
-// transferOptions returns the options of a transfer with no more workers than a
-// limit, the number of uploads that the memory budget has room for.
+// transferOptions returns the options common to imports and exports. limit caps the number of workers; it is the
+// number of uploads that fit in the memory budget.
 func transferOptions(limit int64, workers int, progress func(Progress), problem func(Problem)) transfer.Options {
 	if workers <= 0 {
 		workers = runtime.GOMAXPROCS(0)
 	}
 	return transfer.Options{
 		Workers:  int(max(1, min(int64(workers), limit, maxWorkers))),
-		Progress: callback(progress, func(p transfer.Progress) Progress { return Progress(p) }),
-		Problem:  callback(problem, newProblem),
+		Progress: adaptCallback(progress, func(p transfer.Progress) Progress { return Progress(p) }),
+		Problem:  adaptCallback(problem, newProblem),
 	}
 }
 
@@ -177,39 +178,40 @@ func newTransferReport(r *transfer.Report, warnings []error) *TransferReport {
 	return report
 }
 
-// An import or export that deletes has guards, which look for signs of a mistake. These are the
-// codes of their objections, which are errors of StatusConflict. See [Guards].
+// An import or export that deletes files runs guards: checks for signs that the deletion is a mistake. Each guard
+// reports an error of StatusConflict with one of these codes. See [Guards].
 const (
 	// CodeEmptySource: the source has no files and the target has some, as with an unmounted disk
 	// or a mistyped database.
 	CodeEmptySource = status.CodeEmptySource
 	// CodeOtherHost: an import would remove a directory that another host imports into.
 	CodeOtherHost = status.CodeOtherHost
-	// CodeSharedDirectory: another host has imported into the same directory, or one above or
-	// beneath it, since this one last deleted there.
+	// CodeSharedDirectory: another host has imported into the same directory, or a directory above or beneath it,
+	// since this host last deleted files there.
 	CodeSharedDirectory = status.CodeSharedDirectory
-	// CodeUnfinishedRun: an export reads a directory whose last import was cut short. If this
-	// guard refuses, the files are still written, but nothing is removed.
+	// CodeUnfinishedRun: an export reads a directory whose last import was interrupted. If this guard refuses, the
+	// files are still written, but nothing is removed.
 	CodeUnfinishedRun = status.CodeUnfinishedRun
-	// CodeOwnDirectory: an export goes into the local bucket of its database. Nothing is removed
-	// there even if this guard only warns.
+	// CodeOwnDirectory: an export writes into a local directory that is its database's bucket. Nothing is removed
+	// there, even if this guard only warns.
 	CodeOwnDirectory = status.CodeOwnDirectory
 )
 
-// Guards say what becomes of an import or export that would delete by mistake. With the zero value,
-// each guard warns and the transfer goes on. New programs should set Refuse to [AllGuards].
+// Guards configure the checks that detect an import or export that would delete files by mistake. With the zero
+// value, each guard only warns and the transfer continues. New programs should set Refuse to [AllGuards].
 type Guards struct {
-	// Refuse lists the codes of the guards whose objection is the transfer's error.
+	// Refuse lists the codes of the guards that fail the transfer instead of warning.
 	Refuse []string
-	// Warning, if not nil, is called with each other objection before anything changes. Otherwise
-	// that goes to the database's Logger. [TransferReport.Warnings] has it in either case.
+	// Warning, if not nil, is called with each guard's warning before anything changes. If Warning is nil, the
+	// database's Logger gets the warnings. [TransferReport.Warnings] lists them in either case.
 	Warning func(error)
-	// AllowEmpty says that an empty source is no mistake.
+	// AllowEmpty declares that an empty source is intended, which disables the guard CodeEmptySource.
 	AllowEmpty bool
-	// SpareOtherHosts keeps the directories of which CodeOtherHost warns.
+	// SpareOtherHosts keeps an import from deleting the directories that other hosts import into; see
+	// [CodeOtherHost].
 	SpareOtherHosts bool
-	// OwnDirs are local directories in which the database lives, such as a bucket or a cache. They
-	// are not imported, and not changed by an export. An export finds the file's buckets by itself.
+	// OwnDirs are local directories that store the database, such as a bucket or a cache. An import skips them, and
+	// an export does not change them. An export finds the database's local buckets automatically.
 	OwnDirs []string
 }
 
@@ -218,8 +220,9 @@ func AllGuards() []string {
 	return []string{CodeEmptySource, CodeOtherHost, CodeSharedDirectory, CodeUnfinishedRun, CodeOwnDirectory}
 }
 
-// guards returns those of a transfer, which append their warnings to a list.
-func (v Tree) guards(op string, g *Guards, warnings *[]error) (transfer.Guards, error) {
+// newGuards validates g and converts it to the internal type for the operation op. The returned guards append each
+// warning to *warnings.
+func (v Tree) newGuards(op string, g *Guards, warnings *[]error) (transfer.Guards, error) {
 	for _, code := range g.Refuse {
 		if !slices.Contains(AllGuards(), code) {
 			return transfer.Guards{}, invalid("Guards.Refuse: %q is not the code of a guard", code)
@@ -238,7 +241,7 @@ func (v Tree) guards(op string, g *Guards, warnings *[]error) (transfer.Guards, 
 
 // importGuard returns the guard of an import, or nil if it needs none.
 func (v Tree) importGuard(o *ImportOptions, inner *importer.Options, warnings *[]error) (*importer.Guard, error) {
-	guards, err := v.guards(opImport, &o.Guards, warnings)
+	guards, err := v.newGuards(opImport, &o.Guards, warnings)
 	if err != nil || !o.Delete && !o.DeleteExcluded || o.Only != nil && !slices.Contains(o.Only, ".") {
 		return nil, err
 	}
@@ -251,45 +254,46 @@ func (v Tree) importGuard(o *ImportOptions, inner *importer.Options, warnings *[
 	}
 	g.Jobs, err = e.ImportJobs(ctx, host, series)
 	if err != nil && (guards.Refuses(CodeOtherHost) || guards.Refuses(CodeSharedDirectory)) {
-		return nil, err // a mere warning is no reason to miss a backup
+		return nil, err // fail only if a guard could refuse: a guard that only warns must not prevent a backup
 	}
 	return g, nil
 }
 
 // exportGuard returns the guard of an export from a pinned tree, or nil if it needs none.
 func (v Tree) exportGuard(entity int64, o *ExportOptions, ownDirs []string, warnings *[]error) (*exporter.Guard, error) {
-	guards, err := v.guards(opExport, &o.Guards, warnings)
+	guards, err := v.newGuards(opExport, &o.Guards, warnings)
 	if err != nil || !o.Delete && !o.DeleteExcluded {
 		return nil, err
 	}
-	place, err := v.placeOf(entity)
-	stored := v.directoryFS(place)
+	path, err := v.transferPath(entity)
+	stored := v.directoryFS(path)
 	if err != nil || stored == nil {
 		return nil, err
 	}
 	g := &exporter.Guard{
-		Guards: guards, Database: cmp.Or(o.Source, v.db.engine().Container.Path()), Path: place,
+		Guards: guards, Database: cmp.Or(o.Source, v.db.engine().Container.Path()), Path: path,
 		Stored: stored, OwnDirs: ownDirs, Owns: v.db.Owns, Imported: v.db.engine().ImportTimes(v.context()),
 	}
-	runs, _ := v.db.UnfinishedRuns(v.at) // damage is the export's to find
+	runs, _ := v.db.UnfinishedRuns(v.revision) // ignore the error: the export itself reports any damage
 	for _, run := range runs {
 		g.Unfinished = append(g.Unfinished, transfer.LocalForm(run.Destination))
 	}
 	return g, nil
 }
 
-// placeOf returns a node's path as transfers write it.
-func (v Tree) placeOf(entity int64) (string, error) {
+// transferPath returns a node's path in the form that imports and exports use; see transfer.LocalForm.
+func (v Tree) transferPath(entity int64) (string, error) {
 	names, err := v.Path(entity)
 	return transfer.LocalForm(strings.Join(names, "/")), err
 }
 
-// directoryFS returns the directory at a place as a file system, or nil if there is none.
-func (v Tree) directoryFS(place string) fs.FS {
-	r, err := v.Resolve(transfer.StoredForm(place))
+// directoryFS returns the tree's directory at path as a file system, or nil if there is no such directory. path has
+// the form that transferPath returns.
+func (v Tree) directoryFS(path string) fs.FS {
+	r, err := v.Resolve(transfer.StoredForm(path))
 	if err != nil || r.Kind != KindDirectory {
 		return nil
 	}
-	directory, _ := fs.Sub(v.FS(), localname.Escape(place)) // the tree has only valid paths
+	directory, _ := fs.Sub(v.FS(), localname.Escape(path)) // cannot fail: every path in the tree is a valid io/fs path
 	return directory
 }

@@ -17,10 +17,9 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Tree is the files and directories of one database, or of a [Snapshot] of it, and the
-// payloads that files name, in Go values. It has the operations of docs/reference/objects.md
-// under the same names; [Objects] has the same ones in documents. A Tree is cheap to
-// copy; all methods may be called concurrently.
+// Tree is the API for the files, directories and payloads of one database, or of a [Snapshot] of it. It takes and
+// returns Go values. It has the operations of docs/reference/objects.md under the same names; [Objects] has the
+// same operations with documents. A Tree is cheap to copy; all methods may be called concurrently.
 //
 // Entity 0 is the root directory, which has no record. An expected revision,
 // taken from the record on which a program bases a write, refuses the write
@@ -34,38 +33,40 @@ import (
 // writes, and StatusUnavailable on a read-only database or a snapshot. These
 // come before any check of the arguments. Each method names its other errors.
 type Tree struct {
-	db         *DB
-	at         int64
-	ctx        context.Context //nolint:containedctx // see WithContext
-	waits      bool
-	isLocal    bool // see local
-	byChecksum bool // see byPath
+	db *DB
+	// revision is the revision that reads see, or catalog.Live for the latest.
+	revision int64
+	ctx      context.Context //nolint:containedctx // see WithContext
+	// waitsForMemory makes streams wait for the memory budget instead of failing; see Waiting.
+	waitsForMemory bool
+	skipsCatchUp   bool // reads do not catch up with the bucket; see withoutCatchUp
+	usesChecksums  bool // reads verify block checksums instead of digests; see forPathRead
 }
 
-// WithContext returns the same operations bound to a context: they end with
-// StatusCanceled when it ends, and streams opened through it stop reading and
-// writing. It suits one request of a server; do not keep the result longer.
+// WithContext returns a copy of v that is bound to ctx. When ctx ends, the copy's operations fail with
+// StatusCanceled, and streams opened through the copy stop reading and writing. It suits one request of a server;
+// do not keep the result longer.
 func (v Tree) WithContext(ctx context.Context) Tree {
 	v.ctx = ctx
 	return v
 }
 
-// Waiting returns the same operations, but the streams of [Tree.Upload] and [Tree.Open] share the
-// memory budget as the calls by path do. Any number of them may be open, and a slow one holds up no
-// other. An upload that finds no room keeps its bytes in an encrypted temporary file beside the
-// database. A reader holds no memory between calls.
+// Waiting returns a copy of v whose [Tree.Upload] and [Tree.Open] streams share the memory budget as the calls by
+// path do, instead of failing when it is full. Any number of such streams may be open, and a slow stream blocks no
+// other. An upload that gets no memory buffers its bytes in an encrypted temporary file next to the database. A
+// reader holds no memory between calls.
 //
-// They return StatusOutOfMemory only if the budget is too small for one chunk, or if streams that
-// do not wait have kept it full for 30 seconds. A failure of the disk may end such an upload for good.
+// These streams return StatusOutOfMemory only if the budget is too small for one chunk, or if streams that do not
+// wait have kept it full for 30 seconds. A disk failure may end such an upload permanently.
 func (v Tree) Waiting() Tree {
-	v.waits = true
+	v.waitsForMemory = true
 	return v
 }
 
-// byPath returns the tree for a program's read of a file, which waits and follows Options.ChecksumReads.
-// Whatever copies content opens it by its digest.
-func (v Tree) byPath() Tree {
-	v.byChecksum = v.db != nil && v.db.options.ChecksumReads
+// forPathRead returns a copy of v for reading a file by path. Such a read waits for memory, and follows
+// Options.ChecksumReads. Code that copies content opens it by digest instead, which always verifies digests.
+func (v Tree) forPathRead() Tree {
+	v.usesChecksums = v.db != nil && v.db.options.ChecksumReads
 	return v.Waiting()
 }
 
@@ -76,8 +77,8 @@ func (v Tree) context() context.Context {
 	return v.ctx
 }
 
-// enabled checks that the database is open and has the objects plugin.
-func (v Tree) enabled() error {
+// checkEnabled checks that the database is open and has the objects plugin.
+func (v Tree) checkEnabled() error {
 	switch {
 	case v.db == nil || v.db.closed.Load():
 		return commit.ErrClosed
@@ -87,52 +88,53 @@ func (v Tree) enabled() error {
 	return nil
 }
 
-// writable checks that a write can be made through v.
-func (v Tree) writable() error {
-	if err := v.enabled(); err != nil {
+// checkWritable checks that a write can be made through v.
+func (v Tree) checkWritable() error {
+	if err := v.checkEnabled(); err != nil {
 		return err
 	}
-	if v.at != catalog.Live {
+	if v.revision != catalog.Live {
 		return &Error{Status: StatusUnavailable, Code: CodeReadOnly, Message: "a snapshot shows the past and cannot be written"}
 	}
-	return v.db.writable()
+	return v.db.checkWritable()
 }
 
-// readOne runs a single query, which is a snapshot in itself. It runs fn once,
-// or not at all.
+// readOne calls fn with a view for a single query, which needs no explicit read transaction. fn runs at most once.
 func (v Tree) readOne(fn func(*catalog.View) error) error {
-	if err := v.readable(); err != nil {
+	if err := v.prepareRead(); err != nil {
 		return err
 	}
-	return v.db.view(v.context(), v.at, false, fn)
+	return v.db.view(v.context(), v.revision, false, fn)
 }
 
-// read runs queries that all see one snapshot. It runs fn once, or not at all.
+// read calls fn with a view in which all queries see one snapshot. fn runs at most once.
 func (v Tree) read(fn func(*catalog.View) error) error {
-	if err := v.readable(); err != nil {
+	if err := v.prepareRead(); err != nil {
 		return err
 	}
-	return v.db.view(v.context(), v.at, true, fn)
+	return v.db.view(v.context(), v.revision, true, fn)
 }
 
-// look reads single rows of one snapshot, from the cache where it can. It may run fn twice.
-func (v Tree) look(fn func(*catalog.Lookup) error) error {
-	if err := v.readable(); err != nil {
+// lookupRows calls fn to read individual rows of one snapshot, from the row cache where possible. It may run fn
+// twice.
+func (v Tree) lookupRows(fn func(*catalog.Lookup) error) error {
+	if err := v.prepareRead(); err != nil {
 		return err
 	}
-	if err := v.db.enter(); err != nil {
+	if err := v.db.beginCall(); err != nil {
 		return err
 	}
-	defer v.db.calls.Done()
-	return v.db.engine().Catalog.Look(v.context(), v.at, fn)
+	defer v.db.activeCalls.Done()
+	return v.db.engine().Catalog.Look(v.context(), v.revision, fn)
 }
 
-// apply makes a change. It is the one way in which calls write the tree. The refusal of an edit is a *commit.EditError.
+// apply commits a change. Every call that edits the tree outside a batch or an upload goes through it. If an edit
+// is refused, the error is a *commit.EditError.
 func (v Tree) apply(c *engine.Change) (commit.Result, error) {
-	if err := v.db.enter(); err != nil {
+	if err := v.db.beginCall(); err != nil {
 		return commit.Result{}, err
 	}
-	defer v.db.calls.Done()
+	defer v.db.activeCalls.Done()
 	return v.db.engine().Apply(v.context(), c)
 }
 
@@ -140,9 +142,10 @@ func changeOf(edits ...commit.Edit) *engine.Change {
 	return &engine.Change{Edits: commit.Edits{List: edits}}
 }
 
-// edit commits one edit by itself, and returns its node. badEdit is the error of its arguments.
-func (v Tree) edit(op string, edit commit.Edit, badEdit error) (Record, error) {
-	if err := cmp.Or(v.writable(), badEdit); err != nil {
+// commitEdit commits a single edit, and returns the record of the edit's node. argumentErr is the error, if any,
+// that the caller found when it validated the edit's arguments.
+func (v Tree) commitEdit(op string, edit commit.Edit, argumentErr error) (Record, error) {
+	if err := cmp.Or(v.checkWritable(), argumentErr); err != nil {
 		return Record{}, withOp(op, err)
 	}
 	r, err := v.apply(changeOf(edit))
@@ -184,22 +187,21 @@ func newRecord(n *catalog.Node) Record {
 	return r
 }
 
-// recordValue is a record as a document's value, in the documented
-// order of members.
+// recordValue converts a record to a document's value, with the members in the documented order.
 func recordValue(r *Record) dust.Value {
 	return new(recordArena).value(r)
 }
 
-// recordArena makes the records of a listing from a few large allocations; a
-// block of zero makes each record on its own.
+// recordArena converts the records of a listing to document values, using a few large allocations. With a blockSize
+// of zero, each record is allocated separately.
 type recordArena struct {
-	block   int // members allocated at a time
-	members []dust.Member
+	blockSize int // members allocated at a time
+	members   []dust.Member
 }
 
 func (a *recordArena) take(n int) []dust.Member {
 	if len(a.members) < n {
-		a.members = make([]dust.Member, max(n, a.block))
+		a.members = make([]dust.Member, max(n, a.blockSize))
 	}
 	taken := a.members[:n:n]
 	a.members = a.members[n:]
@@ -234,7 +236,8 @@ func (r Record) MarshalJSON() ([]byte, error) {
 
 // FileInfo describes a file or directory. It implements fs.FileInfo.
 type FileInfo struct {
-	// Record has the revision that a later write can expect, and the digest of the content.
+	// Record is the node's record. It has the revision that a later write can expect, and the digest of the
+	// content.
 	Record Record
 
 	name     string
@@ -242,7 +245,7 @@ type FileInfo struct {
 	modified time.Time
 }
 
-// Name returns the last name of the path.
+// Name returns the last element of the path.
 func (i FileInfo) Name() string { return i.name }
 
 // Size returns a file's size in bytes.
@@ -252,35 +255,37 @@ func (i FileInfo) Size() int64 { return i.Record.Size }
 // link is a regular file whose content is its target.
 func (i FileInfo) Mode() fs.FileMode { return i.mode }
 
-// ModTime returns the stored time, or else that of the node's revision. The root's is zero.
+// ModTime returns the stored modification time, or else the commit time of the node's revision. For the root it is
+// zero.
 func (i FileInfo) ModTime() time.Time { return i.modified }
 
-// IsDir reports whether it is a directory.
+// IsDir reports whether the node is a directory.
 func (i FileInfo) IsDir() bool { return i.Record.Kind == KindDirectory }
 
 // Sys returns the [Record].
 func (i FileInfo) Sys() any { return i.Record }
 
-// plainInfo describes a node by its record alone.
-func plainInfo(r Record) FileInfo {
+// defaultInfo returns the FileInfo of a record, with default permissions and no modification time.
+func defaultInfo(r Record) FileInfo {
 	if r.Kind == KindDirectory {
 		return FileInfo{Record: r, name: r.Name, mode: fs.ModeDir | 0o555}
 	}
 	return FileInfo{Record: r, name: r.Name, mode: 0o444}
 }
 
-// describe adds the stored time and mode to plainInfo, for a node that a lookup has found.
+// describe returns the FileInfo of a node that the lookup l has found, including the stored mode and modification
+// time.
 func describe(l *catalog.Lookup, r Record) (FileInfo, error) {
-	info := plainInfo(r)
+	info := defaultInfo(r)
 	if r.Entity == catalog.Root {
 		return info, nil
 	}
 	summary, err := l.Summary(r.Entity, r.Revision, func(view *catalog.View) (catalog.Summary, error) {
-		kept, err := tree.StoredFile(view, r.Entity)
+		stored, err := tree.StoredFile(view, r.Entity)
 		if err != nil {
 			return catalog.Summary{}, err
 		}
-		return summarize(view, &info, &kept)
+		return summarize(view, &info, &stored)
 	})
 	if err != nil {
 		return FileInfo{}, err
@@ -289,13 +294,14 @@ func describe(l *catalog.Lookup, r Record) (FileInfo, error) {
 	return info, nil
 }
 
-// summarize returns the mode and time of a node, from its plainInfo and its stored metadata.
-func summarize(view *catalog.View, info *FileInfo, kept *attributes.File) (catalog.Summary, error) {
-	summary := catalog.Summary{Mode: info.mode, Modified: kept.MTime}
-	if kept.HasMode {
-		summary.Mode = info.mode.Type() | kept.FileMode()
+// summarize returns a node's mode and modification time. It takes them from the stored metadata, and falls back on
+// the mode in info and the commit time of the node's revision.
+func summarize(view *catalog.View, info *FileInfo, stored *attributes.File) (catalog.Summary, error) {
+	summary := catalog.Summary{Mode: info.mode, Modified: stored.MTime}
+	if stored.HasMode {
+		summary.Mode = info.mode.Type() | stored.FileMode()
 	}
-	if !kept.MTime.IsZero() {
+	if !stored.MTime.IsZero() {
 		return summary, nil
 	}
 	committed, found, err := view.Time(info.Record.Revision)
@@ -323,7 +329,7 @@ func infoAt(view *catalog.Lookup, path string) (FileInfo, error) {
 	return describe(view, r)
 }
 
-// checkFile refuses the record of a directory.
+// checkFile returns an error if r is the record of a directory.
 func checkFile(path string, r *Record) error {
 	if r.Kind == KindDirectory {
 		return tree.Refuse(tree.IsDirectory, "path %s: is a directory", tree.Quote(path))
@@ -337,7 +343,7 @@ func checkFile(path string, r *Record) error {
 // It returns StatusNotFound when there is none, and StatusInvalidArgument when a part of the path
 // is not a name, or is a file (CodeNotDirectory).
 func (v Tree) Stat(path string) (info FileInfo, err error) {
-	err = v.look(func(view *catalog.Lookup) (err error) {
+	err = v.lookupRows(func(view *catalog.Lookup) (err error) {
 		info, err = infoAt(view, path)
 		return err
 	})
@@ -348,15 +354,15 @@ func (v Tree) Stat(path string) (info FileInfo, err error) {
 // of [Tree.Stat], or with CodeNotDirectory for a file.
 func (v Tree) List(path string) iter.Seq2[Record, error] { return v.ListAfter(path, "") }
 
-// ListAfter is [Tree.List] from the first name greater than after, in byte order. No child need have that
-// name. Its cost is that of [Tree.ChildrenAfter].
+// ListAfter is like [Tree.List], but starts at the first name greater than after, in byte order. after need not be
+// the name of a child. The cost is the same as for [Tree.ChildrenAfter].
 func (v Tree) ListAfter(path, after string) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		then, unpin, err := v.Pin()
 		defer unpin()
 		var directory catalog.Node
 		if err == nil {
-			directory, err = then.find(path)
+			directory, err = then.nodeAtPath(path)
 		}
 		if err == nil && directory.File {
 			err = tree.Refuse(tree.NotDirectory, "path %s: is not a directory", tree.Quote(path))
@@ -391,9 +397,9 @@ func (v Tree) OpenFile(path string) (*File, error) {
 	return &File{reader, info}, nil
 }
 
-// openFile also describes the directory that it refuses.
+// openFile implements OpenFile. If path names a directory, it returns the directory's info along with the error.
 func (v Tree) openFile(path string) (_ *Reader, info FileInfo, _ error) {
-	stream, err := v.byPath().openFound(func(view *catalog.Lookup) (_ Digest, err error) {
+	stream, err := v.forPathRead().findAndOpen(func(view *catalog.Lookup) (_ Digest, err error) {
 		info, err = infoAt(view, path)
 		return info.Record.Digest, cmp.Or(err, checkFile(path, &info.Record))
 	})
@@ -402,52 +408,52 @@ func (v Tree) openFile(path string) (_ *Reader, info FileInfo, _ error) {
 
 // MkdirOptions are the options of [Tree.Mkdir]. A nil pointer means the zero value.
 type MkdirOptions struct {
-	// Parents makes missing directories on the way, at most MaxNodes.
+	// Parents creates missing parent directories, at most MaxNodes.
 	Parents bool
 	// New refuses a directory that exists already.
 	New bool
-	// Attributes are given to the directory; see [PutOptions.Attributes].
+	// Attributes are set on the directory in the same commit; see [PutOptions.Attributes].
 	Attributes *Document
 }
 
 // RenameOptions are the options of [Tree.Rename]. A nil pointer means the zero value.
 type RenameOptions struct {
-	// New refuses to replace what has the new path.
+	// New refuses to replace an existing node at the new path.
 	New bool
-	// ExpectedRevision refuses unless what moves has this revision. Zero skips the check.
+	// ExpectedRevision refuses the rename unless the source node has this revision. Zero skips the check.
 	ExpectedRevision int64
 }
 
 // DeleteOptions are the options of [Tree.Delete]. A nil pointer means the zero value.
 type DeleteOptions struct {
-	// Recursive removes a directory with all that is in it; see [Tree.DeleteAll].
+	// Recursive removes a directory with all of its contents; see [Tree.DeleteAll].
 	Recursive bool
 	// IfExists accepts a path that does not exist.
 	IfExists bool
-	// Kind, unless it is empty, refuses a node of the other kind.
+	// Kind, if not empty, refuses the deletion unless the node is of this kind.
 	Kind RecordKind
-	// ExpectedRevision refuses unless the node has this revision. Zero skips the check. A
-	// directory's revision does not change with what is in it.
+	// ExpectedRevision refuses the deletion unless the node has this revision. Zero skips the check. A directory's
+	// revision does not change when its contents do.
 	ExpectedRevision int64
-	// ExpectedEntity also refuses unless the node is this entity; see [PutOptions.ExpectedEntity].
+	// ExpectedEntity also refuses the deletion unless the node is this entity; see [PutOptions.ExpectedEntity].
 	ExpectedEntity int64
 }
 
-// Mkdir makes the directory at a path, unless it exists, and returns its record.
+// Mkdir creates the directory at a path, unless it exists, and returns its record.
 //
-// It returns the errors of [Tree.Stat] for the directory above it, and StatusConflict when a file
-// has the path (CodeOtherKind), or a directory has it and New is set (CodeNameTaken).
+// It returns the errors of [Tree.Stat] for the parent directory. It returns StatusConflict when a file has the path
+// (CodeOtherKind), or when the directory exists and New is set (CodeNameTaken).
 func (v Tree) Mkdir(path string, options *MkdirOptions) (Record, error) {
-	if err := v.writable(); err != nil {
+	if err := v.checkWritable(); err != nil {
 		return Record{}, withOp(opCreate, err)
 	}
 	edit, err := v.db.mkdirEdit(path, orZero(options))
-	return v.edit(opCreate, edit, err)
+	return v.commitEdit(opCreate, edit, err)
 }
 
-// Rename gives a file or directory another path, and returns its record. As os.Rename does, it
-// replaces a file by a file. It also replaces an empty directory by a directory. To replace more,
-// delete it earlier in the same [Batch].
+// Rename moves a file or directory to another path, and returns its record. Like os.Rename, it replaces an existing
+// file with a file. It also replaces an empty directory with a directory. To replace anything else, delete the
+// target earlier in the same [Batch].
 //
 // It returns the errors of [Tree.Stat] for from and for the directory of to; StatusInvalidArgument
 // for the root, for a move into itself, and for what cannot be replaced (CodeNotEmpty,
@@ -455,7 +461,7 @@ func (v Tree) Mkdir(path string, options *MkdirOptions) (Record, error) {
 // when an option refuses.
 func (v Tree) Rename(from, to string, options *RenameOptions) (Record, error) {
 	edit, err := renameEdit(from, to, orZero(options))
-	return v.edit(opMove, edit, err)
+	return v.commitEdit(opMove, edit, err)
 }
 
 // Delete removes the file or empty directory at a path. History keeps its versions.
@@ -468,13 +474,15 @@ func (v Tree) Delete(path string, options *DeleteOptions) error {
 	return err
 }
 
-// DeleteAll is [Tree.Delete] of several paths, of which one may lie in another. It returns the revisions of its commits.
+// DeleteAll is like [Tree.Delete] for several paths. One path may lie inside another. It returns the revisions of
+// its commits.
 //
-// That is one commit, so all paths are gone or none. Only a recursive removal that is too large for that is split, with a
-// warning in the log: some 300,000 files fit in one commit, and fewer if they have attributes. What is in a directory
-// then goes before the directory, and after an error the rest stays. Other writes wait during each commit.
+// Normally there is one commit, so either all paths are removed or none. Only a recursive removal that is too large
+// for one commit is split, with a warning to the Logger. About 300,000 files fit in one commit, and fewer if they
+// have attributes. A split removal deletes a directory's contents before the directory, and after an error the rest
+// is left in place. Other writes wait during each commit.
 func (v Tree) DeleteAll(paths []string, options *DeleteOptions) (revisions []int64, err error) {
-	err = v.writable()
+	err = v.checkWritable()
 	edits := make([]commit.Edit, len(paths))
 	for i := 0; i < len(paths) && err == nil; i++ {
 		edits[i], err = deleteEdit(paths[i], orZero(options))
@@ -485,7 +493,8 @@ func (v Tree) DeleteAll(paths []string, options *DeleteOptions) (revisions []int
 	return revisions, withOp(opRemove, err)
 }
 
-// removeAll makes removals, which all have the same options.
+// removeAll commits removal edits, which all have the same options, and returns the revisions. It splits a
+// recursive removal that is too large for one commit.
 func (v Tree) removeAll(removals []commit.Edit) (revisions []int64, err error) {
 	apply := func(edits ...commit.Edit) (unfinished bool, err error) {
 		r, err := v.apply(changeOf(edits...))
@@ -494,7 +503,7 @@ func (v Tree) removeAll(removals []commit.Edit) (revisions []int64, err error) {
 		}
 		return r.Unfinished, err
 	}
-	var required []commit.Edit // first, since one removal may take the node of the next
+	var required []commit.Edit // existence checks run before all removals, since one removal may delete the node of another
 	for i := 0; i < len(removals) && len(removals) > 1; i++ {
 		r := &removals[i]
 		if !r.IfExists {
@@ -520,14 +529,16 @@ func (v Tree) removeAll(removals []commit.Edit) (revisions []int64, err error) {
 	return revisions, nil
 }
 
-func splitPath(path string) (commit.Target, error) {
+// pathTarget parses a slash-separated path into the target of an edit.
+func pathTarget(path string) (commit.Target, error) {
 	names, err := tree.SplitPath(path)
 	return commit.Target{ByPath: true, Path: path, Names: names}, err
 }
 
-// splitTarget is splitPath for a node that an edit expects. The verb says what the root cannot be.
-func splitTarget(path string, expected int64, verb string) (commit.Target, error) {
-	at, err := splitPath(path)
+// nonRootTarget is like pathTarget, but rejects the root and a negative expected revision. verb, such as "moved",
+// completes the message "the root cannot be ...".
+func nonRootTarget(path string, expected int64, verb string) (commit.Target, error) {
+	at, err := pathTarget(path)
 	switch {
 	case err != nil:
 	case len(at.Names) == 0:
@@ -539,8 +550,8 @@ func splitTarget(path string, expected int64, verb string) (commit.Target, error
 }
 
 func (db *DB) mkdirEdit(path string, o MkdirOptions) (commit.Edit, error) {
-	at, badPath := splitPath(path)
-	changes, err := db.replacements(o.Attributes, nil)
+	at, badPath := pathTarget(path)
+	changes, err := db.attributeReplacements(o.Attributes, nil)
 	edit := commit.Edit{Verb: commit.Mkdir, At: at, New: o.New, Changes: changes}
 	if o.Parents {
 		edit.MaxParents = MaxNodes - 1
@@ -549,19 +560,19 @@ func (db *DB) mkdirEdit(path string, o MkdirOptions) (commit.Edit, error) {
 }
 
 func renameEdit(from, to string, o RenameOptions) (commit.Edit, error) {
-	source, badFrom := splitTarget(from, o.ExpectedRevision, "moved")
-	target, badTo := splitPath(to)
+	source, badFrom := nonRootTarget(from, o.ExpectedRevision, "moved")
+	target, badTo := pathTarget(to)
 	return commit.Edit{Verb: commit.Move, At: source, To: target, Expected: o.ExpectedRevision, New: o.New}, cmp.Or(badFrom, badTo)
 }
 
 func deleteEdit(path string, o DeleteOptions) (commit.Edit, error) {
-	at, err := splitTarget(path, o.ExpectedRevision, "removed")
+	at, err := nonRootTarget(path, o.ExpectedRevision, "removed")
 	deletion := commit.Edit{
 		Verb: commit.Remove, At: at, Expected: o.ExpectedRevision, IfExists: o.IfExists, Recursive: o.Recursive,
 		OnlyFile: o.Kind == KindFile, OnlyDirectory: o.Kind == KindDirectory, ExpectedEntity: o.ExpectedEntity,
 	}
 	if o.ExpectedEntity != 0 && o.ExpectedRevision == 0 {
-		err = entityWithoutRevision()
+		err = errEntityWithoutRevision()
 	}
 	if deletion.OnlyFile && strings.Trim(path, "/") == "" {
 		err = checkFile(path, &Record{Kind: KindDirectory})
