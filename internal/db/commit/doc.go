@@ -1,17 +1,15 @@
-// Package commit writes the catalog: one goroutine runs the writes of a
-// database one after the other, and those that wait at the same time share one
-// durable commit.
+// Package commit performs all writes to the catalog. One goroutine runs the writes of a database one after the
+// other. Writes that wait at the same time share one durable commit.
 //
-// Its nouns:
+// The main types:
 //
-//   - A [Queue] runs writes. [Queue.Hold] keeps it from doing so.
+//   - A [Queue] runs writes. [Queue.Hold] suspends it.
 //   - A [Write] is a function that waits in the queue.
-//   - A [Turn] keeps all other writes out of the queue, until its own commit.
-//   - A [Plan] is what such a function works on: it sees the state after all
-//     earlier writes, collects facts or refuses, and changes nothing until it
-//     is done.
-//   - An [Edit] is one change of the tree, or one condition, as a value. [Plan.Apply] plans a list
-//     of them. All writes of the tree but imports are such lists.
+//   - A [Turn] is the write lock of a transaction. It keeps all other writes out of the queue until its own commit.
+//   - A [Plan] is the argument of a Write's function. It sees the state after all earlier writes, and collects
+//     facts or refuses the write. The facts are applied only after the function returns.
+//   - An [Edit] is one change of the tree, or one precondition, as plain data. [Plan.Apply] plans a list of edits.
+//     Every write to the tree, except an import, is such a list.
 //
-// A plan that the tree's rules refuse returns a [tree.RefusedError].
+// A write that would break the tree's rules fails with a [tree.RefusedError].
 package commit

@@ -10,83 +10,92 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Verb says what an edit does. Guests send these numbers.
+// Verb is the operation that an edit performs. Guests send the numeric values to the holder, so the values must not
+// change.
 type Verb byte
 
-// The verbs. Those from Require on change nothing, and only refuse.
+// The verbs. Require and all later verbs change nothing: they only check a condition, and refuse the write if it
+// fails.
 const (
-	Put         Verb = iota + 1 // makes a file, or gives one new content
-	Mkdir                       // makes a directory, unless it exists
-	Move                        // as rename(2) does
+	Put         Verb = iota + 1 // creates a file, or replaces a file's content
+	Mkdir                       // creates a directory, unless it exists
+	Move                        // moves a node, as rename(2) does
 	Remove                      // removes a node
 	Patch                       // merges attributes
-	Require                     // wants a node
-	RequireFree                 // wants none
-	Stat                        // wants the node, or the absence, that a batch has read
-	List                        // wants the children that a batch has read
-	Glob                        // wants the nodes that a pattern has matched
-	AsBefore                    // wants the entries of some directories as they were at the revision Expected
-	Page                        // wants the children in a range that a batch has read
+	Require                     // checks that a node exists
+	RequireFree                 // checks that no node exists at the target
+	Stat                        // checks that a node, or its absence, is as a batch read it
+	List                        // checks that a directory's children are as a batch read them
+	Glob                        // checks that a pattern matches the same nodes as when a batch read it
+	AsBefore                    // checks that the entries of Directories are unchanged since the revision Expected
+	Page                        // checks that a range of a directory's children is as a batch read it
 )
 
-// Target names a node: by its path, by its entity, or by its name in the directory of an entity.
+// Target identifies a node: by its path, by its entity, or by its name and its parent's entity.
 type Target struct {
-	// Entity is where Names begin. It is the root for a path.
+	// Entity is the node from which Names are resolved. It is the root for a path.
 	Entity int64
-	// Under, unless it is zero, is the position of an earlier edit, from 1. Its node takes the place of Entity.
+	// Under, if not zero, is the one-based position of an earlier edit in the list. That edit's node is used
+	// instead of Entity.
 	Under int
 	Names []string
-	// ByPath says that the caller gave Path. Refusals then speak of paths, and not of entities.
+	// ByPath is true if the caller gave Path. Error messages then mention paths instead of entities.
 	ByPath bool
 	Path   string
 }
 
-// Edit is one change of the tree, or one condition. The caller has checked its form. It is plain data,
-// so a guest can send it.
+// Edit is one change of the tree, or one precondition. The caller must have validated its fields. It is plain data,
+// so a guest can send it to the holder.
 type Edit struct {
 	Verb Verb
 	At   Target
-	To   Target // of Move
+	To   Target // the destination of a Move
 
 	// Expected is the revision that the node at At must have; zero allows any.
 	Expected int64
-	// ExpectedEntity, with Expected, is the entity that it must have too; zero allows any.
+	// ExpectedEntity is the entity that the node at At must have. It is checked only together with Expected, and
+	// zero allows any entity.
 	ExpectedEntity int64
-	// New refuses to replace a node, or to accept one that exists.
+	// New makes the edit fail if its destination already exists.
 	New bool
-	// MaxParents is how many missing directories Put and Mkdir may make on the way.
+	// MaxParents is how many missing parent directories Put and Mkdir may create.
 	MaxParents int
-	// ExistingParents is how many directories at the start of the path they must not make.
+	// ExistingParents is how many directories at the start of the path must already exist. Put and Mkdir do not
+	// create them.
 	ExistingParents int
-	// Changes are attributes. Patch merges them, and Put and Mkdir replace them.
+	// Changes are new attribute values. Patch merges them into the old values. Put and Mkdir replace the old
+	// values.
 	Changes []Change
 
-	// Digest is the content of Put. It must be published, unless Brings says that this write publishes it.
+	// Digest identifies the content of a Put. The payload must already be published, unless Brings is set, which
+	// means that this write publishes it.
 	Digest digest.Digest
 	Brings bool
-	Size   int64 // with Brings
-	// Copied says that the file is part of a copy or an undo, and so of no series of puts.
+	Size   int64 // the content's size in bytes; set only with Brings
+	// Copied is true if the file is written by a copy or an undo. Retention then does not count the write in a
+	// series of puts.
 	Copied bool
 	// File is the value of the attribute attributes.NameFile for Put and Mkdir, as compact JSON.
 	// Nil keeps the node's metadata, except the fields that describe its old content.
 	File []byte
-	// Speaks lists the metadata fields that this edit replaces. Those that File lacks are removed.
+	// Speaks lists the metadata fields that this edit replaces. A listed field that File lacks is removed.
 	Speaks attributes.Members
 
-	// The options of Remove. Part lets it stop when the commit is full: see [Result.Unfinished].
+	// The options of Remove. Part lets a recursive removal stop when the commit is full; see [Result.Unfinished].
 	Recursive, Part, IfExists, OnlyFile, OnlyDirectory bool
 
-	// A Page has the first Limit children whose names follow After. A Limit of zero means all.
+	// A Page covers the first Limit children whose names sort after After. A Limit of zero means all such children.
 	After string
 	Limit int
-	// Seen is what Stat, List, Page or Glob has found; see [Staging.Read].
+	// Seen is the fingerprint of the result that a Stat, List, Page or Glob got when the batch read it; see
+	// [Staging.Read].
 	Seen Fingerprint
-	// Directories are the entities that AsBefore is about, in order.
+	// Directories lists the entities of the directories that AsBefore checks, ascending.
 	Directories []int64
 }
 
-// plan returns the node that an edit is about, as it will be except for its revision.
-func (p *Plan) plan(e *Edit) (catalog.Node, error) {
+// planEdit plans one edit. It returns the edit's node as it will be after the commit, except for its revision.
+func (p *Plan) planEdit(e *Edit) (catalog.Node, error) {
 	switch e.Verb {
 	case Put:
 		return p.put(e)
@@ -95,18 +104,18 @@ func (p *Plan) plan(e *Edit) (catalog.Node, error) {
 	case Move:
 		return p.move(e)
 	case Remove:
-		return catalog.Node{}, p.delete(e)
+		return catalog.Node{}, p.planRemove(e)
 	case Patch:
 		return p.patch(e)
 	case Require:
-		return e.require(p.recorder())
+		return e.requireNode(p.readRecorder())
 	case RequireFree:
 		return catalog.Node{}, p.requireFree(&e.At)
 	case Stat, List, Page, Glob:
 		return catalog.Node{}, p.recheck(e)
 	case AsBefore:
 		p.reads.Everything = true
-		return catalog.Node{}, e.requireAsBefore(&p.tx.View)
+		return catalog.Node{}, e.requireUnchangedDirs(&p.tx.View)
 	}
 	return catalog.Node{}, tree.Refuse(tree.Invalid, "edits of kind %d are unknown; upgrade the process that holds the database", e.Verb)
 }
@@ -123,23 +132,24 @@ func (t *Target) refuse(reason tree.Reason, why string) error {
 
 func (t *Target) name() string { return t.Names[len(t.Names)-1] }
 
-// wrongKind refuses a node where one of the other kind must be.
-func (t *Target) wrongKind(n *catalog.Node) error {
+// errWrongKind returns the refusal for a file where a directory is required, or for a directory where a file is
+// required.
+func (t *Target) errWrongKind(n *catalog.Node) error {
 	if n.File {
 		return t.refuse(tree.NotDirectory, "is not a directory")
 	}
 	return t.refuse(tree.IsDirectory, "is a directory")
 }
 
-func (t *Target) taken(by *catalog.Node) error {
+func (t *Target) errTaken(by *catalog.Node) error {
 	if t.ByPath {
 		return t.refuse(tree.Taken, "already exists")
 	}
 	return t.refuse(tree.Taken, fmt.Sprintf("is taken by entity %d", by.Entity))
 }
 
-// find follows a target as far as it exists, and reports whether that is all of it. It refuses an
-// entity that is missing, and a file on the way.
+// find resolves a target as far as it exists, and reports whether the whole target exists. It fails if the starting
+// entity is missing, or if the path leads through a file.
 func (t *Target) find(v tree.Nodes) (at tree.Prefix, there bool, err error) {
 	switch {
 	case t.ByPath:
@@ -159,9 +169,9 @@ func (t *Target) find(v tree.Nodes) (at tree.Prefix, there bool, err error) {
 	return at, err == nil && at.Depth == len(t.Names), err
 }
 
-// expect compares what was found at an edit's target with the node that it expects. cause says why
-// there is no node to compare, if so.
-func (e *Edit) expect(n *catalog.Node, cause error) error {
+// checkExpected checks the node n, which was found at the edit's target, against Expected and ExpectedEntity. cause
+// is the error of the lookup, if it failed. cause is returned unless the check gives a more specific error.
+func (e *Edit) checkExpected(n *catalog.Node, cause error) error {
 	t, revision := &e.At, e.Expected
 	switch {
 	case revision == 0:
@@ -176,13 +186,14 @@ func (e *Edit) expect(n *catalog.Node, cause error) error {
 	return cause
 }
 
-// require returns the node at an edit's target, which must be as the edit expects.
-func (e *Edit) require(v tree.Nodes) (catalog.Node, error) {
+// requireNode returns the node at the edit's target. It fails if the node is missing, or does not match Expected
+// and ExpectedEntity.
+func (e *Edit) requireNode(v tree.Nodes) (catalog.Node, error) {
 	n, err := e.At.Node(v)
-	return n, e.expect(&n, err)
+	return n, e.checkExpected(&n, err)
 }
 
-// Node returns the node that a target names, or refuses.
+// Node returns the node that the target identifies. It returns a refusal if there is no such node.
 func (t *Target) Node(v tree.Nodes) (catalog.Node, error) {
 	at, there, err := t.find(v)
 	if err == nil && !there {
@@ -196,5 +207,5 @@ func (p *Plan) requireFree(t *Target) error {
 	if tree.Refused(err) {
 		return nil
 	}
-	return cmp.Or(err, t.taken(&n))
+	return cmp.Or(err, t.errTaken(&n))
 }

@@ -13,22 +13,24 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// ErrLate says that a holder went on without a guest's plan.
+// ErrLate is returned when a write's turn ended before the write could commit, or when a guest's plan is out of
+// date.
 var ErrLate = errors.New("the turn has ended")
 
-// Proposal is the outcome of a plan that ran in another process.
+// Proposal is the result of a plan that a guest ran. The guest sends it to the holder, which commits it.
 type Proposal struct {
-	First, Next int64 // the next id before and after it
+	First, Next int64 // the next free id before and after the plan
 	Facts       []catalog.Fact
-	Time        time.Time // zero means the present
-	Chunks      bool      // see Write
+	Time        time.Time // the commit time; zero means now
+	Chunks      bool      // Chunks, Local and Frees are copied from the Write
 	Local       bool
 	Frees       bool
-	At          catalog.Position // before it; only in a live file
+	At          catalog.Position // the tables' position before the plan; set only for a live file
 }
 
-// IsIn reports whether the log has a transaction with the id, time and facts of a proposal that has a
-// time. It returns an error if a forget has made that impossible to tell.
+// IsIn reports whether the proposal was committed: whether the transaction log has a transaction with the
+// proposal's id, time and facts. p.Time must be set. It returns an error if a forget has made the answer
+// unknowable.
 func (p *Proposal) IsIn(v *catalog.View) (same bool, err error) {
 	last, err := v.LastRevision()
 	if err != nil || last < p.Next {
@@ -37,7 +39,7 @@ func (p *Proposal) IsIn(v *catalog.View) (same bool, err error) {
 	if err := v.Readable(p.Next); err != nil {
 		return false, err
 	}
-	proposed := &catalog.Transaction{ID: p.Next, Time: representable(p.Time), Facts: p.Facts}
+	proposed := &catalog.Transaction{ID: p.Next, Time: clampTime(p.Time), Facts: p.Facts}
 	alike := false
 	err = v.Transactions(p.Next, func(t *catalog.Transaction) bool {
 		alike = t.ID == proposed.ID && t.Time.Equal(proposed.Time)
@@ -50,15 +52,15 @@ func (p *Proposal) IsIn(v *catalog.View) (same bool, err error) {
 	return same, err
 }
 
-// Holder commits for a process that has the file open for reading only.
+// Holder commits writes on behalf of a guest, which has the file open for reading only.
 type Holder interface {
-	// Turn calls plan in a [Turn] with a patience, and commits what it proposes. A local write
-	// needs no turn. It returns the revision, plan's error, or ErrLate.
+	// Turn takes a [Turn] with the given patience, calls plan, and commits the proposal that plan returns. A local
+	// write needs no turn. It returns the new revision, plan's error, or ErrLate.
 	Turn(ctx context.Context, patience time.Duration, local bool, plan func() (*Proposal, error)) (int64, error)
 }
 
-// StartGuest begins a queue whose plans read the tables here, and are committed by a holder.
-// They cannot write to their Tx.
+// StartGuest starts a queue for a guest. Its plans read the tables in this process, and the holder h commits them.
+// The plans cannot write to their Tx.
 func StartGuest(c *catalog.Catalog, h Holder) *Queue {
 	q := newQueue(c)
 	q.holder = h
@@ -66,13 +68,14 @@ func StartGuest(c *catalog.Catalog, h Holder) *Queue {
 	return q
 }
 
-// proposeAll is commitGroup for a guest.
+// proposeAll is the guest's counterpart of commitGroup. It plans each write in this process and has the holder
+// commit it. After ErrLate it retries with a longer patience.
 func (q *Queue) proposeAll(group []*request) {
 	for _, r := range group {
-		if q.refuses(r) {
+		if q.claimOrReject(r) {
 			continue
 		}
-		if r.alone != nil || r.always {
+		if r.standalone != nil || r.ignoresHold {
 			r.fail(tree.Refuse(tree.Invalid, "only the process that holds the database can do this"))
 			continue
 		}
@@ -95,34 +98,34 @@ func (q *Queue) propose(r *request) (*Proposal, error) {
 		if err != nil {
 			return err
 		}
-		p := &Plan{tx: &catalog.Tx{View: *v}, next: last + 1}
+		p := &Plan{tx: &catalog.Tx{View: *v}, nextID: last + 1}
 		err = p.run(&r.Write)
-		p.stamp(r.ctx)
+		p.applyStamp(r.ctx)
 		if err == nil && r.run != nil {
-			proposal.Time, err = r.run.time, r.run.sign(r, p, p.tx.AddedBytes())
+			proposal.Time, err = r.run.time, r.run.annotate(r, p, p.tx.AddedBytes())
 		}
-		p.noteAuthor(r.ctx)
-		proposal.First, proposal.Next, proposal.Facts = last+1, p.next, p.facts
+		p.annotateAuthor(r.ctx)
+		proposal.First, proposal.Next, proposal.Facts = last+1, p.nextID, p.facts
 		return err
 	})
 }
 
-// Adopt makes a proposal the plan, which plans nothing else. It returns ErrLate for one that was made
-// for another state, as when an upstream was ahead.
+// Adopt makes a guest's proposal the content of the plan, which must plan nothing else. It returns ErrLate if the
+// proposal was made for a different state of the tables, for example because the upstream had newer commits.
 func (p *Plan) Adopt(proposal *Proposal) error {
-	p.adopted = true
+	p.isAdopted = true
 	if proposal.Local && len(proposal.Facts) == 0 {
 		return nil
 	}
-	if proposal.First != p.next {
+	if proposal.First != p.nextID {
 		return ErrLate
 	}
-	if p.tx.IsLive() { // another machine's forget takes no id
+	if p.tx.IsLive() { // another machine's forget takes no id, so compare the forget counts too
 		at, err := p.tx.Position()
 		if err != nil || at.Forgets != proposal.At.Forgets {
 			return cmp.Or(err, ErrLate)
 		}
 	}
-	p.next, p.facts, p.time = proposal.Next, proposal.Facts, proposal.Time
+	p.nextID, p.facts, p.time = proposal.Next, proposal.Facts, proposal.Time
 	return nil
 }

@@ -11,32 +11,31 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Item is a file or directory to import, and its result.
+// Item is a file or directory to import, together with the result of importing it.
 type Item struct {
-	// Parent is the directory's entity. When the same Import brings the
-	// directory, Under is its one-based position instead.
+	// Parent is the entity of the item's directory. If the directory is an item of the same Import call, Under is
+	// that item's one-based position, and Parent is ignored.
 	Parent int64
 	Under  int
-	// Orphan says that an earlier Import refused the item's directory.
+	// Orphan is true if an earlier Import call refused the item's directory.
 	Orphan bool
 	Name   string
 	File   bool
-	Digest digest.Digest // of a file's payload, which is published
-	// Attributes is the value of the attribute attributes.NameFile that the node
-	// gets, as compact JSON; nil leaves it alone.
+	Digest digest.Digest // a file's payload, which must already be published
+	// Attributes is the node's new value of the attribute attributes.NameFile, as compact JSON. Nil leaves the
+	// attribute unchanged.
 	Attributes []byte
-	// Speaks are the members that Attributes is responsible for: those that it
-	// does not set are removed from an existing node.
+	// Speaks lists the metadata fields that Attributes replaces. A listed field that Attributes lacks is removed
+	// from an existing node.
 	Speaks attributes.Members
-	// Fresh says that the item's directory is only planned, and so empty.
+	// Fresh is true if the item's directory has only been planned and not committed, and is therefore empty.
 	Fresh bool
-	// Replace lets the item take the place of a file, or of an empty directory,
-	// when it is of the other kind.
+	// Replace allows a directory item to replace a file, and a file item to replace an empty directory.
 	Replace bool
 
-	// Set by Import: the item's node, its revision if it did not change, what happened
-	// to it, and why it was refused, if it was. Blocked is the non-empty directory in
-	// its place, From the old path of a moved file beneath the import's directory.
+	// Import sets the remaining fields. Entity is the item's node, and Revision is the revision that the node had
+	// before the import. From is the old path of a moved file, relative to the import's directory. Blocked is the
+	// non-empty directory that prevented a replacement. Err is the reason why the item was refused, if it was.
 	Entity   int64
 	Revision int64
 	Outcome  Outcome
@@ -48,73 +47,72 @@ type Item struct {
 // Outcome is what an import does with an item.
 type Outcome int
 
-// The outcomes.
+// The possible results of importing an item.
 const (
-	Unchanged Outcome = iota // it was there, with this content
+	Unchanged Outcome = iota // the node already existed with the same content
 	Created
-	Updated   // the file got new content
-	Moved     // the file was elsewhere
-	Described // it is unchanged, and more is recorded about it
+	Updated   // the file got new content, or its metadata changed
+	Moved     // the file was moved from another path
+	Described // the node is unchanged, but more metadata is recorded for it
 )
 
-// Moves finds files that moved: those beneath the directory Into whose path from
-// there is gone.
+// Moves configures how an import detects moved files. A file beneath the directory Into can be the source of a move
+// if Gone returns true for its path, which is relative to Into.
 type Moves struct {
 	Into int64
 	Gone func(path string) bool
 }
 
-// factsOfFile is how many facts a new file has: its parent, name, digest and attributes.
-const factsOfFile = 4
+// factsPerFile is how many facts a new file has: its parent, name, digest and metadata.
+const factsPerFile = 4
 
-// Import plans items, each directory before its contents. One that can't be made has
-// its own error, and the others go on. Without moves, which may be nil, every file that
-// has no node is made. Then it plans to remove nodes as RemoveAll does, except the
-// items and the directories that contain them.
+// Import plans the import of items, in which each directory must precede its contents. An item that is refused gets
+// its own error, and does not stop the others. moves may be nil, in which case no moves are detected, and every new
+// file gets a new node. Import then plans the removals in gone as RemoveAll does, but keeps the items and the
+// directories that contain them.
 func (p *Plan) Import(items []Item, moves *Moves, gone []Removal) error {
-	m := mover{plan: p, moves: moves, touched: make(map[int64]bool)}
-	held := make(map[int64]bool)     // directories that something is in
-	parents := make(map[int64]error) // why nothing can be put into them
+	m := moveDetector{plan: p, moves: moves, touched: make(map[int64]bool)}
+	retained := make(map[int64]bool) // directories that contain an item
+	parents := make(map[int64]error) // for each checked directory, why it cannot take items, or nil
 	seen := make(map[slot]bool, len(items))
-	p.facts = slices.Grow(p.facts, factsOfFile*len(items)+len(gone)+factsOfFile)
+	p.facts = slices.Grow(p.facts, factsPerFile*len(items)+len(gone)+factsPerFile)
 	for i := range items {
 		item := &items[i]
 		item.Entity, item.Outcome, item.Blocked, item.From = 0, Unchanged, 0, ""
-		parent, fresh, err := p.into(item, items, parents)
+		parent, fresh, err := p.parentOf(item, items, parents)
 		at := slot{parent, item.Name}
 		switch {
 		case err != nil:
-		case slices.Contains(m.ended, parent):
+		case slices.Contains(m.replaced, parent):
 			err = tree.Refuse(tree.Invalid, "a file has taken the place of its directory")
 		case seen[at]:
 			err = tree.Refuse(tree.Taken, "its file system lists the name %s twice", tree.Quote(item.Name))
 		default:
-			seen[at], held[parent] = true, true
-			err = p.bring(item, parent, fresh, &m, held)
+			seen[at], retained[parent] = true, true
+			err = p.importItem(item, parent, fresh, &m, retained)
 		}
 		if err != nil && !tree.Refused(err) {
 			return err
 		}
 		item.Err = err
 	}
-	going := make(map[int64]bool, len(gone))
+	leaving := make(map[int64]bool, len(gone))
 	for i := range items {
 		if items[i].Outcome == Moved {
-			going[items[i].Entity] = true // away from where it was
+			leaving[items[i].Entity] = true // the node leaves its old directory
 		} else {
-			held[items[i].Entity] = true
+			retained[items[i].Entity] = true
 		}
 	}
-	for _, entity := range m.ended {
-		going[entity] = true
+	for _, entity := range m.replaced {
+		leaving[entity] = true
 	}
-	return p.removeNodes(gone, going, held)
+	return p.removeNodes(gone, leaving, retained)
 }
 
-// into returns the directory of an item, and whether this commit makes it, so
-// that nothing can be in it yet. One that an earlier commit made may have been
-// removed since.
-func (p *Plan) into(item *Item, items []Item, parents map[int64]error) (parent int64, fresh bool, err error) {
+// parentOf returns the entity of an item's directory. fresh is true if the directory is new, and so has no children
+// yet. An older directory is checked, because it may have been removed since an earlier commit created it.
+func (p *Plan) parentOf(item *Item, items []Item, parents map[int64]error) (parent int64, fresh bool, err error) {
 	if item.Orphan || item.Under > 0 && items[item.Under-1].Err != nil {
 		return 0, false, tree.Refuse(tree.Invalid, "its directory was not imported")
 	}
@@ -133,8 +131,8 @@ func (p *Plan) into(item *Item, items []Item, parents map[int64]error) (parent i
 	return item.Parent, false, err
 }
 
-// bring plans one item. The directories in held have other items of this plan in them.
-func (p *Plan) bring(item *Item, parent int64, fresh bool, m *mover, held map[int64]bool) error {
+// importItem plans one item. retained holds the directories that contain other items of this plan.
+func (p *Plan) importItem(item *Item, parent int64, fresh bool, m *moveDetector, retained map[int64]bool) error {
 	if !fresh {
 		old, found, err := p.tx.Child(parent, item.Name)
 		switch {
@@ -142,20 +140,20 @@ func (p *Plan) bring(item *Item, parent int64, fresh bool, m *mover, held map[in
 			return err
 		case found && m.touched[old.Entity]:
 			return errChangedMeanwhile()
-		case found && item.File && held[old.Entity]:
-			return otherKind(&old)
+		case found && item.File && retained[old.Entity]:
+			return errOtherKind(&old)
 		case found && old.File != item.File:
-			if err := p.giveWay(item, &old); err != nil {
+			if err := p.removeOtherKind(item, &old); err != nil {
 				return err
 			}
-			m.ended, m.touched[old.Entity] = append(m.ended, old.Entity), true
+			m.replaced, m.touched[old.Entity] = append(m.replaced, old.Entity), true
 		case found:
 			m.touched[old.Entity] = true
-			return p.keep(item, &old)
+			return p.updateItem(item, &old)
 		}
 	}
 	if item.File {
-		if moved, err := m.move(item, parent); moved || err != nil {
+		if moved, err := m.tryMove(item, parent); moved || err != nil {
 			return err
 		}
 	}
@@ -168,8 +166,8 @@ func (p *Plan) bring(item *Item, parent int64, fresh bool, m *mover, held map[in
 	return nil
 }
 
-// keep plans an item whose node is there.
-func (p *Plan) keep(item *Item, old *catalog.Node) error {
+// updateItem plans the new content and metadata of an item whose node already exists.
+func (p *Plan) updateItem(item *Item, old *catalog.Node) error {
 	item.Entity, item.Revision = old.Entity, old.Revision
 	if item.File && old.Digest != item.Digest {
 		item.Outcome = Updated
@@ -178,13 +176,14 @@ func (p *Plan) keep(item *Item, old *catalog.Node) error {
 			return err
 		}
 	}
-	return p.describe(item)
+	return p.updateItemMetadata(item)
 }
 
-// giveWay plans to remove a node of the other kind.
-func (p *Plan) giveWay(item *Item, old *catalog.Node) error {
+// removeOtherKind plans to remove a file that a directory item replaces, or a directory that a file item replaces.
+// It fails unless item.Replace is set.
+func (p *Plan) removeOtherKind(item *Item, old *catalog.Node) error {
 	if !item.Replace {
-		return otherKind(old)
+		return errOtherKind(old)
 	}
 	err := p.remove(old)
 	if tree.Refused(err) {
@@ -193,9 +192,9 @@ func (p *Plan) giveWay(item *Item, old *catalog.Node) error {
 	return err
 }
 
-// describe plans the attributes of an item whose node is there already.
-func (p *Plan) describe(item *Item) error {
-	changed, err := p.describeNode(item.Entity, item.Attributes, item.Speaks, item.Outcome == Updated)
+// updateItemMetadata plans the file metadata of an item whose node already exists, and updates the item's Outcome.
+func (p *Plan) updateItemMetadata(item *Item) error {
+	changed, err := p.updateMetadata(item.Entity, item.Attributes, item.Speaks, item.Outcome == Updated)
 	if !changed || item.Outcome != Unchanged {
 		return err
 	}
@@ -207,9 +206,8 @@ func (p *Plan) describe(item *Item) error {
 	return err
 }
 
-// describeNode plans the attributes of an existing node, and reports whether
-// that changes anything.
-func (p *Plan) describeNode(entity int64, value []byte, speaks attributes.Members, newContent bool) (changed bool, err error) {
+// updateMetadata plans the file metadata of an existing node, and reports whether the metadata changes.
+func (p *Plan) updateMetadata(entity int64, value []byte, speaks attributes.Members, newContent bool) (changed bool, err error) {
 	if value == nil {
 		return false, nil
 	}
@@ -226,28 +224,28 @@ func (p *Plan) describeNode(entity int64, value []byte, speaks attributes.Member
 	return true, nil
 }
 
-// otherKind refuses to turn a file into a directory, or the other way round.
-func otherKind(old *catalog.Node) error {
+// errOtherKind returns the refusal to turn a file into a directory, or a directory into a file.
+func errOtherKind(old *catalog.Node) error {
 	if old.File {
 		return tree.Refuse(tree.OtherKind, "is a directory, and a file in the database")
 	}
 	return tree.Refuse(tree.OtherKind, "is a file, and a directory in the database")
 }
 
-// moveTries is how many files with a new file's content are tried.
-const moveTries = 16
+// maxMoveCandidates is how many existing files with the same content are considered as the source of a move.
+const maxMoveCandidates = 16
 
-// mover finds those new files that were moved.
-type mover struct {
-	plan    *Plan
-	moves   *Moves
-	touched map[int64]bool // nodes that this plan has facts of
-	ended   []int64        // nodes that gave way to others
+// moveDetector recognizes the new files of an import that are existing files under a new path.
+type moveDetector struct {
+	plan     *Plan
+	moves    *Moves
+	touched  map[int64]bool // the nodes that this plan has already matched or changed
+	replaced []int64        // the nodes that were removed to make way for an item of the other kind
 }
 
-// move plans a new file as the move of one that has disappeared from its place,
-// and reports whether there is one. Empty files are all alike, so none moves.
-func (m *mover) move(item *Item, parent int64) (bool, error) {
+// tryMove plans a new file as the move of a file with the same content whose old path has disappeared, and reports
+// whether it found such a file. All empty files have the same content, so they are never treated as moved.
+func (m *moveDetector) tryMove(item *Item, parent int64) (bool, error) {
 	if m.moves == nil {
 		return false, nil
 	}
@@ -258,30 +256,30 @@ func (m *mover) move(item *Item, parent int64) (bool, error) {
 	var files []int64
 	err = m.plan.tx.Files(payload.ID, 0, func(entity int64) bool {
 		files = append(files, entity)
-		return len(files) < moveTries
+		return len(files) < maxMoveCandidates
 	})
 	if err != nil {
 		return false, err
 	}
 	for _, entity := range files {
-		if m.touched[entity] || m.plan.left[entity] {
+		if m.touched[entity] || m.plan.vacated[entity] {
 			continue
 		}
-		path, inside, err := m.path(entity)
+		path, inside, err := m.relativePath(entity)
 		if err != nil {
 			return false, err
 		}
 		if inside && m.moves.Gone(path) {
 			item.From = path
-			return true, m.take(item, entity, parent)
+			return true, m.planMove(item, entity, parent)
 		}
 	}
 	return false, nil
 }
 
-// path returns the path of a file from the import's directory, and whether it
-// lies beneath it.
-func (m *mover) path(entity int64) (path string, inside bool, err error) {
+// relativePath returns the path of a file relative to the import's directory, and whether the file lies beneath
+// that directory.
+func (m *moveDetector) relativePath(entity int64) (path string, inside bool, err error) {
 	n, err := tree.Node(&m.plan.tx.View, entity)
 	if err != nil {
 		return "", false, err
@@ -300,8 +298,8 @@ func (m *mover) path(entity int64) (path string, inside bool, err error) {
 	return strings.Join(names, "/"), inside, err
 }
 
-// take plans the move itself.
-func (m *mover) take(item *Item, entity, parent int64) error {
+// planMove plans to move the existing file entity to the item's directory and name.
+func (m *moveDetector) planMove(item *Item, entity, parent int64) error {
 	n, err := tree.Node(&m.plan.tx.View, entity)
 	if err != nil {
 		return err
@@ -314,5 +312,5 @@ func (m *mover) take(item *Item, entity, parent int64) error {
 		m.plan.add(catalog.String(entity, catalog.AttributeName, item.Name))
 	}
 	item.Entity, item.Revision, item.Outcome = entity, n.Revision, Moved
-	return m.plan.describe(item)
+	return m.plan.updateItemMetadata(item)
 }

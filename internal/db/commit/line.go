@@ -10,67 +10,73 @@ import (
 	"github.com/stardustdb/stardust/internal/base/status"
 )
 
-// The line lets one writer read, decide and commit while all others wait.
+// The line is a waiting line in front of the queue. It grants turns: a turn lets one writer read, decide and commit
+// while all other writers wait.
 //
-// The problem: a transaction that only checks its reads at the commit can lose against a steady writer
-// for ever. And a guest that plans a commit needs tables that stand still.
+// The problem: a transaction that checks its reads only at commit time can lose against a steady writer forever.
+// Also, a guest that plans a commit needs tables that do not change meanwhile.
 //
 // Invariants:
 //
-//   - While a turn lasts, only its own commit and local writes enter the queue.
+//   - During a turn, only the turn's own commit and local writes enter the queue.
 //   - A turn begins only when the writes that were admitted before it have finished.
-//   - Safety does not rest on the line. A commit checks what it depends on, in its turn or not.
+//   - Correctness does not depend on the line. Every commit checks what it depends on, with or without a turn.
 //
 // Steps:
 //
-//  1. A write passes at once if no turn is under way or awaited. Otherwise it joins the line, as every turn does.
-//  2. The line is served in order. Neighboring writes are admitted together, and so share a flush.
-//  3. A turn with a patience ends once somebody has waited for it that long. Writes also overtake
-//     such turns, so they never wait for two in a row.
-//  4. A turn without one is exclusive: it lasts until its owner ends it. Whoever has waited for it for
-//     MaxWait gives up, except a transaction that waits for a turn and has a deadline.
-//  5. Just before a waiter gives up, two kinds of turn yield to it: that of a retry, and one whose owner
-//     has been idle for MaxIdle. A canceled waiter fails, but still ends such an idle turn, so that later writes pass.
+//  1. A write passes at once if no turn is active or waiting. Otherwise the write joins the line, as every turn
+//     does.
+//  2. The line is served in order. Adjacent writes are admitted together, and so share a flush.
+//  3. A turn with a Patience ends once a waiter has waited that long for it. Writes also overtake such turns, so a
+//     write never waits for two of them in a row.
+//  4. A turn without a Patience is exclusive: it lasts until its owner ends it. A waiter gives up after waiting
+//     MaxWait for an exclusive turn, unless the waiter is a transaction that wants a turn and has a deadline.
+//  5. Just before a waiter gives up, two kinds of turn are ended in its favor: the turn of a retried transaction,
+//     and a turn whose owner has been idle for MaxIdle. A canceled waiter fails, but still ends an idle turn, so
+//     that later writes can pass.
 
 const (
-	// Patience is how long others wait for an automatic turn: that of a retry, or of a guest's plan.
+	// Patience is how long other writers wait for a turn that was taken automatically, for a retried transaction or
+	// for a guest's plan.
 	Patience = 2 * time.Second
 	// MaxWait is how long a write waits for one exclusive turn.
 	MaxWait = 30 * time.Second
-	// MaxIdle is after how long without [Activity] a turn counts as abandoned.
+	// MaxIdle is how long a turn may have no [Activity] before it counts as abandoned.
 	MaxIdle = 20 * time.Second
-	// A waiter keeps a quarter of its time for its own commit, and at most this.
-	maxMargin = time.Second
+	// A waiter with a deadline reserves a quarter of its time for its own commit, but at most maxDeadlineMargin.
+	maxDeadlineMargin = time.Second
 )
 
-// line admits writes and turns to a queue. Its methods may be called concurrently.
+// line is the waiting line in front of a Queue. It admits writes and grants turns, in order. Its methods may be
+// called concurrently.
 type line struct {
-	stop <-chan struct{} // the queue's
+	stop <-chan struct{} // closed when the queue is closed
 
-	mu      sync.Mutex
-	waiting []*waiter     // in the order of arrival
-	writes  int           // admitted, and not finished
-	turn    *Turn         // the one under way, or nil
-	begun   chan struct{} // closed when the next turn begins
-	last    TurnID        // of the latest turn
+	mu         sync.Mutex
+	waiting    []*waiter     // in the order of arrival
+	writes     int           // the number of admitted writes that have not finished
+	turn       *Turn         // the active turn, or nil
+	turnBegun  chan struct{} // closed when the next turn begins
+	lastTurnID TurnID        // the id of the most recent turn
 }
 
-// waiter is a write or a turn in the line.
+// waiter is a write or a turn request that waits in the line.
 type waiter struct {
 	turn     *Turn // nil for a write
 	arrived  time.Time
 	admitted chan struct{}
 }
 
-// present returns the turn that is under way, or nil, and a channel that is closed when the next begins.
-func (l *line) present() (*Turn, <-chan struct{}) {
+// activeTurn returns the active turn, or nil, and a channel that is closed when the next turn begins.
+func (l *line) activeTurn() (*Turn, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.turn, l.begun
+	return l.turn, l.turnBegun
 }
 
-// enterIn admits the commit of a turn, if that is under way. The caller then calls leave.
-func (l *line) enterIn(t *Turn) bool {
+// enterInTurn admits the commit of turn t, and reports false if t has already ended. After true, the caller must
+// call leave.
+func (l *line) enterInTurn(t *Turn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.turn != t {
@@ -80,7 +86,7 @@ func (l *line) enterIn(t *Turn) bool {
 	return true
 }
 
-// enter waits until a write is admitted. The caller then calls leave.
+// enter waits until a write is admitted to the queue. If it returns nil, the caller must call leave.
 func (l *line) enter(ctx context.Context) error {
 	l.mu.Lock()
 	if l.turn == nil && len(l.waiting) == 0 {
@@ -100,7 +106,7 @@ func (l *line) leave() {
 	l.admit(false)
 }
 
-// join adds a turn, or a write for nil, to the end of the line. l.mu is held.
+// join adds a waiter to the end of the line: a request for the turn t, or a write if t is nil. l.mu is held.
 func (l *line) join(t *Turn) *waiter {
 	w := &waiter{t, now(), make(chan struct{})}
 	l.waiting = append(l.waiting, w)
@@ -108,7 +114,8 @@ func (l *line) join(t *Turn) *waiter {
 	return w
 }
 
-// admit serves those that can go on now. After a turn, writes overtake the turns that have a patience. l.mu is held.
+// admit admits the waiters that can proceed now. If afterTurn is set, a turn has just ended, and waiting writes
+// overtake the waiting turns that are not exclusive. l.mu is held.
 func (l *line) admit(afterTurn bool) {
 	if l.turn != nil {
 		return
@@ -126,27 +133,27 @@ func (l *line) admit(afterTurn bool) {
 	if l.writes > 0 || len(l.waiting) == 0 {
 		return
 	}
-	l.begin(l.waiting[0].turn, l.last.Next())
+	l.beginTurn(l.waiting[0].turn, l.lastTurnID.Next())
 	close(l.waiting[0].admitted)
 	l.waiting = slices.Delete(l.waiting, 0, 1)
 }
 
-// begin makes a turn the present one. l.mu is held.
-func (l *line) begin(t *Turn, id TurnID) {
+// beginTurn makes t the active turn, with the given id. l.mu is held.
+func (l *line) beginTurn(t *Turn, id TurnID) {
 	t.id = id
 	t.Activity.Touch()
-	l.turn, l.last = t, id
-	close(l.begun)
-	l.begun = make(chan struct{})
+	l.turn, l.lastTurnID = t, id
+	close(l.turnBegun)
+	l.turnBegun = make(chan struct{})
 }
 
-// await returns nil once a waiter is admitted. After an error it has left the line.
+// await blocks until w is admitted, and then returns nil. If it returns an error, w has left the line.
 func (l *line) await(ctx context.Context, w *waiter) error {
 	for {
-		present, next := l.present()
+		active, next := l.activeTurn()
 		var expired, urgent <-chan time.Time
-		if present != nil && present != w.turn {
-			expired, urgent = w.timers(ctx, present)
+		if active != nil && active != w.turn {
+			expired, urgent = w.timers(ctx, active)
 		}
 		for same := true; same; {
 			select {
@@ -155,18 +162,18 @@ func (l *line) await(ctx context.Context, w *waiter) error {
 			case <-next:
 				same = false
 			case <-urgent:
-				present.yield()
+				active.yield()
 			case <-expired:
-				if !present.isExclusive() || mayTakeAway(ctx, present) {
-					present.End()
+				if !active.isExclusive() || mayRevoke(ctx, active) {
+					active.End()
 				}
-				if !present.IsOver() {
-					return l.quit(w, errKeptWaiting())
+				if !active.IsOver() {
+					return l.quit(w, errWaitTimedOut())
 				}
 			case <-ctx.Done():
-				err := l.quit(w, errWaiting(ctx))
-				if mayTakeAway(ctx, present) {
-					present.End()
+				err := l.quit(w, errCanceledWhileWaiting(ctx))
+				if mayRevoke(ctx, active) {
+					active.End()
 				}
 				return err
 			case <-l.stop:
@@ -176,30 +183,32 @@ func (l *line) await(ctx context.Context, w *waiter) error {
 	}
 }
 
-// timers say when a waiter has waited long enough for a turn, and when its deadline is near. Nil means never.
-func (w *waiter) timers(ctx context.Context, present *Turn) (expired, urgent <-chan time.Time) {
+// timers returns two timers for a waiter behind the active turn. expired fires when the waiter has waited long
+// enough for that turn. urgent fires when the waiter's deadline is near. A nil channel never fires.
+func (w *waiter) timers(ctx context.Context, active *Turn) (expired, urgent <-chan time.Time) {
 	deadline, hasDeadline := ctx.Deadline()
 	if hasDeadline && !IsUnattended(ctx) {
-		margin := min(deadline.Sub(w.arrived)/4, maxMargin)
+		margin := min(deadline.Sub(w.arrived)/4, maxDeadlineMargin)
 		urgent = time.After(time.Until(deadline) - margin)
 	}
 	isTransaction := w.turn != nil && !w.turn.options.Plan
 	switch {
-	case !present.isExclusive():
-		expired = time.After(present.options.Patience)
+	case !active.isExclusive():
+		expired = time.After(active.options.Patience)
 	case !isTransaction || !hasDeadline:
 		expired = time.After(MaxWait)
 	}
 	return expired, urgent
 }
 
-// mayTakeAway reports whether a waiter that gives up ends a turn, which may be nil.
-func mayTakeAway(ctx context.Context, t *Turn) bool {
+// mayRevoke reports whether a waiter that is about to give up may end the turn t, because t is abandoned. t may be
+// nil.
+func mayRevoke(ctx context.Context, t *Turn) bool {
 	return t != nil && t.isAbandoned() && !IsUnattended(ctx)
 }
 
-// quit takes a waiter from the line, and returns why. It returns nil if the waiter has just been admitted.
-// To a [*status.Error] it adds whose turn it is.
+// quit removes w from the line, and returns why. It returns nil instead if w has just been admitted. If why is a
+// [*status.Error], quit adds the owner of the active turn to its message.
 func (l *line) quit(w *waiter, why error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -216,11 +225,11 @@ func (l *line) quit(w *waiter, why error) error {
 	return why
 }
 
-func errWaiting(ctx context.Context) error {
+func errCanceledWhileWaiting(ctx context.Context) error {
 	return &status.Error{Status: status.Canceled, Message: "it was waiting for another transaction to end", Err: ctx.Err()}
 }
 
-func errKeptWaiting() error {
+func errWaitTimedOut() error {
 	return &status.Error{
 		Status: status.Conflict, Code: status.CodeWritesHeld,
 		Message: "an exclusive transaction has kept this write waiting for 30 seconds",
@@ -229,7 +238,8 @@ func errKeptWaiting() error {
 
 type unattendedKey struct{}
 
-// Unattended returns a context for writes whose failure no caller sees. No turn yields to them.
+// Unattended returns a context for background writes, whose failure no caller sees. No turn is ended early in favor
+// of such a write that is about to give up.
 func Unattended(ctx context.Context) context.Context {
 	return context.WithValue(ctx, unattendedKey{}, true)
 }
@@ -239,13 +249,14 @@ func IsUnattended(ctx context.Context) bool { return ctx.Value(unattendedKey{}) 
 
 type ownerKey struct{}
 
-// WithOwner returns a context for a caller that can tell when it has an exclusive turn itself. owns is called
-// on the goroutine of each write.
+// WithOwner returns a context that lets [CheckOwner] detect a self-deadlock. owns must report whether the calling
+// thread holds an exclusive turn. It is called on the goroutine of each write.
 func WithOwner(ctx context.Context, owns func() bool) context.Context {
 	return context.WithValue(ctx, ownerKey{}, owns)
 }
 
-// CheckOwner refuses a write that would wait for its own caller; see [WithOwner].
+// CheckOwner returns an error if the caller holds an exclusive turn, for which its own write would wait; see
+// [WithOwner].
 func CheckOwner(ctx context.Context) error {
 	owns, known := ctx.Value(ownerKey{}).(func() bool)
 	if known && owns() {

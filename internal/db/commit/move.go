@@ -8,10 +8,10 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// move replaces a node of the same kind, and a directory only if it is empty. A target without names
-// is a directory, in which the node keeps its name.
+// move plans a Move edit. It may replace a node of the same kind, but a directory only if that directory is empty.
+// A destination without names identifies a directory, into which the node moves under its current name.
 func (p *Plan) move(e *Edit) (catalog.Node, error) {
-	n, err := e.require(p.state())
+	n, err := e.requireNode(p.state())
 	if err != nil {
 		return n, err
 	}
@@ -28,19 +28,19 @@ func (p *Plan) move(e *Edit) (catalog.Node, error) {
 		parent = other.Parent
 	}
 	occupied := there && other.Entity != n.Entity
-	switch inside := p.outside(&n, parent, &t); {
-	case inside != nil && !t.ByPath: // the specification has this before a name that is taken
-		return n, inside
+	switch errIntoItself := p.checkNotIntoItself(&n, parent, &t); {
+	case errIntoItself != nil && !t.ByPath: // the specification ranks this error above a name that is taken
+		return n, errIntoItself
 	case occupied && e.New:
-		return n, t.taken(other)
+		return n, t.errTaken(other)
 	case occupied && other.File != n.File:
-		return n, t.wrongKind(other)
+		return n, t.errWrongKind(other)
 	case n.File && strings.HasSuffix(t.Path, "/"):
 		return n, t.refuse(tree.NotDirectory, "names a directory, and what moves is a file")
 	case len(t.Names) == 0:
 		return n, t.refuse(tree.Invalid, "the root cannot be replaced")
-	case inside != nil:
-		return n, inside
+	case errIntoItself != nil:
+		return n, errIntoItself
 	case to.Depth < len(t.Names)-1:
 		return n, tree.Absent(t.Path, t.Names, to.Depth)
 	case there && !occupied:
@@ -53,11 +53,11 @@ func (p *Plan) move(e *Edit) (catalog.Node, error) {
 	before := n
 	n.Parent, n.Name = parent, t.name()
 	p.facts = catalog.AppendNodeChange(p.facts, &before, &n)
-	return n, p.leaveSettings(&n)
+	return n, p.dropBucketSettings(&n)
 }
 
-// leaveSettings removes the settings of a bucket from a directory that moves.
-func (p *Plan) leaveSettings(n *catalog.Node) error {
+// dropBucketSettings removes the S3 bucket settings from the attributes of a directory that is moved.
+func (p *Plan) dropBucketSettings(n *catalog.Node) error {
 	if n.File {
 		return nil
 	}
@@ -69,10 +69,9 @@ func (p *Plan) leaveSettings(n *catalog.Node) error {
 	})
 }
 
-// outside checks that a directory is not moved into itself or below: it walks
-// from the destination up. It runs inside the commit, so two moves that race
-// can't make a loop.
-func (p *Plan) outside(n *catalog.Node, parent int64, to *Target) error {
+// checkNotIntoItself refuses to move a directory into itself or into one of its descendants. It walks up from the
+// destination. It runs inside the commit, so two concurrent moves cannot create a cycle.
+func (p *Plan) checkNotIntoItself(n *catalog.Node, parent int64, to *Target) error {
 	if n.File {
 		return nil
 	}

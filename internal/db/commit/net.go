@@ -11,45 +11,47 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// A batch commits only the difference between the tree before its first edit and after its last.
+// A batch commits only the net difference between the tree before its first edit and the tree after its last edit.
 //
-// The problem: a transaction is applied node by node, here and in every replica of every release,
-// and no two nodes may share a name at any moment of that.
+// The problem: a transaction is applied node by node, here and in every replica of every release. Two nodes must
+// never share a name at any point while it is applied.
 //
 // Invariants:
 //
 //   - Each node has one group of facts.
-//   - A node leaves its name before another takes it.
+//   - A node gives up its name before another node takes that name.
 //
 // Steps:
 //
-//  1. Nodes that take each other's names in a ring, as in a swap, have no such order. One node of
-//     each ring is removed and made anew, with its content, attributes and children.
+//  1. Nodes that take each other's names in a cycle, as in a swap, have no valid order. So one node of each cycle
+//     is removed and recreated under a new entity, with its content, attributes and children.
 //  2. Removals come first.
-//  3. Each node that stays comes after the one whose name it takes.
-//  4. New nodes come last. They leave no name.
-//  5. A note says of each file that was made anew which entity it had first, so that a purge finds all its versions.
+//  3. Each surviving node comes after the node whose name it takes.
+//  4. New nodes come last, since they give up no name.
+//  5. For each recreated file, an annotation records the file's original entity, so that a purge finds all its
+//     versions.
 
-// net replaces the plan's facts by that difference.
-func (p *Plan) net() error {
+// buildNetFacts replaces the plan's facts by the net difference between the tables and the overlay, in an order
+// that never gives two nodes the same name.
+func (p *Plan) buildNetFacts() error {
 	o := p.overlay
-	_, rings := o.stayingNodes()
-	for _, ring := range rings {
-		// A file has no children to bring along.
-		file := slices.IndexFunc(ring, func(e *editedNode) bool { return e.now.File })
-		if err := p.makeAnew(ring[max(file, 0)]); err != nil {
+	_, cycles := o.survivingNodes()
+	for _, cycle := range cycles {
+		// Prefer to recreate a file, since a file has no children to reparent.
+		file := slices.IndexFunc(cycle, func(e *editedNode) bool { return e.now.File })
+		if err := p.recreate(cycle[max(file, 0)]); err != nil {
 			return err
 		}
 	}
-	staying, _ := o.stayingNodes()
-	p.dropFacts(0)
-	p.facts = slices.Grow(p.facts, factsOfFile*len(o.order))
+	surviving, _ := o.survivingNodes()
+	p.truncateFacts(0)
+	p.facts = slices.Grow(p.facts, factsPerFile*len(o.order))
 	for _, e := range o.order {
 		if e.removed && !e.isNew() {
 			p.addDifference(e)
 		}
 	}
-	for _, e := range staying {
+	for _, e := range surviving {
 		p.addDifference(e)
 	}
 	for _, e := range o.order {
@@ -59,7 +61,7 @@ func (p *Plan) net() error {
 	}
 	for _, e := range o.order {
 		if e.successor != nil && e.before.File {
-			if err := p.noteRemade(e.before.Entity, e.successor.now.Entity); err != nil {
+			if err := p.annotateRecreated(e.before.Entity, e.successor.now.Entity); err != nil {
 				return err
 			}
 		}
@@ -67,22 +69,23 @@ func (p *Plan) net() error {
 	return nil
 }
 
-// noteRemade passes a file's first entity on from one of its entities to the next.
-func (p *Plan) noteRemade(old, anew int64) error {
-	note, err := p.tx.Annotation(tree.RemadeAnnotation(old))
+// annotateRecreated records the original entity of a file that is recreated under a new entity. If the file was
+// recreated before, the annotation moves from the old entity to the new one.
+func (p *Plan) annotateRecreated(old, recreated int64) error {
+	annotation, err := p.tx.Annotation(tree.RemadeAnnotation(old))
 	first := strconv.AppendInt(nil, old, 10)
-	if note.Value != nil {
-		first = note.Value
-		p.Annotate(tree.RemadeAnnotation(old), nil) // it stays with the revisions that have the old entity
+	if annotation.Value != nil {
+		first = annotation.Value
+		p.Annotate(tree.RemadeAnnotation(old), nil) // the revisions that contain the old entity keep its annotation
 	}
-	p.Annotate(tree.RemadeAnnotation(anew), first)
+	p.Annotate(tree.RemadeAnnotation(recreated), first)
 	return err
 }
 
-// stayingNodes returns the edited nodes that are neither new nor removed, each after the one whose
-// name it takes, and the rings in which that cannot hold.
-func (o *overlay) stayingNodes() (ordered []*editedNode, rings [][]*editedNode) {
-	waiting := make(map[slot]*editedNode) // by the name that they had
+// survivingNodes returns the edited nodes that are neither new nor removed. Each comes after the node whose name it
+// takes. It also returns the cycles of renames, for which no such order exists.
+func (o *overlay) survivingNodes() (ordered []*editedNode, cycles [][]*editedNode) {
+	waiting := make(map[slot]*editedNode) // keyed by the parent and name that each node had before the batch
 	for _, e := range o.order {
 		if !e.removed && !e.isNew() {
 			waiting[slotOf(&e.before)] = e
@@ -96,24 +99,24 @@ func (o *overlay) stayingNodes() (ordered []*editedNode, rings [][]*editedNode) 
 		}
 		slices.Reverse(chain)
 		if len(chain) > 1 && slotOf(&chain[0].now) == slotOf(&first.before) {
-			rings = append(rings, chain)
+			cycles = append(cycles, chain)
 		}
 		ordered = append(ordered, chain...)
 	}
-	return ordered, rings
+	return ordered, cycles
 }
 
-// makeAnew puts an equal node of a new entity in a node's place.
-func (p *Plan) makeAnew(e *editedNode) error {
+// recreate replaces a node by an identical node with a new entity, and moves the node's children to the new entity.
+func (p *Plan) recreate(e *editedNode) error {
 	o := p.overlay
-	p.dropFacts(0)
+	p.truncateFacts(0)
 	if err := p.retract(&e.now); err != nil {
 		return err
 	}
-	anew := e.now
-	p.makeNode(&anew)
+	recreated := e.now
+	p.makeNode(&recreated)
 	for name, value := range e.attributes {
-		p.add(catalog.Raw(anew.Entity, name, value))
+		p.add(catalog.Raw(recreated.Entity, name, value))
 	}
 	var children []catalog.Node
 	err := o.Children(e.now.Entity, "", func(child *catalog.Node) bool {
@@ -121,20 +124,20 @@ func (p *Plan) makeAnew(e *editedNode) error {
 		return true
 	})
 	for i := 0; i < len(children) && err == nil; i++ {
-		p.add(catalog.Int64(children[i].Entity, catalog.AttributeParent, anew.Entity))
-		err = p.keepTime(&children[i])
+		p.add(catalog.Int64(children[i].Entity, catalog.AttributeParent, recreated.Entity))
+		err = p.preserveModTime(&children[i])
 	}
-	if err := cmp.Or(err, o.absorb(p.facts)); err != nil {
+	if err := cmp.Or(err, o.applyFacts(p.facts)); err != nil {
 		return err
 	}
-	e.successor = o.nodes[anew.Entity]
-	e.successor.now.Size = anew.Size
+	e.successor = o.nodes[recreated.Entity]
+	e.successor.now.Size = recreated.Size
 	return nil
 }
 
-// keepTime stores the time of a node that gets a new revision only because its directory is made anew.
-// Without a stored time, a node has that of its revision.
-func (p *Plan) keepTime(n *catalog.Node) error {
+// preserveModTime stores the modification time of a node that gets a new revision only because its directory is
+// recreated. A node without a stored time reports the time of its revision, which would change.
+func (p *Plan) preserveModTime(n *catalog.Node) error {
 	if p.overlay.nodes[n.Entity] != nil {
 		return nil
 	}
@@ -149,13 +152,13 @@ func (p *Plan) keepTime(n *catalog.Node) error {
 	}
 	value, err = (&attributes.File{MTime: at}).Encode()
 	if err == nil {
-		_, err = p.describeNode(n.Entity, value, 0, false)
+		_, err = p.updateMetadata(n.Entity, value, 0, false)
 	}
 	return err
 }
 
-// addDifference adds the facts that make a node what it now is. If there are any, the node loses
-// its revision.
+// addDifference adds the facts that turn an edited node's old state into its new state. If there are any, the
+// node's revision is set to zero, until the commit assigns one.
 func (p *Plan) addDifference(e *editedNode) {
 	entity, known := e.now.Entity, len(p.facts)
 	if e.removed {

@@ -9,30 +9,31 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// overlay is the tree as the edits of a batch have left it so far: the tables, with those edits'
-// facts laid over them. It implements [tree.State]. A node keeps the revision that the tables give
-// it, and a new one has none.
+// overlay is the tree after the edits of a batch so far: the tables, with the facts of those edits applied in
+// memory. It implements [tree.State]. An edited node keeps the revision that it has in the tables, and a new node
+// has revision zero.
 type overlay struct {
 	tables *catalog.View
-	// firstNew is the least entity that the tables cannot have.
+	// firstNew is the lowest entity that the batch may create. All entities in the tables are lower.
 	firstNew int64
 
 	nodes map[int64]*editedNode
-	order []*editedNode // by their first edit
-	// names has the edited nodes that exist, by their directory and name.
+	order []*editedNode // the edited nodes, in the order of their first edit
+	// names indexes the edited nodes that are not removed, by parent and then by name.
 	names map[int64]map[string]*editedNode
-	// directories has those that were read from the tables, since many paths lead through the same.
+	// directories caches the directories that were read from the tables, since many paths lead through the same
+	// directories.
 	directories map[slot]catalog.Node
-	// entered, unless it is nil, gets the directories in which a name is looked up, or that are listed.
-	entered map[int64]bool
+	// accessedDirs, if not nil, collects the directories that are listed, or in which a name is looked up.
+	accessedDirs map[int64]bool
 
-	// results has the node of each edit so far, as that edit left it.
+	// results holds the node of each edit so far, as that edit left it.
 	results []catalog.Node
-	// brought has the sizes of the content that the edits bring.
-	brought map[digest.Digest]int64
+	// newContentSizes holds the size of each payload that the edits publish themselves; see [Edit.Brings].
+	newContentSizes map[digest.Digest]int64
 }
 
-// slot is a name in a directory.
+// slot identifies a directory entry, by the directory's entity and the entry's name.
 type slot struct {
 	parent int64
 	name   string
@@ -40,14 +41,15 @@ type slot struct {
 
 func slotOf(n *catalog.Node) slot { return slot{n.Parent, n.Name} }
 
-// editedNode is a node that an edit has facts of.
+// editedNode is a node that a batch has created, changed or removed, with its state before and after the edits.
 type editedNode struct {
-	// before is the zero Node if the batch made it.
+	// before is the node as it is in the tables, or the zero Node if the batch created it. now is the node after
+	// the edits so far.
 	before, now catalog.Node
 	removed     bool
-	// The attributes, as compact JSON.
+	// The node's attributes before and after the edits, as compact JSON.
 	attributesBefore, attributes map[string][]byte
-	// successor is the node that stands for this one, if it had to be made anew.
+	// successor is the node that replaces this node, if this node had to be recreated under a new entity.
 	successor *editedNode
 }
 
@@ -57,13 +59,13 @@ func newOverlay(tables *catalog.View, firstNew int64) *overlay {
 	return &overlay{
 		tables: tables, firstNew: firstNew, nodes: make(map[int64]*editedNode),
 		names: make(map[int64]map[string]*editedNode), directories: make(map[slot]catalog.Node),
-		brought: make(map[digest.Digest]int64),
+		newContentSizes: make(map[digest.Digest]int64),
 	}
 }
 
-func (o *overlay) enter(directory int64) {
-	if o.entered != nil && directory < o.firstNew {
-		o.entered[directory] = true
+func (o *overlay) recordAccess(directory int64) {
+	if o.accessedDirs != nil && directory < o.firstNew {
+		o.accessedDirs[directory] = true
 	}
 }
 
@@ -78,7 +80,7 @@ func (o *overlay) Node(entity int64) (catalog.Node, bool, error) {
 
 // Child implements tree.State.
 func (o *overlay) Child(parent int64, name string) (n catalog.Node, found bool, err error) {
-	o.enter(parent)
+	o.recordAccess(parent)
 	e := o.names[parent][name]
 	if e != nil {
 		return e.now, true, nil
@@ -95,7 +97,7 @@ func (o *overlay) Child(parent int64, name string) (n catalog.Node, found bool, 
 
 // Children implements tree.State. The edited children come first.
 func (o *overlay) Children(parent int64, after string, fn func(*catalog.Node) bool) error {
-	o.enter(parent)
+	o.recordAccess(parent)
 	edited := o.names[parent]
 	for _, name := range slices.Sorted(maps.Keys(edited)) {
 		if name > after && !fn(&edited[name].now) {
@@ -137,7 +139,7 @@ func (o *overlay) Attribute(entity int64, name string) ([]byte, error) {
 	return o.tables.Attribute(entity, name)
 }
 
-// edit returns the edited node of an entity, which it reads from the tables the first time.
+// edit returns the editedNode of an entity. The first call for an entity loads the node from the tables.
 func (o *overlay) edit(entity int64) (e *editedNode, err error) {
 	known := o.nodes[entity]
 	if known != nil {
@@ -169,8 +171,8 @@ func (e *editedNode) setAttribute(name string, value []byte) {
 	e.attributes[name] = value
 }
 
-// absorb lays the facts of one edit over the tree.
-func (o *overlay) absorb(facts []catalog.Fact) error {
+// applyFacts applies the facts of one edit to the overlay.
+func (o *overlay) applyFacts(facts []catalog.Fact) error {
 	for group := range catalog.ByEntity(facts) {
 		e, err := o.edit(group[0].Entity)
 		if err != nil {
@@ -207,8 +209,9 @@ func (e *editedNode) apply(f *catalog.Fact) {
 	}
 }
 
-// final returns what has become of a node.
-func (o *overlay) final(n catalog.Node) catalog.Node {
+// finalNode returns the state of n after all edits: its successor if it was recreated, or the zero Node if it was
+// removed.
+func (o *overlay) finalNode(n catalog.Node) catalog.Node {
 	e := o.nodes[n.Entity]
 	switch {
 	case e == nil:

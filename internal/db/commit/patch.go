@@ -9,21 +9,20 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Change is one member of a merge patch.
+// Change is the change of one attribute: one member of a JSON merge patch.
 type Change struct {
 	Name  string
 	Value dust.Value // null removes the attribute
-	// Digest is the file's new payload when the name is
-	// catalog.AttributeDigest, whose Value does not count.
+	// Digest is the file's new payload if Name is catalog.AttributeDigest. Value is ignored in that case.
 	Digest digest.Digest
 }
 
-// MarshalBinary lets a guest send a change.
+// MarshalBinary encodes the change, so that a guest can send it to the holder.
 func (c *Change) MarshalBinary() ([]byte, error) {
 	return dust.AppendJSON(slices.Clone(c.Digest[:]), dust.NewObject(dust.Member{Name: c.Name, Value: c.Value})), nil
 }
 
-// UnmarshalBinary is the reverse of MarshalBinary.
+// UnmarshalBinary decodes what MarshalBinary has encoded.
 func (c *Change) UnmarshalBinary(data []byte) error {
 	v, err := dust.Parse(data[copy(c.Digest[:], data):], dust.JSON)
 	for _, m := range v.Members() {
@@ -32,9 +31,10 @@ func (c *Change) UnmarshalBinary(data []byte) error {
 	return err
 }
 
-// patch plans a merge patch (RFC 7396). The caller has checked the names.
+// patch plans a Patch edit, which is a JSON merge patch (RFC 7396). The caller must have validated the attribute
+// names.
 func (p *Plan) patch(e *Edit) (catalog.Node, error) {
-	n, err := e.require(p.state())
+	n, err := e.requireNode(p.state())
 	if err != nil {
 		return n, err
 	}
@@ -46,14 +46,14 @@ func (p *Plan) patch(e *Edit) (catalog.Node, error) {
 			return n, err
 		}
 	}
-	return n, p.setAttributes(n.Entity, changes, merge)
+	return n, p.setAttributes(n.Entity, changes, mergePatch)
 }
 
 func (p *Plan) patchContent(n *catalog.Node, d digest.Digest, others []Change) (err error) {
 	if !n.File {
-		return (&Target{Entity: n.Entity}).wrongKind(n)
+		return (&Target{Entity: n.Entity}).errWrongKind(n)
 	}
-	n.Size, err = p.sizeOf(&Edit{Digest: d})
+	n.Size, err = p.contentSize(&Edit{Digest: d})
 	if err != nil || n.Digest == d {
 		return err
 	}
@@ -61,13 +61,14 @@ func (p *Plan) patchContent(n *catalog.Node, d digest.Digest, others []Change) (
 	return p.setContent(n.Entity, d, others, false)
 }
 
-// combine returns an attribute's next value, or false to remove it.
-type combine func(old, change dust.Value) (dust.Value, bool)
+// combineFunc computes an attribute's new value from its old value and a change. It returns false to remove the
+// attribute.
+type combineFunc func(old, change dust.Value) (dust.Value, bool)
 
-func replacing(_, change dust.Value) (dust.Value, bool) { return change, change.Kind() != dust.Null }
+func replaceValue(_, change dust.Value) (dust.Value, bool) { return change, change.Kind() != dust.Null }
 
 // setAttributes plans changes of the attributes of a node that exists.
-func (p *Plan) setAttributes(entity int64, changes []Change, how combine) error {
+func (p *Plan) setAttributes(entity int64, changes []Change, how combineFunc) error {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -78,8 +79,9 @@ func (p *Plan) setAttributes(entity int64, changes []Change, how combine) error 
 	return p.changeAttributes(entity, old, changes, how)
 }
 
-// changeAttributes plans those changes that differ from the old attributes.
-func (p *Plan) changeAttributes(entity int64, old []dust.Member, changes []Change, how combine) error {
+// changeAttributes plans the changes of a node's attributes, given their old values. It skips changes that have no
+// effect.
+func (p *Plan) changeAttributes(entity int64, old []dust.Member, changes []Change, how combineFunc) error {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -100,10 +102,10 @@ func (p *Plan) changeAttributes(entity int64, old []dust.Member, changes []Chang
 			p.add(catalog.Retract(entity, c.Name))
 		}
 	}
-	return checkAttributes(now)
+	return checkAttributesSize(now)
 }
 
-func checkAttributes(attributes map[string]dust.Value) error {
+func checkAttributesSize(attributes map[string]dust.Value) error {
 	size := 0
 	for name, value := range attributes {
 		size += len(name) + len(dust.AppendJSON(nil, value))
@@ -114,9 +116,9 @@ func checkAttributes(attributes map[string]dust.Value) error {
 	return nil
 }
 
-// merge is RFC 7396's MergePatch on one value; false removes it. Documents are
-// at most 128 deep, so the recursion is bounded.
-func merge(target, patch dust.Value) (dust.Value, bool) {
+// mergePatch applies RFC 7396's MergePatch to one value. It returns false if the value is to be removed. Documents
+// are at most 128 levels deep, so the recursion is bounded.
+func mergePatch(target, patch dust.Value) (dust.Value, bool) {
 	if patch.Kind() == dust.Null {
 		return dust.Value{}, false
 	}
@@ -137,7 +139,7 @@ func merge(target, patch dust.Value) (dust.Value, bool) {
 		if existed {
 			before = merged[i].Value
 		}
-		after, keep := merge(before, m.Value)
+		after, keep := mergePatch(before, m.Value)
 		switch {
 		case existed:
 			merged[i].Value = after

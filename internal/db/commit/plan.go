@@ -16,45 +16,46 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
-// Plan is what a write works on: it sees the state that all earlier writes
-// left, refuses, or collects facts. Nothing is applied until the write returns
-// nil, so a refused write changes nothing. It is valid only within the call
-// that received it.
+// Plan collects the facts of one write. It sees the state that all earlier writes left. The facts are applied only
+// after the write's function returns nil, so a refused write changes nothing. A Plan is valid only within the
+// callback that received it.
 //
-// A plan sees the state before its own facts. So call only one of the methods that change the tree,
-// and only once.
+// A plan does not see the effect of its own facts. So call only one of the methods that change the tree, and call
+// it only once.
 type Plan struct {
-	tx    *catalog.Tx
-	next  int64 // the next id of the one sequence of entities and transactions
-	facts []catalog.Fact
-	// adopted says that a guest has planned it, and time is that of its commit; zero means the present.
-	adopted bool
-	time    time.Time
-	// overlay has the earlier edits of a batch; nil in any other write.
-	overlay *overlay
-	staging bool // the overlay is that of a [Staging]
-	reads   readset.Set
-	// ways has the directories that the reads have passed through.
-	ways []int64
-	// unfinished is [Result.Unfinished].
+	tx     *catalog.Tx
+	nextID int64 // the next free id in the sequence that entities and transactions share
+	facts  []catalog.Fact
+	// isAdopted is true if the facts come from a guest's Proposal. time is the commit time, and zero means now.
+	isAdopted bool
+	time      time.Time
+	// overlay holds the effect of a batch's earlier edits. It is nil for any other write.
+	overlay   *overlay
+	isStaging bool // the overlay belongs to a [Staging]
+	reads     readset.Set
+	// traversedDirs lists the directories that the reads' path lookups passed through.
+	traversedDirs []int64
+	// unfinished is set if a recursive removal stopped early; see [Result.Unfinished].
 	unfinished bool
-	// The first so many facts take so many bytes in a record.
+	// checkSize has measured the first sizedFacts facts, which take sizedBytes bytes in a record.
 	sizedFacts, sizedBytes int
-	// replayed is the last transaction that was made elsewhere, or zero.
+	// replayed is the id of the last transaction that Replay wrote, or zero.
 	replayed int64
-	// left are the nodes that earlier previews took from the place where the tables have them.
-	left map[int64]bool
-	// finishes says that the write ends its run; marked, that it says so even without other facts.
-	finishes, marked bool
-	// puts has the names of the paths that Put wrote to.
+	// vacated holds the nodes that earlier plans of a dry run moved or removed. The tables still show them at their
+	// old paths.
+	vacated map[int64]bool
+	// finishesRun is true if the write is the last of its run. forcesRunInfo makes the write record its run info
+	// even if it has no other facts.
+	finishesRun, forcesRunInfo bool
+	// puts lists the paths that Put edits wrote to, each as a list of names.
 	puts [][]string
 }
 
-// Tx returns the tables, to read them and to write data outside the tree: rows of
-// chunks and payloads.
+// Tx returns the plan's catalog transaction. Use it to read the tables, and to write data outside the tree: the
+// rows of chunks and payloads.
 func (p *Plan) Tx() *catalog.Tx { return p.tx }
 
-// state returns the tree that is being changed.
+// state returns the tree that the plan reads: the overlay in a batch, and the tables otherwise.
 func (p *Plan) state() tree.State {
 	if p.overlay != nil {
 		return p.overlay
@@ -62,43 +63,43 @@ func (p *Plan) state() tree.State {
 	return &p.tx.View
 }
 
-// Changes reports whether the plan has facts. Its commit then has the revision that Next returns.
+// Changes reports whether the plan has any facts. If so, its commit gets the revision that Next returns.
 func (p *Plan) Changes() bool { return len(p.facts) > 0 }
 
 // Next returns the next id of the sequence shared by entities and transactions.
-func (p *Plan) Next() int64 { return p.next }
+func (p *Plan) Next() int64 { return p.nextID }
 
-// Replay writes a transaction of another database under its own ids, which must
-// lie beyond all that are in use. A plan that replays plans nothing else.
+// Replay writes a transaction from another database, keeping the transaction's ids. Those ids must be greater than
+// all ids in use. A plan that calls Replay must plan nothing else.
 func (p *Plan) Replay(t *catalog.Transaction) error {
 	if err := p.tx.Apply(t); err != nil {
 		return err
 	}
-	p.replayed, p.next = t.ID, t.ID+1
+	p.replayed, p.nextID = t.ID, t.ID+1
 	return nil
 }
 
-// newEntity takes the next id for an entity.
+// newEntity allocates the id of a new entity.
 func (p *Plan) newEntity() int64 {
-	id := p.next
-	p.next++
+	id := p.nextID
+	p.nextID++
 	return id
 }
 
-// add collects facts.
+// add appends facts to the plan.
 func (p *Plan) add(facts ...catalog.Fact) { p.facts = append(p.facts, facts...) }
 
-// transaction makes the commit of the collected facts, which takes the id
-// after those of its new entities.
+// transaction builds the transaction from the collected facts. The transaction's id follows the ids of its new
+// entities.
 func (p *Plan) transaction(now time.Time) *catalog.Transaction {
-	t := &catalog.Transaction{ID: p.next, Time: representable(now), Facts: p.facts}
-	p.next++
+	t := &catalog.Transaction{ID: p.nextID, Time: clampTime(now), Facts: p.facts}
+	p.nextID++
 	return t
 }
 
-// representable returns the nearest time that a record can hold, in UTC: from 1677
+// clampTime returns the nearest time, in UTC, that a transaction record can hold. That range is from the year 1677
 // to 2262.
-func representable(t time.Time) time.Time {
+func clampTime(t time.Time) time.Time {
 	first, last := time.Unix(0, math.MinInt64), time.Unix(0, math.MaxInt64)
 	switch {
 	case t.Before(first):
@@ -109,14 +110,14 @@ func representable(t time.Time) time.Time {
 	return t.UTC()
 }
 
-// The bounds of a commit: every release decodes so many facts, and a bucket takes twice so many bytes in
-// one object. The rest of what they take is for notes.
+// The size limits of one commit. Every release can decode 2^20 facts, and a bucket accepts twice maxBytes in one
+// object. The margins are reserved for annotations.
 const (
 	maxFacts = 1<<20 - 1<<10
 	maxBytes = 32 << 20
 )
 
-// checkSize refuses a plan whose commit could not be pushed.
+// checkSize refuses a plan whose commit would be too large to push to a bucket.
 func (p *Plan) checkSize() error {
 	for ; p.sizedFacts < len(p.facts); p.sizedFacts++ {
 		p.sizedBytes += p.facts[p.sizedFacts].Size()
@@ -130,34 +131,36 @@ func (p *Plan) checkSize() error {
 	return nil
 }
 
-// run plans a write. Every commit that this release plans passes the one check of its size here.
+// run calls a write's Plan function, and then checks the commit's size. Every commit that this release plans passes
+// through this check.
 func (p *Plan) run(w *Write) error {
-	if err := w.Plan(p); err != nil || p.adopted {
+	if err := w.Plan(p); err != nil || p.isAdopted {
 		return err
 	}
 	return p.checkSize()
 }
 
-// dropFacts keeps only the first so many facts.
-func (p *Plan) dropFacts(keep int) { p.facts, p.sizedFacts, p.sizedBytes = p.facts[:keep], 0, 0 }
+// truncateFacts drops all but the first keep facts.
+func (p *Plan) truncateFacts(keep int) { p.facts, p.sizedFacts, p.sizedBytes = p.facts[:keep], 0, 0 }
 
-// Edits is a list of edits that become one commit, or nothing. Each sees those before it.
+// Edits is a list of edits that are committed atomically. Each edit sees the effect of the edits before it.
 type Edits struct {
 	List []Edit
-	// Together says that a replay must repeat all of them or none.
+	// Together is true if a replay on another replica must repeat either all of the edits or none.
 	Together bool
-	// Carried, if not nil, is what they depend on besides their own reads.
+	// Carried, if not nil, lists further reads that the edits depend on, besides the reads in List.
 	Carried *readset.Set
-	// Describe asks for [Result.Attributes].
+	// Describe makes [Plan.Apply] fill in [Result.Attributes].
 	Describe bool
 }
 
-// isBatch reports whether a replay could repeat a part of the edits, and must not.
+// isBatch reports whether the commit must be annotated as a batch, because a replay could otherwise repeat only
+// part of the edits.
 func (s *Edits) isBatch() bool {
 	return s.Together && (len(s.List) > 1 || s.Carried != nil || len(s.List) == 1 && s.List[0].Recursive)
 }
 
-// Frees reports whether the edits are a step towards free space; see [Write.Frees].
+// Frees reports whether the edits only remove nodes, and so help to free disk space; see [Write.Frees].
 func (s *Edits) Frees() bool {
 	removes := false
 	for i := range s.List {
@@ -170,22 +173,24 @@ func (s *Edits) Frees() bool {
 	return removes
 }
 
-// Result is what a list of edits has done.
+// Result is the outcome of a list of edits.
 type Result struct {
-	// Revision is zero if the tree is as it was.
+	// Revision is the revision of the commit, or zero if the edits changed nothing.
 	Revision int64
-	// Nodes has the node of each edit, as the last edit has left it. It is the zero Node where that is gone,
-	// or is the root.
+	// Nodes holds the node of each edit, in its state after the last edit. An element is the zero Node if the node
+	// was removed, or is the root.
 	Nodes []catalog.Node
-	// Attributes are those of the last edit's node, as compact JSON.
+	// Attributes holds the attributes of the last edit's node, as compact JSON. It is set only for
+	// [Edits.Describe].
 	Attributes map[string][]byte
-	// Unfinished says that a Remove with Part has left something, and must be repeated.
+	// Unfinished is true if a Remove with Part stopped because the commit was full. The caller must repeat the
+	// edit.
 	Unfinished bool
-	// Deduplicated says that the content which the last edit brings was published already.
+	// Deduplicated is true if the content that the last edit was to publish had been published already.
 	Deduplicated bool
 }
 
-// Committed gives the result, and the nodes that have changed, the revision of their commit.
+// Committed sets the commit's revision in the result, and in each of its nodes that the commit changed.
 func (r *Result) Committed(revision int64) {
 	r.Revision = revision
 	for i := range r.Nodes {
@@ -195,9 +200,9 @@ func (r *Result) Committed(revision int64) {
 	}
 }
 
-// EditError is the refusal of one edit.
+// EditError reports which edit of a list was refused, and why.
 type EditError struct {
-	Index int // from zero
+	Index int // the edit's zero-based position in the list
 	Err   error
 }
 
@@ -207,30 +212,31 @@ func (e *EditError) Error() string { return e.Err.Error() }
 // Unwrap returns the refusal.
 func (e *EditError) Unwrap() error { return e.Err }
 
-// Apply plans edits, and nothing else. The caller publishes the content that they bring, and calls
-// [Result.Committed] afterwards. The refusal of an edit is an [*EditError].
+// Apply plans a list of edits. The plan must contain nothing else. The caller must publish the content of edits
+// that have Brings set, and call [Result.Committed] after the commit. If an edit is refused, the error is an
+// [*EditError].
 func (p *Plan) Apply(edits *Edits) (Result, error) {
-	if len(edits.List) == 1 && !edits.Describe && edits.Carried == nil && !edits.isBatch() { // it needs no overlay
+	if len(edits.List) == 1 && !edits.Describe && edits.Carried == nil && !edits.isBatch() { // a single edit needs no overlay
 		n, err := p.planAt(0, &edits.List[0])
 		if len(p.facts) > 0 {
 			n.Revision = 0
 		}
 		return Result{Nodes: []catalog.Node{n}, Unfinished: p.unfinished}, err
 	}
-	o := newOverlay(&p.tx.View, p.next)
+	o := newOverlay(&p.tx.View, p.nextID)
 	p.overlay = o
 	if err := p.stage(edits.List); err != nil {
 		return Result{}, err
 	}
-	if err := p.net(); err != nil {
+	if err := p.buildNetFacts(); err != nil {
 		return Result{}, err
 	}
 	r := Result{Nodes: o.results}
 	for i := range r.Nodes {
-		r.Nodes[i] = o.final(r.Nodes[i])
+		r.Nodes[i] = o.finalNode(r.Nodes[i])
 	}
 	if edits.isBatch() && len(p.facts) > 0 {
-		p.noteBatch(r.Nodes, edits.Carried)
+		p.annotateBatch(r.Nodes, edits.Carried)
 	}
 	if edits.Describe {
 		return r, r.Describe(o)
@@ -238,7 +244,7 @@ func (p *Plan) Apply(edits *Edits) (Result, error) {
 	return r, nil
 }
 
-// Describe sets Attributes from a tree.
+// Describe sets r.Attributes to the attributes that the last edit's node has in v.
 func (r *Result) Describe(v tree.State) error {
 	r.Attributes = make(map[string][]byte)
 	return v.Attributes(r.Nodes[len(r.Nodes)-1].Entity, func(name string, value []byte) bool {
@@ -247,44 +253,44 @@ func (r *Result) Describe(v tree.State) error {
 	})
 }
 
-// stage lays those edits of a list over the tree that the overlay does not have yet.
+// stage plans the edits that the overlay does not contain yet, and applies them to the overlay.
 func (p *Plan) stage(edits []Edit) error {
 	o := p.overlay
 	for i := len(o.results); i < len(edits); i++ {
 		edit := edits[i]
 		if edit.At.Under > 0 {
 			edit.At.Entity = o.results[edit.At.Under-1].Entity
-		} else if edit.At.Entity >= o.firstNew { // the caller cannot mean a node that it does not know yet
+		} else if edit.At.Entity >= o.firstNew { // the caller cannot know the entity of a node that this batch creates
 			return &EditError{i, tree.Refuse(tree.Missing, "entity %d: no file or directory has it", edit.At.Entity)}
 		}
-		p.dropFacts(0)
+		p.truncateFacts(0)
 		n, err := p.planAt(i, &edit)
 		if err != nil {
 			return err
 		}
-		if err := o.absorb(p.facts); err != nil {
+		if err := o.applyFacts(p.facts); err != nil {
 			return err
 		}
 		e := o.nodes[n.Entity]
 		if e != nil {
-			e.now.Size = n.Size // which no fact tells
+			e.now.Size = n.Size // the facts do not carry the size
 		}
 		o.results = append(o.results, n)
 	}
 	return nil
 }
 
-// planAt plans the edit with an index.
+// planAt plans one edit, and wraps a refusal in an EditError with the given index.
 func (p *Plan) planAt(index int, e *Edit) (catalog.Node, error) {
-	n, err := p.plan(e)
+	n, err := p.planEdit(e)
 	if tree.Refused(err) {
 		err = &EditError{index, err}
 	}
 	return n, err
 }
 
-// Annotate plans an attribute of the root directory, which has no node: something
-// about the database or about the commit itself. A nil value removes it.
+// Annotate plans to set an annotation: an attribute of the root directory that describes the database or the commit
+// itself. A nil value removes the annotation.
 func (p *Plan) Annotate(name string, json []byte) {
 	if json == nil {
 		p.add(catalog.Retract(catalog.Root, name))
@@ -295,19 +301,19 @@ func (p *Plan) Annotate(name string, json []byte) {
 
 type authorKey struct{}
 
-// WithAuthor returns a context whose writes name their author, unless the name is empty.
+// WithAuthor returns a context whose writes record name as their author. An empty name records no author.
 func WithAuthor(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, authorKey{}, name)
 }
 
-// AuthorOf returns the name that WithAuthor has given a context, or nothing.
+// AuthorOf returns the name that WithAuthor stored in ctx, or "".
 func AuthorOf(ctx context.Context) string {
 	name, _ := ctx.Value(authorKey{}).(string)
 	return name
 }
 
-// noteAuthor adds the author that a context names to a plan that changes anything.
-func (p *Plan) noteAuthor(ctx context.Context) {
+// annotateAuthor records the author from ctx in the plan, if the plan changes anything.
+func (p *Plan) annotateAuthor(ctx context.Context) {
 	name := AuthorOf(ctx)
 	if name != "" && len(p.facts) > 0 {
 		text, _ := json.Marshal(name) // never fails for a string
@@ -315,34 +321,36 @@ func (p *Plan) noteAuthor(ctx context.Context) {
 	}
 }
 
-// Stamp is the time and the notes of a commit that stands for one of another replica.
+// Stamp holds the time and the annotations to give a commit that reproduces a commit of another replica.
 type Stamp struct {
-	// Time is the commit's; zero means the present.
+	// Time is the commit time. Zero means now.
 	Time time.Time
-	// Annotations are as in [Plan.Annotate].
+	// Annotations maps annotation names to JSON values. A nil value removes the annotation, as in [Plan.Annotate].
 	Annotations map[string][]byte
 }
 
 type stampKey struct{}
 
-// WithStamp returns a context whose writes get a stamp, unless that is nil. Each of them then makes a revision.
+// WithStamp returns a context whose writes get the time and the annotations in s, unless s is nil. The annotations
+// make each such write create a revision.
 func WithStamp(ctx context.Context, s *Stamp) context.Context {
 	return context.WithValue(ctx, stampKey{}, s)
 }
 
-// WithAnnotations is WithStamp for some notes beside the stamp that the context may have. It takes over the map.
-func WithAnnotations(ctx context.Context, notes map[string][]byte) context.Context {
-	next := &Stamp{Annotations: notes}
+// WithAnnotations returns a context whose writes get the given annotations, in addition to any Stamp that ctx
+// already has. It takes ownership of the map.
+func WithAnnotations(ctx context.Context, annotations map[string][]byte) context.Context {
+	next := &Stamp{Annotations: annotations}
 	s, _ := ctx.Value(stampKey{}).(*Stamp)
 	if s != nil {
 		next.Time = s.Time
-		maps.Copy(notes, s.Annotations)
+		maps.Copy(annotations, s.Annotations)
 	}
 	return WithStamp(ctx, next)
 }
 
-// stamp adds the stamp of a context, if it has one.
-func (p *Plan) stamp(ctx context.Context) {
+// applyStamp adds the time and the annotations of the Stamp in ctx to the plan, if ctx has a Stamp.
+func (p *Plan) applyStamp(ctx context.Context) {
 	s, _ := ctx.Value(stampKey{}).(*Stamp)
 	if s == nil {
 		return
@@ -353,15 +361,17 @@ func (p *Plan) stamp(ctx context.Context) {
 	}
 }
 
-// Top is the metadata of the directory that an import fills. Its fields are those of [Item].
+// Top holds the metadata for an import's destination directory. Its fields have the same meaning as the fields of
+// [Item].
 type Top struct {
 	Entity     int64
 	Attributes []byte
 	Speaks     attributes.Members
 }
 
-// Change returns the attribute that the directory is to get, with a nil value if it has that.
-// Without withTime, another time alone is no change: it also moves with files that are not imported.
+// Change returns the name and the new value of the directory's metadata attribute. The value is nil if the metadata
+// is unchanged. Unless withTime is set, a different modification time alone is not a change, because files that are
+// not imported also change that time.
 func (t *Top) Change(v *catalog.View, withTime bool) (name string, value []byte, _ error) {
 	name = attributes.NameFile
 	if t.Entity == catalog.Root {
@@ -369,7 +379,7 @@ func (t *Top) Change(v *catalog.View, withTime bool) (name string, value []byte,
 	}
 	old, err := tree.FileAttribute(v, t.Entity)
 	value = attributes.Renew(old, t.Attributes, t.Speaks, false)
-	before, _ := attributes.Decode(old) // one of another form is replaced
+	before, _ := attributes.Decode(old) // an old value that cannot be decoded is replaced
 	now, _ := attributes.Decode(value)
 	if !withTime {
 		now.MTime = before.MTime
@@ -380,7 +390,7 @@ func (t *Top) Change(v *catalog.View, withTime bool) (name string, value []byte,
 	return name, value, nil
 }
 
-// DescribeTop ends a plan with the metadata of an import's directory. top may be nil.
+// DescribeTop plans the metadata of an import's destination directory. Call it last in a plan. top may be nil.
 func (p *Plan) DescribeTop(top *Top) error {
 	if top == nil {
 		return nil
@@ -398,28 +408,29 @@ func (p *Plan) DescribeTop(top *Top) error {
 	return err
 }
 
-// Previews are the plans of a dry run, one after the other. The zero value is ready.
+// Previews runs the successive plans of a dry run, and remembers their effects without committing them. The zero
+// value is ready to use.
 type Previews struct {
-	made int64          // entities that earlier ones made up
-	left map[int64]bool // nodes that they removed or moved
+	allocated int64          // the number of entities that earlier plans allocated
+	vacated   map[int64]bool // the nodes that earlier plans removed or moved
 }
 
-// Run runs a plan that only reads and collects facts, and drops them: it refuses and decides as
-// a write would after the earlier ones.
+// Run runs a plan and discards its facts. The plan must not write to its Tx. It makes the same decisions and
+// refusals as a real write would make after the earlier plans of the dry run.
 func (s *Previews) Run(v *catalog.View, plan func(*Plan) error) error {
 	last, err := v.LastRevision()
 	if err != nil {
 		return err
 	}
-	if s.left == nil {
-		s.left = make(map[int64]bool)
+	if s.vacated == nil {
+		s.vacated = make(map[int64]bool)
 	}
-	p := &Plan{tx: &catalog.Tx{View: *v}, next: last + 1 + s.made, left: s.left}
+	p := &Plan{tx: &catalog.Tx{View: *v}, nextID: last + 1 + s.allocated, vacated: s.vacated}
 	err = plan(p)
-	s.made = p.next - last - 1
+	s.allocated = p.nextID - last - 1
 	for _, f := range p.facts {
 		if f.Entity <= last && (f.Attribute == catalog.AttributeParent || f.Attribute == catalog.AttributeName) {
-			s.left[f.Entity] = true
+			s.vacated[f.Entity] = true
 		}
 	}
 	return err

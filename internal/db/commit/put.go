@@ -12,31 +12,31 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Check refuses a Put that could not be made now, whatever its content.
+// Check returns the refusal that a Put would get in the state that v shows, regardless of its content, or nil.
 func (e *Edit) Check(v *catalog.Lookup) error {
-	_, _, err := e.placeFile(v)
+	_, _, err := e.resolvePut(v)
 	return err
 }
 
-// placeFile finds where a Put goes, and reports whether the file exists.
-func (e *Edit) placeFile(v tree.Nodes) (at tree.Prefix, there bool, err error) {
+// resolvePut resolves the target of a Put, checks the edit's preconditions, and reports whether the file exists.
+func (e *Edit) resolvePut(v tree.Nodes) (at tree.Prefix, there bool, err error) {
 	t := &e.At
 	at, there, err = t.find(v)
 	switch {
 	case err != nil:
 	case there && e.New && (at.Node.File || !t.ByPath):
-		err = t.taken(&at.Node)
+		err = t.errTaken(&at.Node)
 	case there && !at.Node.File:
-		err = t.wrongKind(&at.Node)
+		err = t.errWrongKind(&at.Node)
 	case !there && e.Expected != 0:
 		err = tree.Absent(t.Path, t.Names, at.Depth)
 	case !there:
 		err = e.checkParents(at)
 	}
-	return at, there, e.expect(&at.Node, err)
+	return at, there, e.checkExpected(&at.Node, err)
 }
 
-// checkParents refuses a new node for which too many directories are missing.
+// checkParents refuses to create a node if more parent directories are missing than the edit may create.
 func (e *Edit) checkParents(at tree.Prefix) error {
 	switch missing := len(e.At.Names) - 1 - at.Depth; {
 	case missing > 0 && (e.MaxParents == 0 || at.Depth < e.ExistingParents):
@@ -48,11 +48,11 @@ func (e *Edit) checkParents(at tree.Prefix) error {
 }
 
 func (p *Plan) put(e *Edit) (catalog.Node, error) {
-	at, there, err := e.placeFile(p.state())
+	at, there, err := e.resolvePut(p.state())
 	if err != nil {
 		return at.Node, err
 	}
-	size, err := p.sizeOf(e)
+	size, err := p.contentSize(e)
 	if err != nil {
 		return at.Node, err
 	}
@@ -69,22 +69,23 @@ func (p *Plan) put(e *Edit) (catalog.Node, error) {
 			return n, err
 		}
 	}
-	if _, err := p.describeNode(n.Entity, e.File, e.Speaks, changes); err != nil {
+	if _, err := p.updateMetadata(n.Entity, e.File, e.Speaks, changes); err != nil {
 		return n, err
 	}
-	return n, p.setAttributes(n.Entity, e.Changes, replacing)
+	return n, p.setAttributes(n.Entity, e.Changes, replaceValue)
 }
 
-// sizeOf returns the size of a Put's content, and refuses content that will not be published.
-func (p *Plan) sizeOf(e *Edit) (int64, error) {
+// contentSize returns the size of a Put's content. It refuses content that is neither published already nor
+// published by this write.
+func (p *Plan) contentSize(e *Edit) (int64, error) {
 	if e.Brings && p.overlay != nil {
-		p.overlay.brought[e.Digest] = e.Size
+		p.overlay.newContentSizes[e.Digest] = e.Size
 	}
 	if e.Brings {
 		return e.Size, nil
 	}
 	if p.overlay != nil {
-		size, brought := p.overlay.brought[e.Digest]
+		size, brought := p.overlay.newContentSizes[e.Digest]
 		if brought {
 			return size, nil
 		}
@@ -104,20 +105,21 @@ func (p *Plan) mkdir(e *Edit) (catalog.Node, error) {
 			return n, err
 		}
 		if e.New {
-			p.relyOnFree(n.Entity, t.Names[at.Depth])
+			p.recordAbsent(n.Entity, t.Names[at.Depth])
 		}
 		return p.create(e, at, catalog.Node{})
 	case n.File && t.ByPath:
 		return n, t.refuse(tree.OtherKind, "is a file, not a directory")
 	case e.New:
-		return n, t.taken(&n)
+		return n, t.errTaken(&n)
 	case n.Entity == catalog.Root && len(e.Changes) > 0:
 		return n, t.refuse(tree.Invalid, "the root has no attributes")
 	}
-	return at.Node, p.setAttributes(at.Node.Entity, e.Changes, replacing)
+	return at.Node, p.setAttributes(at.Node.Entity, e.Changes, replaceValue)
 }
 
-// create plans the new node of an edit, and the directories that lead to it from where its target ends.
+// create plans an edit's new node, and any missing parent directories. from is the part of the target that already
+// exists.
 func (p *Plan) create(e *Edit, from tree.Prefix, n catalog.Node) (catalog.Node, error) {
 	n.Parent, n.Name = from.Node.Entity, e.At.name()
 	for _, name := range e.At.Names[from.Depth : len(e.At.Names)-1] {
@@ -129,50 +131,53 @@ func (p *Plan) create(e *Edit, from tree.Prefix, n catalog.Node) (catalog.Node, 
 	if e.File != nil {
 		p.add(catalog.Raw(n.Entity, attributes.NameFile, e.File))
 	}
-	return n, p.changeAttributes(n.Entity, nil, e.Changes, replacing)
+	return n, p.changeAttributes(n.Entity, nil, e.Changes, replaceValue)
 }
 
-// makeNode gives a node its entity and collects its facts.
+// makeNode allocates an entity for n, and adds the facts that create the node.
 func (p *Plan) makeNode(n *catalog.Node) {
 	n.Entity = p.newEntity()
 	p.facts = catalog.AppendNodeChange(p.facts, &catalog.Node{}, n)
 }
 
-// setContent plans a file's new content, whichever call writes it. It removes what described the old one,
-// except from the attributes that the same write changes. described says that it changes attributes.NameFile.
-func (p *Plan) setContent(entity int64, d digest.Digest, given []Change, described bool) error {
+// setContent plans a file's new content, for every kind of write. It also removes the attribute members that
+// described the old content, except in the attributes that the same write sets, which given lists. setsMetadata is
+// true if the write sets attributes.NameFile.
+func (p *Plan) setContent(entity int64, d digest.Digest, given []Change, setsMetadata bool) error {
 	p.add(catalog.Digest(entity, catalog.AttributeDigest, d))
-	hasAttributes := false // most files have none, which spares the queries below
+	hasAttributes := false // most files have no attributes, and can skip the queries below
 	err := p.state().Attributes(entity, func(string, []byte) bool {
 		hasAttributes = true
 		return false
 	})
-	if err == nil && !hasAttributes { // an error counts only if those queries meet it too
+	if err == nil && !hasAttributes { // an error here matters only if the queries below fail too
 		return nil
 	}
-	outdated, err := p.outdated(entity, given)
+	outdated, err := p.staleContentPatches(entity, given)
 	if err != nil {
 		return err
 	}
-	if err := p.setAttributes(entity, outdated, merge); err != nil {
+	if err := p.setAttributes(entity, outdated, mergePatch); err != nil {
 		return err
 	}
-	if described || changed(given, attributes.NameFile) {
+	if setsMetadata || hasChange(given, attributes.NameFile) {
 		return nil
 	}
 	old, err := p.state().Attribute(entity, attributes.NameFile)
 	if err != nil || old == nil {
 		return err
 	}
-	// The file is no link any more, and an old time would hide the change from programs that go by times.
-	_, err = p.describeNode(entity, []byte("{}"), attributes.MemberType|attributes.MemberMTime|attributes.MemberLink, true)
+	// The file is not a link any more, and its old modification time would hide the change from programs that
+	// compare times.
+	_, err = p.updateMetadata(entity, []byte("{}"), attributes.MemberType|attributes.MemberMTime|attributes.MemberLink, true)
 	return err
 }
 
-// outdated returns the merge patches that remove what told HTTP clients how to decode and check the old content.
-func (p *Plan) outdated(entity int64, given []Change) (patches []Change, err error) {
+// staleContentPatches returns the merge patches that remove the attribute members with which HTTP clients decoded
+// and verified the old content. It skips the attributes in given.
+func (p *Plan) staleContentPatches(entity int64, given []Change) (patches []Change, err error) {
 	for _, of := range attributes.OfContent() {
-		if changed(given, of.Attribute) {
+		if hasChange(given, of.Attribute) {
 			continue
 		}
 		old, err := p.state().Attribute(entity, of.Attribute)
@@ -187,7 +192,8 @@ func (p *Plan) outdated(entity int64, given []Change) (patches []Change, err err
 			if err != nil {
 				return nil, err
 			}
-			// Clients keep times and checksums under names of their own, so all of it goes, as on S3.
+			// S3 clients store times and checksums under their own names, so all user metadata is removed, as S3
+			// does.
 			if attributes.WrittenOverS3(etag) {
 				patches = append(patches, Change{Name: of.Attribute})
 				continue
@@ -202,7 +208,7 @@ func (p *Plan) outdated(entity int64, given []Change) (patches []Change, err err
 	return patches, nil
 }
 
-// changed reports whether an attribute is among changes.
-func changed(changes []Change, name string) bool {
+// hasChange reports whether changes contains a change of the named attribute.
+func hasChange(changes []Change, name string) bool {
 	return slices.ContainsFunc(changes, func(c Change) bool { return c.Name == name })
 }

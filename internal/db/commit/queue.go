@@ -30,10 +30,11 @@ type Queue struct {
 	syncChunks func() error
 	now        func() time.Time
 
-	// WithReserve, if not nil, calls a write that frees, and again with more room if the disk is
-	// full. Set it before the first write.
+	// WithReserve, if not nil, runs a write that frees space. If the disk is full, it makes reserved space
+	// available and runs the write again. Set it before the first write.
 	WithReserve func(write func() error) error
-	// CheckFence, if not nil, may refuse a group that adds a revision. Set it likewise.
+	// CheckFence, if not nil, is called before a group of writes that adds a revision commits. An error fails the
+	// group. Set it before the first write.
 	CheckFence func() error
 
 	line     line
@@ -44,101 +45,101 @@ type Queue struct {
 	mu    sync.Mutex
 	holds int
 
-	// upstream decides about commits, when there is one.
+	// upstream, if set, is the remote authority that must accept each commit.
 	upstream atomic.Pointer[Upstream]
 	waitlist waitlist
-	// unreserve tells it that the present turn is over. The line's lock guards it.
+	// unreserve, if not nil, releases the upstream's reservation for the active turn. line.mu guards it.
 	unreserve func()
-	// ahead has the writes that go before the next group; only the committing goroutine uses it.
-	ahead []aheadWrite
-	// holder commits in place of this queue; nil unless it is a guest's.
+	// priorityWrites holds the writes to commit before the next group. Only the queue's goroutine uses it.
+	priorityWrites []priorityWrite
+	// holder commits the writes of a guest's queue. It is nil in the holder's own queue.
 	holder Holder
-	// Predecessor, if not nil, is the guest's queue that this one takes over from. Its runs go on here.
-	// Set it before the first write.
+	// Predecessor, if not nil, is the guest queue that this queue replaced when the process became the holder. Runs
+	// that began on that queue continue on this queue. Set it before the first write.
 	Predecessor *Queue
 
-	// next is the next id of the one sequence of entities and transactions;
-	// only the committing goroutine uses it.
-	next int64
+	// nextID is the next free id in the sequence that entities and transactions share. Only the queue's goroutine
+	// uses it.
+	nextID int64
 }
 
-// Write is one function that waits its turn.
+// Write is one unit of work for the Queue: a function that plans changes, and flags that describe it.
 type Write struct {
-	// Plan refuses or collects facts. It may run more than once, when a group
-	// fails and its writes are tried one by one; only the last run counts. It
-	// may write to the Plan's Tx. A refusal after that costs its group another try.
+	// Plan collects the write's facts, or returns a refusal. It may run more than once, when a group fails and its
+	// writes are retried one by one. Only the last run counts. It may write to the Plan's Tx, but a refusal after
+	// such a write makes the whole group run again.
 	Plan func(*Plan) error
-	// Chunks says that Plan publishes chunks, which must be durable before it is committed.
+	// Chunks is true if Plan publishes chunks, which must be durable before the write commits.
 	Chunks bool
-	// RecordBytes is the size of their new records, or zero if that is not known.
+	// RecordBytes is the total size of the new chunks' records, or zero if the size is unknown.
 	RecordBytes int64
-	// Local says that no write of others can conflict with what Plan does, such as
-	// moving bytes within the file. It waits for no turn, and an upstream is not asked
-	// about it when it adds no rows.
+	// Local is true if no other writer's changes can conflict with the write, as when it only moves bytes within
+	// the file. A local write does not wait for turns. It bypasses the upstream if it adds no rows.
 	Local bool
-	// Frees says that the write is a step towards free space, such as a removal. On a full disk it
-	// gets the room that is kept for that; see [Queue.WithReserve].
+	// Frees is true if the write helps to free disk space, as a removal does. On a full disk, such a write may use
+	// the reserved space; see [Queue.WithReserve].
 	Frees bool
-	// Pulled says that the rows which Plan adds are the bucket's.
+	// Pulled is true if the rows that Plan adds were pulled from the bucket. A live file accepts such rows even
+	// without an upstream.
 	Pulled bool
 }
 
-// request is a write in the queue, and what became of it.
+// request is a queued write, together with its outcome.
 type request struct {
 	Write
 	ctx context.Context //nolint:containedctx // the caller waits for this very write
-	// always runs even while writes are held.
-	always bool
-	// alone runs in place of the plan, outside of any transaction.
-	alone func() error
-	// run is the one that the write is part of, or nil; finishes says that it is its last.
-	run      *Run
-	finishes bool
-	// flushed waits until its chunks are durable. It is nil if there is nothing to wait for.
-	flushed func() error
+	// ignoresHold lets the request run even while [Queue.Hold] suspends writes.
+	ignoresHold bool
+	// standalone, if not nil, runs instead of Plan, outside any SQLite transaction.
+	standalone func() error
+	// run is the Run that the write belongs to, or nil. finishesRun is true if the write is the run's last.
+	run         *Run
+	finishesRun bool
+	// waitFlushed blocks until the write's chunks are durable. It is nil if there is nothing to wait for.
+	waitFlushed func() error
 
-	// early is as in Group.
-	early bool
+	// isEarly is true if the write was already waiting when Upstream.Begin was called; see [Group.Early].
+	isEarly bool
 
-	// decided is set by the queue when the write's turn comes, or by its caller, who gives up before that.
-	decided atomic.Bool
+	// claimed is set by whoever comes first: the queue when it starts the write, or the caller when it gives up
+	// waiting.
+	claimed atomic.Bool
 
 	revision int64
 	err      error
 	finished chan struct{}
 }
 
-// Start begins a queue over the live tables, which nothing else may write.
-// syncChunks makes appended chunks durable; it runs before the commit of writes
-// that publish some. now gives the transactions' times. last is the greatest id
-// of an entity or transaction. The caller ends it with Close.
+// Start starts a queue that writes to c. Nothing else may write to c. syncChunks makes appended chunks durable, and
+// runs before the commit of writes that publish chunks. now supplies the commit times. last is the greatest id of
+// any entity or transaction. The caller must call Close.
 func Start(c *catalog.Catalog, syncChunks func() error, now func() time.Time, last int64) *Queue {
 	q := newQueue(c)
-	q.syncChunks, q.now, q.next = syncChunks, now, last+1
+	q.syncChunks, q.now, q.nextID = syncChunks, now, last+1
 	go q.run()
 	return q
 }
 
 func newQueue(c *catalog.Catalog) *Queue {
 	q := &Queue{catalog: c, requests: make(chan *request, maxGroup), stop: make(chan struct{}), done: make(chan struct{})}
-	q.line.stop, q.line.begun = q.stop, make(chan struct{})
+	q.line.stop, q.line.turnBegun = q.stop, make(chan struct{})
 	return q
 }
 
-// Close stops the queue after finishing the queued writes; later ones get ErrClosed. It
-// may be called once.
+// Close finishes the queued writes and stops the queue. Later writes fail with ErrClosed. Close must be called only
+// once.
 func (q *Queue) Close() {
 	close(q.stop)
 	<-q.done
 	q.line.mu.Lock()
 	defer q.line.mu.Unlock()
-	q.release()
+	q.releaseReservation()
 }
 
-// Commit queues a write and waits until it is durable or refused. It returns
-// the transaction's id, zero when there was nothing to write. When ctx ends
-// before the write's turn comes, it returns ctx's error and nothing is written;
-// after that it waits, so that the caller knows. A write that is not local waits in the line first.
+// Commit queues a write and waits until it is durable or refused. It returns the transaction's id, or zero if there
+// was nothing to write. If ctx ends before the queue starts the write, Commit returns ctx's error, and nothing is
+// written. Once the write has started, Commit waits for the outcome regardless of ctx. A write that is not local
+// first waits for any turns that are ahead of it.
 func (q *Queue) Commit(ctx context.Context, w Write) (int64, error) {
 	if w.Local {
 		return q.commitAdmitted(ctx, w)
@@ -166,7 +167,7 @@ func (q *Queue) Commit(ctx context.Context, w Write) (int64, error) {
 func (q *Queue) commitAdmitted(ctx context.Context, w Write) (int64, error) {
 	r := &request{Write: w, ctx: ctx, run: q.RunOf(ctx)}
 	if r.run != nil {
-		defer r.run.settle(r)
+		defer r.run.finishWrite(r)
 	}
 	return q.commit(r)
 }
@@ -182,7 +183,8 @@ func (q *Queue) commit(r *request) (int64, error) {
 	default:
 	}
 	needsNoTurn := r.Local || TurnOf(r.ctx) != 0
-	if q.holder != nil && needsNoTurn && r.run == nil { // the write before it may be waiting for its caller's turn
+	// Bypass the queue, where an earlier write may be waiting for this caller's turn to end.
+	if q.holder != nil && needsNoTurn && r.run == nil {
 		q.proposeAll([]*request{r})
 		return r.revision, r.err
 	}
@@ -197,12 +199,12 @@ func (q *Queue) commit(r *request) (int64, error) {
 	case <-r.finished:
 	case <-q.done:
 	case <-r.ctx.Done():
-		if !r.decided.Swap(true) {
-			return 0, errWaiting(r.ctx)
+		if !r.claimed.Swap(true) {
+			return 0, errCanceledWhileWaiting(r.ctx)
 		}
 	}
-	// From here on the write happens or not, whether ctx ends or not, and the
-	// caller must learn which: a commit takes milliseconds.
+	// The write has started, so its outcome does not depend on ctx, and the caller must learn the outcome. The wait
+	// is short: a commit takes milliseconds.
 	select {
 	case <-r.finished:
 	case <-q.done:
@@ -223,9 +225,9 @@ func (q *Queue) run() {
 			// Callers whose write was just committed may submit another right away; let
 			// them share the flush.
 			runtime.Gosched()
-			q.commitGroup(q.divert(q.gather(r)))
-		case begun := <-q.waitlist.begun:
-			q.commitGroup(q.divert(q.gather()))
+			q.commitGroup(q.divertToWaitlist(q.gather(r)))
+		case begun := <-q.waitlist.beginDone:
+			q.commitGroup(q.divertToWaitlist(q.gather()))
 			q.runAttempt(begun)
 		case <-q.stop:
 			q.drain()
@@ -236,7 +238,7 @@ func (q *Queue) run() {
 	}
 }
 
-// gather adds the queued writes to a group.
+// gather appends queued requests to group without blocking, up to maxGroup in total.
 func (q *Queue) gather(group ...*request) []*request {
 	for len(group) < maxGroup {
 		select {
@@ -249,7 +251,7 @@ func (q *Queue) gather(group ...*request) []*request {
 	return group
 }
 
-// drain commits the writes that were queued before the close.
+// drain commits the writes that were queued before Close was called.
 func (q *Queue) drain() {
 	for {
 		select {
@@ -261,20 +263,19 @@ func (q *Queue) drain() {
 	}
 }
 
-// ErrClosed is the error of a write that came after the queue's end.
+// ErrClosed is returned for a write that arrives after the queue was closed.
 var ErrClosed = errors.New("the database is closed")
 
-// ErrHeld is the error of a write while writes are held.
+// ErrHeld is returned for a write while [Queue.Hold] suspends writes.
 var ErrHeld = errors.New("writes to the database are on hold; try again when they are released")
 
-// commitGroup writes a group durably and tells each caller the outcome of its
-// write.
+// commitGroup commits a group of writes durably, and reports each write's outcome to its caller.
 func (q *Queue) commitGroup(group []*request) {
 	if q.holder != nil {
 		q.proposeAll(group)
 		return
 	}
-	pending := slices.DeleteFunc(q.runAlone(group), q.refuses)
+	pending := slices.DeleteFunc(q.runStandaloneRequests(group), q.claimOrReject)
 	if len(pending) == 0 {
 		return
 	}
@@ -285,7 +286,7 @@ func (q *Queue) commitGroup(group []*request) {
 		finish(pending)
 		return
 	}
-	if q.retry(pending, err) {
+	if q.requeueIfBehind(pending, err) {
 		return
 	}
 	if upstream, ok := errors.AsType[*UpstreamError](err); ok {
@@ -298,11 +299,11 @@ func (q *Queue) commitGroup(group []*request) {
 		pending[0].fail(err)
 		return
 	}
-	// Something in the group can't be applied. Alone, each write succeeds or
-	// fails for its own reasons.
+	// Some write in the group cannot be applied. Retry the writes one by one, so that each succeeds or fails for
+	// its own reasons.
 	for i, r := range pending {
 		err := q.applyAlone(r)
-		if q.retry(pending[i:], err) {
+		if q.requeueIfBehind(pending[i:], err) {
 			return
 		}
 		if err != nil {
@@ -321,11 +322,12 @@ func (q *Queue) applyAlone(r *request) error {
 	return apply()
 }
 
-// refuses ends a write whose turn has come, if its caller has given up or writes are held, and reports whether it did.
-func (q *Queue) refuses(r *request) bool {
+// claimOrReject claims a request that is about to run. It reports true if the request must not run, because its
+// caller has given up or writes are on hold. A caller that still waits then gets the error.
+func (q *Queue) claimOrReject(r *request) bool {
 	switch err := r.ctx.Err(); {
-	case r.decided.Swap(true): // its caller has returned
-	case !r.always && q.Held():
+	case r.claimed.Swap(true): // the caller has already given up and returned
+	case !r.ignoresHold && q.Held():
 		r.fail(ErrHeld)
 	case err != nil:
 		r.fail(err)
@@ -335,57 +337,57 @@ func (q *Queue) refuses(r *request) bool {
 	return true
 }
 
-// beginFlush begins to make the chunks that a group publishes durable. The disk does that while the
-// rows are prepared, and their commit waits for it.
+// beginFlush starts to flush the chunks that a group publishes, in the background. The flush overlaps with the
+// preparation of the rows, and the group's commit waits for it.
 func (q *Queue) beginFlush(group []*request) (wait func()) {
-	if q.carries(group) {
+	if q.usesFastCommit(group) {
 		return func() {}
 	}
 	flushed, needed := sync.OnceValue(q.syncChunks), false
 	for _, r := range group {
 		if r.Chunks {
-			r.flushed, needed = flushed, true
+			r.waitFlushed, needed = flushed, true
 		}
 	}
 	if !needed {
 		return func() {}
 	}
-	wait = func() { _ = flushed() } // awaitFlush has the error
+	wait = func() { _ = flushed() } // awaitFlush reports the error
 	go wait()
-	runtime.Gosched() // the disk takes longer, so it starts first
+	runtime.Gosched() // let the flush start first, since the disk takes longer
 	return wait
 }
 
-// mostCarried is how many bytes of records a commit carries. Beyond that, writing them twice costs more than a fast disk's flush.
-const mostCarried = 16 << 10
+// maxFastCommitBytes bounds the size of the chunk records that a fast commit copies into the tables. Beyond this
+// size, writing the records twice costs more than a flush on a fast disk.
+const maxFastCommitBytes = 16 << 10
 
-// carries reports whether a group's commit is to carry its records, in place of their flush.
-// With an upstream it never does: the records must be safe before that gets the commit.
-func (q *Queue) carries(group []*request) bool {
+// usesFastCommit reports whether a group's commit stores copies of its chunk records instead of flushing them. It
+// is always false with an upstream, because the records must be durable before the upstream gets the commit.
+func (q *Queue) usesFastCommit(group []*request) bool {
 	var bytes int64
 	for _, r := range group {
 		if r.Chunks {
-			bytes += cmp.Or(r.RecordBytes, mostCarried)
+			bytes += cmp.Or(r.RecordBytes, maxFastCommitBytes)
 		}
 	}
-	return bytes < mostCarried && q.catalog.HasFastCommits() && !q.HasUpstream()
+	return bytes < maxFastCommitBytes && q.catalog.HasFastCommits() && !q.HasUpstream()
 }
 
 // awaitFlush returns nil once the chunks that a group publishes are durable.
 func awaitFlush(group []*request) error {
 	for _, r := range group {
-		if r.flushed != nil {
-			return r.flushed() // which they all share
+		if r.waitFlushed != nil {
+			return r.waitFlushed() // all writes of the group share one flush
 		}
 	}
 	return nil
 }
 
-// write runs a group in one SQLite transaction. Refused writes get their error here; an
-// error returned means that nothing of the group was written here. appended reports
-// whether the upstream has the group anyway.
+// write runs a group in one SQLite transaction. It stores each refusal in its request. If it returns an error,
+// nothing of the group was written locally. appended reports whether the upstream has the group nevertheless.
 func (q *Queue) write(group []*request) (appended bool, err error) {
-	next := q.next
+	next := q.nextID
 	err = q.catalog.Write(context.Background(), func(tx *catalog.Tx) (err error) {
 		var before catalog.Position
 		if q.HasUpstream() {
@@ -393,45 +395,45 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 				return err
 			}
 		}
-		now, judged := q.now(), false
+		now, needsFreshState := q.now(), false
 		for _, r := range group {
 			r.revision, r.err = 0, nil
-			if r.Chunks && r.flushed == nil {
+			if r.Chunks && r.waitFlushed == nil {
 				tx.SkipFlush()
 			}
-			p := &Plan{tx: tx, next: next}
+			p := &Plan{tx: tx, nextID: next}
 			bytes, changes := tx.AddedBytes(), tx.Changes()
-			if err := q.plan(p, &r.Write); err != nil {
-				if !tree.Refused(err) || tx.Changes() != changes { // only a rollback takes back what it wrote
+			if err := q.planWrite(p, &r.Write); err != nil {
+				if !tree.Refused(err) || tx.Changes() != changes { // only a rollback can undo the rows that the plan wrote
 					return err
 				}
-				r.err, judged = err, judged || !r.Local
+				r.err, needsFreshState = err, needsFreshState || !r.Local
 				continue
 			}
 			if p.replayed != 0 {
-				r.revision, next = p.replayed, p.next
+				r.revision, next = p.replayed, p.nextID
 				continue
 			}
-			p.stamp(r.ctx)
+			p.applyStamp(r.ctx)
 			at := cmp.Or(p.time, now)
 			if r.run != nil {
-				if err := r.run.sign(r, p, tx.AddedBytes()-bytes); err != nil {
+				if err := r.run.annotate(r, p, tx.AddedBytes()-bytes); err != nil {
 					return err
 				}
 				at = cmp.Or(r.run.time, now)
 			}
 			if len(p.facts) == 0 {
-				judged = judged || !r.Local
+				needsFreshState = needsFreshState || !r.Local
 				continue
 			}
-			p.noteAuthor(r.ctx)
+			p.annotateAuthor(r.ctx)
 			t := p.transaction(at)
 			if err := tx.Apply(t); err != nil {
 				return err
 			}
-			r.revision, next = t.ID, p.next
+			r.revision, next = t.ID, p.nextID
 		}
-		if next != q.next && q.CheckFence != nil {
+		if next != q.nextID && q.CheckFence != nil {
 			if err := q.CheckFence(); err != nil {
 				return err
 			}
@@ -440,12 +442,12 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 			return err
 		}
 		if q.HasUpstream() {
-			appended, err = q.appendUpstream(tx, group, before, judged)
+			appended, err = q.appendUpstream(tx, group, before, needsFreshState)
 		}
 		return err
 	})
 	if err == nil {
-		q.next = next
+		q.nextID = next
 	}
 	return appended, err
 }
@@ -461,9 +463,8 @@ func finish(group []*request) {
 	}
 }
 
-// Hold makes every later write fail with ErrHeld until release is called. It
-// returns when all earlier ones are done. Several holds may overlap; release
-// may be called more than once.
+// Hold makes every later write fail with ErrHeld until release is called. It returns when all earlier writes have
+// finished. Several holds may overlap. release may be called more than once.
 func (q *Queue) Hold(ctx context.Context) (release func(), err error) {
 	q.mu.Lock()
 	q.holds++
@@ -473,7 +474,7 @@ func (q *Queue) Hold(ctx context.Context) (release func(), err error) {
 		q.holds--
 		q.mu.Unlock()
 	})
-	barrier := &request{ctx: ctx, Write: Write{Local: true, Plan: func(*Plan) error { return nil }}, always: true}
+	barrier := &request{ctx: ctx, Write: Write{Local: true, Plan: func(*Plan) error { return nil }}, ignoresHold: true}
 	if _, err := q.commit(barrier); err != nil {
 		release()
 		return nil, err
@@ -481,7 +482,7 @@ func (q *Queue) Hold(ctx context.Context) (release func(), err error) {
 	return release, nil
 }
 
-// Held reports whether writes are held.
+// Held reports whether [Queue.Hold] is suspending writes.
 func (q *Queue) Held() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

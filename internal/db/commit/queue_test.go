@@ -43,7 +43,7 @@ func withQueue(t *testing.T, test func(*testing.T, *testQueue)) {
 // mkdir is a write that creates a directory in the root.
 func mkdir(name string) Write {
 	return Write{Plan: func(p *Plan) error {
-		_, err := p.plan(&Edit{Verb: Mkdir, At: Target{Names: []string{name}}, New: true})
+		_, err := p.planEdit(&Edit{Verb: Mkdir, At: Target{Names: []string{name}}, New: true})
 		return err
 	}}
 }
@@ -51,7 +51,7 @@ func mkdir(name string) Write {
 // pause keeps the queue's goroutine busy until resume is called.
 func (q *testQueue) pause() (resume func()) {
 	gate := make(chan struct{})
-	go func() { _ = q.alone(q.t.Context(), func() error { <-gate; return nil }) }()
+	go func() { _ = q.runStandalone(q.t.Context(), func() error { <-gate; return nil }) }()
 	synctest.Wait()
 	return func() { close(gate) }
 }

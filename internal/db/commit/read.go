@@ -17,47 +17,48 @@ import (
 
 // A batch that reads is serializable.
 //
-// The problem: a batch reads one snapshot with its own edits over it, and locks nothing. When it commits,
-// it must be as if it had read the tree of that moment.
+// The problem: a batch reads one snapshot, overlaid with its own edits, and locks nothing. Its commit must behave
+// as if the batch had read the tree at commit time.
 //
-// Invariant: each read is an edit of the list, at the place where it was made, and has a fingerprint of
-// what it found.
+// Invariant: each read becomes an edit in the batch's list, at the position where the read was made. That edit
+// holds a fingerprint of the read's result.
 //
 // Steps:
 //
-//  1. A read plans the edits so far on the snapshot, looks at the result, and joins the list.
-//  2. The commit plans the whole list on the latest tree. At each read it looks again, and refuses unless
-//     it finds the same. So it sees a node that has changed, one that has appeared, and a path that leads elsewhere.
-//  3. The commit notes what was read, so that a replay on another replica can check it too.
+//  1. A read plans the edits so far on the snapshot, queries the resulting tree, and is appended to the list.
+//  2. The commit plans the whole list on the latest tree. It repeats each read, and refuses the batch unless the
+//     result is the same. So it detects a changed node, a new node, and a path that leads to a different node.
+//  3. The commit records the reads in annotations, so that a replay on another replica can check them too.
 //
-// Reads beyond MaxReads do not join the list. One last edit stands for them all: it refuses if any entry has
-// changed in a directory that the batch has looked into, for a read or for an edit.
+// Reads beyond MaxReads are not appended to the list. One final edit covers them all: it refuses the batch if any
+// entry has changed in a directory that the batch accessed, for a read or for an edit.
 
-// Fingerprint stands for what a read has found.
+// Fingerprint is a hash of a read's result. The commit compares it to detect that the result has changed.
 type Fingerprint [16]byte
 
-// Found is the answer to a read.
+// Found is the result of a read in a batch.
 type Found struct {
 	Node     catalog.Node
-	Children []catalog.Node // of a List or a Page, in name order; or the matches of a Glob, with their paths as names
-	// Absent says why there is no node, or no directory to list.
+	Children []catalog.Node // for List and Page, the children in name order; for Glob, the matches, with their paths as names
+	// Absent is the reason why the node does not exist or cannot be listed. It is nil if the read succeeded.
 	Absent error
 }
 
-// Staging is a snapshot with the edits of a batch over it. It belongs to one goroutine at a time.
+// Staging is a snapshot overlaid with the uncommitted edits of a batch. It is not safe for concurrent use.
 type Staging struct {
-	overlay *overlay
-	next    int64
-	checked int64 // the revision up to which no purge has changed a read
+	overlay              *overlay
+	nextID               int64
+	purgesCheckedThrough int64 // no purge up to this revision has changed the result of a read
 }
 
-// NewStaging returns that of a revision.
+// NewStaging returns a Staging of the given revision, without any edits.
 func NewStaging(revision int64) *Staging {
-	return &Staging{overlay: newOverlay(nil, revision+1), next: revision + 1, checked: revision}
+	return &Staging{overlay: newOverlay(nil, revision+1), nextID: revision + 1, purgesCheckedThrough: revision}
 }
 
-// Read answers a read that follows some edits, and sets its Seen. The view must be of the staging's revision, and the
-// edits must begin with those of the last call. The refusal of one of the edits is an [*EditError], which ends the staging.
+// Read performs read on the tree after edits, and sets read.Seen. v must be a view of the staging's revision, and
+// edits must begin with the edits of the previous call. If one of the edits is refused, the error is an
+// [*EditError], and the Staging must not be used again.
 func (s *Staging) Read(v *catalog.View, edits []Edit, read *Edit) (Found, error) {
 	if err := s.Stage(v, edits); err != nil {
 		return Found{}, err
@@ -67,57 +68,61 @@ func (s *Staging) Read(v *catalog.View, edits []Edit, read *Edit) (Found, error)
 	return found, err
 }
 
-// Coarsen begins the staging anew, so that [Staging.Coarse] can stand for the reads from now on.
+// Coarsen resets the staging, and starts to track which directories are accessed. The single edit that
+// [Staging.Coarse] returns then covers all later reads.
 func (s *Staging) Coarsen() {
-	s.overlay, s.next = newOverlay(nil, s.overlay.firstNew), s.overlay.firstNew
-	s.overlay.entered = make(map[int64]bool)
+	s.overlay, s.nextID = newOverlay(nil, s.overlay.firstNew), s.overlay.firstNew
+	s.overlay.accessedDirs = make(map[int64]bool)
 }
 
-// Coarse returns the edit that checks all reads since Coarsen, or none if that was not called.
+// Coarse returns one edit that checks all reads since Coarsen, by directory. It returns nil if Coarsen was not
+// called.
 func (s *Staging) Coarse() []Edit {
-	if s.overlay.entered == nil {
+	if s.overlay.accessedDirs == nil {
 		return nil
 	}
-	return []Edit{{Verb: AsBefore, Expected: s.overlay.firstNew - 1, Directories: slices.Sorted(maps.Keys(s.overlay.entered))}}
+	return []Edit{{Verb: AsBefore, Expected: s.overlay.firstNew - 1, Directories: slices.Sorted(maps.Keys(s.overlay.accessedDirs))}}
 }
 
-// Advance returns the staging of the same edits at the later revision of a view. It refuses as their commit would.
+// Advance returns a new Staging with the same edits on a later revision, which v must show. It returns the refusal
+// that a commit of the edits would get at that revision.
 func (s *Staging) Advance(v *catalog.View, revision int64, edits []Edit) (*Staging, error) {
 	for _, coarse := range s.Coarse() {
-		if err := coarse.requireAsBefore(v); err != nil {
+		if err := coarse.requireUnchangedDirs(v); err != nil {
 			return nil, err
 		}
 	}
 	later := NewStaging(revision)
-	later.overlay.entered = s.overlay.entered
+	later.overlay.accessedDirs = s.overlay.accessedDirs
 	p := later.plan(v)
-	p.staging = false
+	p.isStaging = false
 	err := p.stage(edits)
-	later.next = p.next
+	later.nextID = p.nextID
 	return later, err
 }
 
-// Stage is the part of Read that lays the edits over the snapshot.
+// Stage applies to the staged tree the edits that it does not contain yet. Read does the same before it reads.
 func (s *Staging) Stage(v *catalog.View, edits []Edit) error {
 	p := s.plan(v)
 	err := p.stage(edits)
-	s.next = p.next
+	s.nextID = p.nextID
 	return err
 }
 
 func (s *Staging) plan(v *catalog.View) *Plan {
 	s.overlay.tables = v
-	return &Plan{tx: &catalog.Tx{View: *v}, next: s.next, overlay: s.overlay, staging: true}
+	return &Plan{tx: &catalog.Tx{View: *v}, nextID: s.nextID, overlay: s.overlay, isStaging: true}
 }
 
-// CheckPurges repeats a batch's reads after a purge, which takes its files from the snapshot too. If one
-// finds something else now, it returns a refusal of reason Stale. The view must be of the staging's revision.
+// CheckPurges repeats a batch's reads if there has been a new purge, because a purge deletes files even from the
+// batch's snapshot. If a read now has a different result, it returns a refusal with the reason Stale. v must be a
+// view of the staging's revision.
 func (s *Staging) CheckPurges(v *catalog.View, edits []Edit) error {
 	purge, err := v.At(catalog.Live).Annotation(catalog.AttributePurge)
-	if err != nil || purge.Revision <= s.checked {
+	if err != nil || purge.Revision <= s.purgesCheckedThrough {
 		return err
 	}
-	s.checked = purge.Revision
+	s.purgesCheckedThrough = purge.Revision
 	again := NewStaging(s.overlay.firstNew - 1)
 	for i, read := range edits {
 		if read.Verb < Stat {
@@ -134,26 +139,26 @@ func (s *Staging) CheckPurges(v *catalog.View, edits []Edit) error {
 	return nil
 }
 
-// Tree returns the staged tree. It is valid as long as the view of the last Read.
+// Tree returns the staged tree. It is valid only as long as the view passed to the last Read.
 func (s *Staging) Tree() tree.State { return s.overlay }
 
-// IsNew reports whether the edits have made an entity. Its commit may give it another.
+// IsNew reports whether the staged edits created the entity. The commit may give that node a different entity.
 func (s *Staging) IsNew(entity int64) bool { return entity >= s.overlay.firstNew }
 
-// IsEdited reports whether the edits have made or changed a node.
+// IsEdited reports whether the staged edits created or changed a node.
 func (s *Staging) IsEdited(entity int64) bool { return s.overlay.nodes[entity] != nil }
 
-// read looks at what a Stat, a List, a Page or a Glob names.
+// read performs a Stat, List, Page or Glob edit, and returns its result and the result's fingerprint.
 func (p *Plan) read(e *Edit) (found Found, seen Fingerprint, err error) {
 	if e.Verb != Glob {
 		found.Node, err = p.lookUp(&e.At)
 	}
-	if err == nil && e.lists() && found.Node.File {
-		err = e.At.wrongKind(&found.Node)
+	if err == nil && e.isListing() && found.Node.File {
+		err = e.At.errWrongKind(&found.Node)
 	}
 	hash := sha256.New()
 	add := func(n *catalog.Node) {
-		var entity int64 // those of new nodes depend on what others commit
+		var entity int64 // zero for a new node, whose entity depends on what other writers commit
 		if !p.isNew(n.Entity) {
 			entity = n.Entity
 		}
@@ -172,7 +177,7 @@ func (p *Plan) read(e *Edit) (found Found, seen Fingerprint, err error) {
 		if e.Verb == Glob {
 			found.Children, err = p.glob(e.At.Names)
 		} else {
-			found.Children, err = p.page(found.Node.Entity, e.After, e.Limit)
+			found.Children, err = p.listPage(found.Node.Entity, e.After, e.Limit)
 		}
 		slices.SortFunc(found.Children, func(a, b catalog.Node) int { return cmp.Compare(a.Name, b.Name) })
 		if e.Limit > 0 {
@@ -185,16 +190,18 @@ func (p *Plan) read(e *Edit) (found Found, seen Fingerprint, err error) {
 	return found, Fingerprint(hash.Sum(nil)), err
 }
 
-func (e *Edit) lists() bool { return e.Verb == List || e.Verb == Page }
+func (e *Edit) isListing() bool { return e.Verb == List || e.Verb == Page }
 
-// page returns some children of a directory, in no order. The first limit that follow a name are among them, or
-// all for zero. A replay depends on the whole directory, since a commit's notes must hold no name.
-func (p *Plan) page(directory int64, after string, limit int) (children []catalog.Node, err error) {
+// listPage returns children of a directory, in no particular order. They include the first limit children whose
+// names sort after after, or all such children if limit is zero. The whole directory is recorded as read, because a
+// commit's annotations must not contain names.
+func (p *Plan) listPage(directory int64, after string, limit int) (children []catalog.Node, err error) {
 	p.reads.Listed = append(p.reads.Listed, directory)
 	stored := 0
 	err = p.state().Children(directory, after, func(n *catalog.Node) bool {
 		children = append(children, *n)
-		if p.overlay == nil || p.overlay.nodes[n.Entity] == nil { // the edited ones come first, whatever their names
+		// Edited children come first, out of name order, so they do not count toward limit.
+		if p.overlay == nil || p.overlay.nodes[n.Entity] == nil {
 			stored++
 		}
 		return limit == 0 || stored < limit
@@ -202,13 +209,14 @@ func (p *Plan) page(directory int64, after string, limit int) (children []catalo
 	return children, err
 }
 
-// MaxReads is how many paths and listed names of a batch are checked one by one.
+// MaxReads is how many paths and listed names a batch checks individually at commit. Further reads are checked by
+// directory.
 const MaxReads = 100_000
 
-// recheck plans a read.
+// recheck repeats one of a batch's reads at commit time, and refuses the batch if the result has changed.
 func (p *Plan) recheck(e *Edit) error {
-	if p.staging {
-		return nil // the snapshot is the same
+	if p.isStaging {
+		return nil // a Staging reads the same snapshot, so the result cannot differ
 	}
 	_, seen, err := p.read(e)
 	if err != nil || seen == e.Seen {
@@ -217,16 +225,17 @@ func (p *Plan) recheck(e *Edit) error {
 	if e.Verb == Glob {
 		return e.At.refuse(tree.Stale, "another writer has changed what it matches; run the transaction again")
 	}
-	if e.lists() {
+	if e.isListing() {
 		return e.At.refuse(tree.Stale, "another writer has changed what is in it since it was listed; run the transaction again")
 	}
 	return e.At.refuse(tree.Stale, "another writer has changed it since it was read; run the transaction again")
 }
 
-// requireAsBefore plans an AsBefore.
-func (e *Edit) requireAsBefore(v *catalog.View) error {
+// requireUnchangedDirs checks an AsBefore edit. It refuses if any entry of e.Directories may have changed since the
+// revision e.Expected.
+func (e *Edit) requireUnchangedDirs(v *catalog.View) error {
 	stale := tree.Refuse(tree.Stale, "another writer has changed a directory that the transaction has looked into; run it again")
-	purge, err := v.Annotation(catalog.AttributePurge) // it leaves no trace of its nodes
+	purge, err := v.Annotation(catalog.AttributePurge) // a purge leaves no facts about the nodes that it deletes
 	if err == nil && (purge.Revision > e.Expected || v.Readable(e.Expected) != nil) {
 		return stale
 	}
@@ -252,42 +261,42 @@ func (e *Edit) requireAsBefore(v *catalog.View) error {
 
 func (p *Plan) isNew(entity int64) bool { return p.overlay != nil && entity >= p.overlay.firstNew }
 
-// recorder is the tree of a plan, and adds its lookups to the plan's reads.
-type recorder struct {
+// readRecorder wraps a plan's tree, and records each lookup of a child in the plan's read set.
+type readRecorder struct {
 	tree.Nodes
 	plan *Plan
 }
 
-func (p *Plan) recorder() recorder { return recorder{p.state(), p} }
+func (p *Plan) readRecorder() readRecorder { return readRecorder{p.state(), p} }
 
 // Child implements tree.Nodes.
-func (r recorder) Child(parent int64, name string) (catalog.Node, bool, error) {
+func (r readRecorder) Child(parent int64, name string) (catalog.Node, bool, error) {
 	n, found, err := r.Nodes.Child(parent, name)
 	if found {
 		r.plan.reads.Nodes = append(r.plan.reads.Nodes, n.Entity)
-		r.plan.ways = append(r.plan.ways, parent)
+		r.plan.traversedDirs = append(r.plan.traversedDirs, parent)
 	} else {
-		r.plan.relyOnFree(parent, name)
+		r.plan.recordAbsent(parent, name)
 	}
 	return n, found, err
 }
 
-// relyOnFree remembers that the batch depends on no other writer taking a name.
-func (p *Plan) relyOnFree(parent int64, name string) {
+// recordAbsent records in the read set that the batch depends on a name being absent from a directory.
+func (p *Plan) recordAbsent(parent int64, name string) {
 	p.reads.Absent = append(p.reads.Absent, readset.NewName(parent, name))
 }
 
-// lookUp returns the node at a path, and remembers the dependency.
+// lookUp returns the node at the target's path, and records the lookup in the plan's read set.
 func (p *Plan) lookUp(t *Target) (catalog.Node, error) {
-	return tree.At(p.recorder(), t.Path, t.Names)
+	return tree.At(p.readRecorder(), t.Path, t.Names)
 }
 
-// maxNoted bounds each list in the notes of a batch.
-const maxNoted = 4096
+// maxAnnotatedReads bounds the length of each list in the annotations that record a batch's reads.
+const maxAnnotatedReads = 4096
 
-// noteBatch says that the planned changes belong together, and what they depend on. The nodes are those of
-// its edits. carried may be nil.
-func (p *Plan) noteBatch(nodes []catalog.Node, carried *readset.Set) {
+// annotateBatch adds the annotations that mark the planned changes as one batch, and list the reads that they
+// depend on. nodes are the result nodes of the batch's edits. carried lists further reads, and may be nil.
+func (p *Plan) annotateBatch(nodes []catalog.Node, carried *readset.Set) {
 	s := &p.reads
 	if carried != nil {
 		s.Add(carried)
@@ -297,10 +306,10 @@ func (p *Plan) noteBatch(nodes []catalog.Node, carried *readset.Set) {
 			s.Nodes = append(s.Nodes, nodes[i].Entity)
 		}
 	}
-	relied := distinct(slices.DeleteFunc(s.Nodes, func(entity int64) bool { return entity == catalog.Root || p.isNew(entity) }))
+	readNodes := sortedDistinct(slices.DeleteFunc(s.Nodes, func(entity int64) bool { return entity == catalog.Root || p.isNew(entity) }))
 	slices.SortFunc(s.Absent, readset.Name.Compare)
 	s.Absent = slices.Compact(s.Absent)
-	if len(s.Absent) > maxNoted { // the listing of a new directory stands for all names that it lacked
+	if len(s.Absent) > maxAnnotatedReads { // record a new directory as listed, which covers all names that were absent from it
 		for _, name := range s.Absent {
 			if p.isNew(name.Parent) {
 				s.Listed = append(s.Listed, name.Parent)
@@ -308,49 +317,49 @@ func (p *Plan) noteBatch(nodes []catalog.Node, carried *readset.Set) {
 		}
 		s.Absent = slices.DeleteFunc(s.Absent, func(name readset.Name) bool { return p.isNew(name.Parent) })
 	}
-	s.Listed = distinct(s.Listed)
-	if max(len(relied), len(s.Listed), len(s.Absent)) > maxNoted {
+	s.Listed = sortedDistinct(s.Listed)
+	if max(len(readNodes), len(s.Listed), len(s.Absent)) > maxAnnotatedReads {
 		*s = readset.Set{Everything: true}
 	}
-	text, _ := json.Marshal(relied[:min(len(relied), maxNoted)]) // never fails for numbers
+	text, _ := json.Marshal(readNodes[:min(len(readNodes), maxAnnotatedReads)]) // never fails for numbers
 	p.Annotate(readset.NodesAnnotation, text)
-	if s.Everything || len(s.Listed)+len(s.Absent) > 0 || !p.changesAll(relied) {
-		text, _ := json.Marshal(s) // as above
+	if s.Everything || len(s.Listed)+len(s.Absent) > 0 || !p.changesOrTraversesAll(readNodes) {
+		text, _ := json.Marshal(s) // never fails for numbers
 		p.Annotate(readset.Annotation, text)
 	}
 }
 
-// changesAll reports whether the plan changes each of some nodes, or has only passed through it. Its changes
-// then tell a replay what it has read, even after a forget has dropped its notes.
-func (p *Plan) changesAll(entities []int64) bool {
-	told := slices.Clone(p.ways)
+// changesOrTraversesAll reports whether the plan changes each of the entities, or only passes through it on a path.
+// If so, a replay can infer the reads from the changes, even after a forget has dropped the batch's annotations.
+func (p *Plan) changesOrTraversesAll(entities []int64) bool {
+	covered := slices.Clone(p.traversedDirs)
 	for i := range p.facts {
-		told = append(told, p.facts[i].Entity)
+		covered = append(covered, p.facts[i].Entity)
 	}
-	told = distinct(told)
+	covered = sortedDistinct(covered)
 	return !slices.ContainsFunc(entities, func(entity int64) bool {
-		_, found := slices.BinarySearch(told, entity)
+		_, found := slices.BinarySearch(covered, entity)
 		return !found
 	})
 }
 
-// distinct returns some entities in order, and each once. The result is not nil.
-func distinct(entities []int64) []int64 {
+// sortedDistinct returns a sorted copy of entities without duplicates. The result is never nil.
+func sortedDistinct(entities []int64) []int64 {
 	entities = append([]int64{}, entities...)
 	slices.Sort(entities)
 	return slices.Compact(entities)
 }
 
-// anyDepth is the part of a pattern that matches any number of names, or none.
+// anyDepth is the pattern element that matches any number of path elements, including none.
 const anyDepth = "**"
 
-// glob returns the nodes whose paths match the parts of a pattern, with those paths as their names.
+// glob returns the nodes whose paths match the pattern elements in parts. Each node's Name is set to its path.
 func (p *Plan) glob(parts []string) (matches []catalog.Node, err error) {
 	type step struct {
 		entity int64
 		part   int
 	}
-	taken := make(map[step]bool) // several anyDepth reach a node in several ways
+	taken := make(map[step]bool) // several ** elements can reach the same node in several ways
 	var follow func(n catalog.Node, at string, part int)
 	follow = func(n catalog.Node, at string, part int) {
 		if err != nil || taken[step{n.Entity, part}] {
@@ -369,7 +378,7 @@ func (p *Plan) glob(parts []string) (matches []catalog.Node, err error) {
 		}
 		var children []catalog.Node
 		if err == nil && !n.File {
-			children, err = p.matching(n.Entity, parts[part])
+			children, err = p.matchingChildren(n.Entity, parts[part])
 		}
 		for _, child := range children {
 			follow(child, path.Join(at, child.Name), next)
@@ -379,16 +388,17 @@ func (p *Plan) glob(parts []string) (matches []catalog.Node, err error) {
 	return matches, err
 }
 
-// matching returns the children of a directory that match one part of a pattern, which is well formed.
-func (p *Plan) matching(directory int64, part string) (matches []catalog.Node, _ error) {
+// matchingChildren returns the children of a directory whose names match one pattern element. The element must be
+// well formed.
+func (p *Plan) matchingChildren(directory int64, part string) (matches []catalog.Node, _ error) {
 	if !strings.ContainsAny(part, `*?[\`) {
-		n, found, err := p.recorder().Child(directory, part)
+		n, found, err := p.readRecorder().Child(directory, part)
 		if found {
 			matches = append(matches, n)
 		}
 		return matches, err
 	}
-	children, err := p.page(directory, "", 0)
+	children, err := p.listPage(directory, "", 0)
 	for i := range children {
 		isMatch, _ := path.Match(part, children[i].Name)
 		if isMatch {

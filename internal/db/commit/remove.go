@@ -7,18 +7,18 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-func (p *Plan) delete(e *Edit) error {
-	n, err := e.require(p.state())
+func (p *Plan) planRemove(e *Edit) error {
+	n, err := e.requireNode(p.state())
 	switch {
 	case e.IfExists && tree.ReasonOf(err) == tree.Missing:
 		return nil
 	case err != nil:
 		return err
 	case e.OnlyFile && !n.File, e.OnlyDirectory && n.File:
-		return e.At.wrongKind(&n)
+		return e.At.errWrongKind(&n)
 	case e.Recursive:
 		err := p.removeTree(&n, e.Part)
-		reverseNodes(p.facts) // a commit lists a directory before what was in it
+		reverseNodes(p.facts) // a commit lists a removed directory before its former contents
 		return err
 	}
 	err = p.remove(&n)
@@ -28,7 +28,7 @@ func (p *Plan) delete(e *Edit) error {
 	return err
 }
 
-// remove removes a file or an empty directory.
+// remove plans the removal of a file or an empty directory.
 func (p *Plan) remove(n *catalog.Node) error {
 	if !n.File {
 		full, err := p.state().HasChildren(n.Entity)
@@ -42,19 +42,20 @@ func (p *Plan) remove(n *catalog.Node) error {
 	return p.retract(n)
 }
 
-// removeTree removes a node after all that is in it, so a part of the work leaves a whole tree. It does
-// not recurse: how deep a tree is must not matter.
+// removeTree plans the removal of a subtree, children before their directory, so that stopping early leaves a valid
+// tree. If part is set, it stops when the commit is full instead of failing. It uses an explicit stack, so the
+// tree's depth does not matter.
 func (p *Plan) removeTree(root *catalog.Node, part bool) error {
-	type visit struct {
+	type stackEntry struct {
 		catalog.Node
-		entered bool // its children are above it on the stack
+		entered bool // the node's children have been pushed onto the stack
 	}
-	for stack := []visit{{Node: *root}}; len(stack) > 0; {
+	for stack := []stackEntry{{Node: *root}}; len(stack) > 0; {
 		top := &stack[len(stack)-1]
 		if !top.File && !top.entered {
 			top.entered = true
 			err := p.state().Children(top.Entity, "", func(child *catalog.Node) bool {
-				stack = append(stack, visit{Node: *child})
+				stack = append(stack, stackEntry{Node: *child})
 				return true
 			})
 			if err != nil {
@@ -68,7 +69,7 @@ func (p *Plan) removeTree(root *catalog.Node, part bool) error {
 		}
 		full := p.checkSize()
 		if full != nil && part {
-			p.dropFacts(fitting)
+			p.truncateFacts(fitting)
 			p.unfinished = true
 			return nil
 		}
@@ -80,7 +81,7 @@ func (p *Plan) removeTree(root *catalog.Node, part bool) error {
 	return nil
 }
 
-// retract plans the removal of a node.
+// retract adds the facts that remove a node and all its attributes.
 func (p *Plan) retract(n *catalog.Node) error {
 	p.add(catalog.NodeRemoval(n)...)
 	return p.state().Attributes(n.Entity, func(name string, _ []byte) bool {
@@ -89,7 +90,7 @@ func (p *Plan) retract(n *catalog.Node) error {
 	})
 }
 
-// reverseNodes reverses the order of the nodes that facts are about, and keeps that of each node's facts.
+// reverseNodes reverses the order of the per-node groups in facts. The order within each group is preserved.
 func reverseNodes(facts []catalog.Fact) {
 	slices.Reverse(facts)
 	for first, end := 0, 1; first < len(facts); end++ {
@@ -100,27 +101,26 @@ func reverseNodes(facts []catalog.Fact) {
 	}
 }
 
-// Removal is a node to remove from where it is expected.
+// Removal identifies a node to remove, with the parent and name that the node is expected to have.
 type Removal struct {
 	Entity, Parent int64
 	Name           string
 
-	// Set by RemoveAll: whether the node existed, and why its removal was refused, if
-	// it was.
+	// RemoveAll sets these fields. Removed is true if the node's removal was planned. Err is the reason why the
+	// removal was refused, if it was.
 	Removed bool
 	Err     error
 }
 
-// RemoveAll plans to remove nodes, children before their directory. A node that has
-// since moved is kept. One that can't be removed gets its own error and does not stop
-// the others.
+// RemoveAll plans to remove nodes, in which children must precede their directory. A node that has moved in the
+// meantime is kept. A node that cannot be removed gets its own error, and does not stop the others.
 func (p *Plan) RemoveAll(nodes []Removal) error {
 	return p.removeNodes(nodes, make(map[int64]bool, len(nodes)), nil)
 }
 
-// removeNodes is RemoveAll combined with other changes: nodes in going need not be
-// removed, and nodes in held must not be.
-func (p *Plan) removeNodes(nodes []Removal, going, held map[int64]bool) error {
+// removeNodes implements RemoveAll for a plan that also has other changes. The nodes in leaving are already moved
+// or removed by the plan, and are skipped. The nodes in retained must not be removed.
+func (p *Plan) removeNodes(nodes []Removal, leaving, retained map[int64]bool) error {
 	for i := range nodes {
 		r := &nodes[i]
 		r.Removed, r.Err = false, nil
@@ -128,43 +128,44 @@ func (p *Plan) removeNodes(nodes []Removal, going, held map[int64]bool) error {
 		if err != nil {
 			return err
 		}
-		if !found || n.Parent != r.Parent || n.Name != r.Name || going[r.Entity] || p.left[r.Entity] {
+		if !found || n.Parent != r.Parent || n.Name != r.Name || leaving[r.Entity] || p.vacated[r.Entity] {
 			continue
 		}
-		if held[r.Entity] {
+		if retained[r.Entity] {
 			err = errChangedMeanwhile()
 		} else {
-			err = p.removeAmong(&n, going)
+			err = p.removeIfEmptied(&n, leaving)
 		}
 		if err != nil && !tree.Refused(err) {
 			return err
 		}
 		r.Removed, r.Err = err == nil, err
-		going[r.Entity] = err == nil
+		leaving[r.Entity] = err == nil
 	}
 	return nil
 }
 
-// errChangedMeanwhile refuses a change that conflicts with an earlier one.
+// errChangedMeanwhile returns the refusal for a change that conflicts with an earlier change of the same import.
 func errChangedMeanwhile() error {
 	return tree.Refuse(tree.Taken, "its file system changed meanwhile; import it again")
 }
 
-// removeAmong removes a node; a directory's children must all be in going.
-func (p *Plan) removeAmong(n *catalog.Node, going map[int64]bool) error {
+// removeIfEmptied plans the removal of a node. It refuses a directory unless all its children are in leaving, or
+// were moved or removed earlier in a dry run.
+func (p *Plan) removeIfEmptied(n *catalog.Node, leaving map[int64]bool) error {
 	if !n.File {
-		var stays string
+		var remainingChild string
 		err := p.tx.Children(n.Entity, "", func(child *catalog.Node) bool {
-			if !going[child.Entity] && !p.left[child.Entity] {
-				stays = child.Name
+			if !leaving[child.Entity] && !p.vacated[child.Entity] {
+				remainingChild = child.Name
 			}
-			return stays == ""
+			return remainingChild == ""
 		})
 		if err != nil {
 			return err
 		}
-		if stays != "" {
-			return tree.Refuse(tree.NotEmpty, "directory %s is not empty: %s is in it", tree.Quote(n.Name), tree.Quote(stays))
+		if remainingChild != "" {
+			return tree.Refuse(tree.NotEmpty, "directory %s is not empty: %s is in it", tree.Quote(n.Name), tree.Quote(remainingChild))
 		}
 	}
 	return p.retract(n)

@@ -15,36 +15,39 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// Run is the commits of one command. The queue marks each write whose context carries it
-// and that changes the tree. All methods may be called concurrently.
+// Run groups the commits of one command. The queue adds the run's tree.RunInfo, as annotations, to each write that
+// changes the tree and whose context carries the run. All methods may be called concurrently.
 type Run struct {
 	queue *Queue
-	time  time.Time // of its commits; zero means the present
-	// restores names the marks of the destinations that it makes whole; see tree.WithRestored.
+	time  time.Time // the time of the run's commits; zero means now
+	// restores lists the run annotations of the destinations that this run restores completely; see
+	// tree.WithRestored.
 	restores []string
 
-	mu      sync.Mutex
-	mark    tree.RunInfo                // with the counts of its commits so far
-	planned map[*request]tree.RunCounts // what the writes under way add
-	addsTo  func(string) bool           // see AddsTo; may be nil
-	// idle has the Files to which a stepwise run has put what was there already.
-	idle tree.RunInfo
-	// found has the entities of the nodes that its imports have found in their sources, until it commits.
+	mu            sync.Mutex
+	info          tree.RunInfo                // includes the counts of the run's commits so far
+	pendingCounts map[*request]tree.RunCounts // the counts that the writes in progress will add
+	addsTo        func(string) bool           // the function given to AddsTo, or nil
+	// unchangedPuts lists, in its Files field, the paths to which a stepwise run has put the content that they
+	// already had.
+	unchangedPuts tree.RunInfo
+	// found lists the entities of the nodes that the run's imports have found in their sources. It is filled only
+	// until the run's first commit.
 	found []int64
 }
 
 type runKey struct{}
 
-// NewRun returns a context whose writes are part of a new run. The mark describes it; its
-// identity and counts are filled in. If at is not zero, it is the time of the commits.
-func (q *Queue) NewRun(ctx context.Context, mark tree.RunInfo, at time.Time) (context.Context, *Run) {
-	mark.ID = rand.Text()[:12]
-	r := &Run{queue: q, time: at, restores: tree.RestoredRunNames(ctx), mark: mark, planned: make(map[*request]tree.RunCounts)}
-	r.idle.Stepwise = mark.Stepwise
+// NewRun starts a run, and returns a context whose writes are part of the run. info describes the run. Its ID and
+// counts are filled in automatically. If at is not zero, it is used as the time of the run's commits.
+func (q *Queue) NewRun(ctx context.Context, info tree.RunInfo, at time.Time) (context.Context, *Run) {
+	info.ID = rand.Text()[:12]
+	r := &Run{queue: q, time: at, restores: tree.RestoredRunNames(ctx), info: info, pendingCounts: make(map[*request]tree.RunCounts)}
+	r.unchangedPuts.Stepwise = info.Stepwise
 	return context.WithValue(ctx, runKey{}, r), r
 }
 
-// RunOf returns the run of this queue that a context carries, or nil.
+// RunOf returns the run that ctx carries, or nil if there is none or it belongs to an unrelated queue.
 func (q *Queue) RunOf(ctx context.Context) *Run {
 	if r, ok := ctx.Value(runKey{}).(*Run); ok && (r.queue == q || r.queue == q.Predecessor) {
 		return r
@@ -52,62 +55,64 @@ func (q *Queue) RunOf(ctx context.Context) *Run {
 	return nil
 }
 
-// Job returns the machine and the series that the run records.
+// Job returns the host name and the retention series that the run records.
 func (r *Run) Job() (host, series string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.mark.Host, r.mark.Series
+	return r.info.Host, r.info.Series
 }
 
-// AddsTo says in which of its destinations the run leaves the files that its sources lack.
+// AddsTo declares to which destinations the run only adds files. In a destination for which the function returns
+// true, the run keeps the files that its sources lack.
 func (r *Run) AddsTo(destinations func(path string) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.addsTo = destinations
 }
 
-// Found says that a node is one of those that the run imports.
+// Found records that the run's import has found the node with this entity in its sources.
 func (r *Run) Found(entity int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.mark.Commits == 0 {
+	if r.info.Commits == 0 {
 		r.found = append(r.found, entity)
 	}
 }
 
-// Announce makes a commit that only says that the run is under way.
+// Announce makes a commit that only records that the run is in progress.
 func (r *Run) Announce(ctx context.Context) error {
 	_, err := r.queue.Commit(context.WithValue(ctx, runKey{}, r), Write{Plan: func(p *Plan) error {
-		p.marked = true
+		p.forcesRunInfo = true
 		return nil
 	}})
 	return err
 }
 
-// Fail counts things that the run could not bring.
+// Fail adds n to the run's count of items that could not be imported.
 func (r *Run) Fail(n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mark.Failed += n
+	r.info.Failed += n
 }
 
-// Finish makes a commit that says that the run is complete, and returns its revision. It makes
-// none, and returns zero, if the run's last commit said so, or if the run changed nothing, makes
-// up for none that was cut short, and adds no state to its series. No other write of the run may be under way.
+// Finish makes a commit that records that the run is complete, and returns the commit's revision. It makes no
+// commit, and returns zero, in two cases. The first is that the run's last commit already recorded completion. The
+// second is that the run changed nothing, completes no interrupted run, and adds no state to its retention series.
+// No other write of the run may be in progress.
 func (r *Run) Finish(ctx context.Context) (int64, error) {
 	r.mu.Lock()
-	mark := r.mark
+	info := r.info
 	r.mu.Unlock()
-	if mark.Finished {
+	if info.Finished {
 		return 0, nil
 	}
-	if mark.Commits == 0 {
+	if info.Commits == 0 {
 		needed := false
 		err := r.queue.catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-			settles, errSettles := r.settles(v)
+			completes, errCompletes := r.completesInterruptedRun(v)
 			due, errDue := r.isDue(v)
-			needed = settles || due
-			return cmp.Or(errSettles, errDue)
+			needed = completes || due
+			return cmp.Or(errCompletes, errDue)
 		})
 		if err != nil || !needed {
 			return 0, err
@@ -115,29 +120,30 @@ func (r *Run) Finish(ctx context.Context) (int64, error) {
 	}
 	return r.queue.Commit(context.WithValue(ctx, runKey{}, r), Write{Plan: func(p *Plan) error {
 		p.FinishRun()
-		p.marked = true
+		p.forcesRunInfo = true
 		return nil
 	}})
 }
 
-// settles reports whether the run, once it is finished, makes up for one that was cut short.
-func (r *Run) settles(v *catalog.View) (bool, error) {
+// completesInterruptedRun reports whether this run, once it is finished, makes up for an earlier run that was
+// interrupted.
+func (r *Run) completesInterruptedRun(v *catalog.View) (bool, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	mark := r.mark
-	mark.Finished = true
-	for i, name := range mark.Attributes() {
-		mark.Adds = r.adds(i)
-		settles, err := mark.Follow(v, name)
-		if err != nil || settles {
-			return settles, err
+	info := r.info
+	info.Finished = true
+	for i, name := range info.Attributes() {
+		info.Adds = r.addsToDestination(i)
+		completes, err := info.Follow(v, name)
+		if err != nil || completes {
+			return completes, err
 		}
 	}
 	return false, nil
 }
 
-// isDue reports whether a series lacks the state that the run has found and left unchanged. It adds
-// the files of which that is so to the mark.
+// isDue reports whether the run must be recorded although it changed nothing, because its retention series lacks
+// the state that the run found. It adds the files for which this holds to the run info.
 func (r *Run) isDue(v *catalog.View) (bool, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -146,14 +152,14 @@ func (r *Run) isDue(v *catalog.View) (bool, error) {
 		_, found := slices.BinarySearch(r.found, entity)
 		return found
 	}
-	probe, due := r.mark, false
+	probe, due := r.info, false
 	probe.Files = nil
-	if r.mark.Series != "" {
-		probe.Files = r.idle.Files
+	if r.info.Series != "" {
+		probe.Files = r.unchangedPuts.Files
 	}
 	for _, path := range slices.Concat(probe.Destinations, probe.Files) {
 		isFile := slices.Contains(probe.Files, path)
-		if isFile && (slices.Contains(r.mark.Files, path) || len(r.mark.Files) == tree.MaxRunFiles) {
+		if isFile && (slices.Contains(r.info.Files, path) || len(r.info.Files) == tree.MaxRunFiles) {
 			continue
 		}
 		lacks, err := probe.IsDue(v, path, brings)
@@ -161,23 +167,24 @@ func (r *Run) isDue(v *catalog.View) (bool, error) {
 			return false, err
 		}
 		if lacks && isFile {
-			r.mark.AddFile(path)
+			r.info.AddFile(path)
 		}
 		due = due || lacks
 	}
 	return due, nil
 }
 
-// adds returns the Adds of the run's i-th note. r.mu is held.
-func (r *Run) adds(i int) bool {
-	return r.addsTo != nil && i < len(r.mark.Destinations) && r.addsTo(r.mark.Destinations[i])
+// addsToDestination returns the value of RunInfo.Adds for the run's i-th destination. r.mu is held.
+func (r *Run) addsToDestination(i int) bool {
+	return r.addsTo != nil && i < len(r.info.Destinations) && r.addsTo(r.info.Destinations[i])
 }
 
-// FinishRun says that this write, if it changes anything, is the last of its run.
-func (p *Plan) FinishRun() { p.finishes = true }
+// FinishRun declares that this write, if it changes anything, is the last write of its run.
+func (p *Plan) FinishRun() { p.finishesRun = true }
 
-// sign adds the run's mark to the plan of a write that added some bytes of chunks.
-func (r *Run) sign(w *request, p *Plan, bytes int64) error {
+// annotate adds the run info to the plan p of the write w, as annotations. bytes is the size of the chunks that the
+// write added.
+func (r *Run) annotate(w *request, p *Plan, bytes int64) error {
 	own := tree.RunCounts{Commits: 1, Bytes: bytes}
 	for i := range p.facts {
 		if entity := p.facts[i].Entity; entity != catalog.Root && (i == 0 || entity != p.facts[i-1].Entity) {
@@ -186,30 +193,30 @@ func (r *Run) sign(w *request, p *Plan, bytes int64) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.planned, w) // it may have been planned before
-	w.finishes = p.finishes || r.mark.Stepwise
-	if own.Nodes == 0 && !p.marked && !slices.ContainsFunc(p.facts, isOfImport) {
-		r.planned[w] = tree.RunCounts{Bytes: bytes} // content that is committed ahead of its names
+	delete(r.pendingCounts, w) // the write may have been planned before, in a group that failed
+	w.finishesRun = p.finishesRun || r.info.Stepwise
+	if own.Nodes == 0 && !p.forcesRunInfo && !slices.ContainsFunc(p.facts, isImportAnnotation) {
+		r.pendingCounts[w] = tree.RunCounts{Bytes: bytes} // content that is committed before any file references it
 		for _, names := range p.puts {
-			r.idle.AddFile("/" + strings.Join(names, "/"))
+			r.unchangedPuts.AddFile("/" + strings.Join(names, "/"))
 		}
 		return nil
 	}
-	r.planned[w] = own
+	r.pendingCounts[w] = own
 	for _, names := range p.puts {
-		r.noteFile(names)
+		r.recordPutPath(names)
 	}
-	mark := r.mark
-	for _, counts := range r.planned {
-		add(&mark.RunCounts, counts)
+	info := r.info
+	for _, counts := range r.pendingCounts {
+		addCounts(&info.RunCounts, counts)
 	}
-	mark.Finished = w.finishes
-	for i, name := range mark.Attributes() {
-		mark.Adds = r.adds(i)
-		if _, err := mark.Follow(&p.tx.View, name); err != nil {
+	info.Finished = w.finishesRun
+	for i, name := range info.Attributes() {
+		info.Adds = r.addsToDestination(i)
+		if _, err := info.Follow(&p.tx.View, name); err != nil {
 			return err
 		}
-		text, err := json.Marshal(mark)
+		text, err := json.Marshal(info)
 		if err != nil {
 			return err
 		}
@@ -220,39 +227,40 @@ func (r *Run) sign(w *request, p *Plan, bytes int64) error {
 		if err != nil {
 			return err
 		}
-		if mark.Finished && last.Value != nil {
-			p.Annotate(tree.RestoredAnnotation(name), []byte(`"`+mark.ID+`"`))
+		if info.Finished && last.Value != nil {
+			p.Annotate(tree.RestoredAnnotation(name), []byte(`"`+info.ID+`"`))
 		}
 	}
 	return nil
 }
 
-// noteFile adds a path that was put to, if there is one, to the mark of a stepwise run. r.mu is held.
-func (r *Run) noteFile(names []string) {
-	if names != nil && r.mark.Stepwise {
-		r.mark.AddFile("/" + strings.Join(names, "/"))
+// recordPutPath adds the path of a put to the run info, if the run is stepwise and names is not nil. r.mu is held.
+func (r *Run) recordPutPath(names []string) {
+	if names != nil && r.info.Stepwise {
+		r.info.AddFile("/" + strings.Join(names, "/"))
 	}
 }
 
-// isOfImport reports whether a fact is one of the notes that an import writes.
-func isOfImport(f catalog.Fact) bool {
+// isImportAnnotation reports whether a fact sets one of the annotations that an import writes.
+func isImportAnnotation(f catalog.Fact) bool {
 	return f.Attribute == tree.AttributeMessage || f.Attribute == attributes.NameRoot
 }
 
-// settle is told that a write has ended.
-func (r *Run) settle(w *request) {
+// finishWrite is called when a write of the run has ended. If the write succeeded, it adds the write's counts to
+// the run info.
+func (r *Run) finishWrite(w *request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if counts, signed := r.planned[w]; signed && counts.Commits > 0 && w.revision != 0 {
-		add(&r.mark.RunCounts, counts)
-		r.mark.Finished = w.finishes
+	if counts, signed := r.pendingCounts[w]; signed && counts.Commits > 0 && w.revision != 0 {
+		addCounts(&r.info.RunCounts, counts)
+		r.info.Finished = w.finishesRun
 	} else if signed && counts.Commits == 0 && w.err == nil {
-		add(&r.mark.RunCounts, counts)
+		addCounts(&r.info.RunCounts, counts)
 	}
-	delete(r.planned, w)
+	delete(r.pendingCounts, w)
 }
 
-func add(to *tree.RunCounts, more tree.RunCounts) {
+func addCounts(to *tree.RunCounts, more tree.RunCounts) {
 	to.Commits += more.Commits
 	to.Nodes += more.Nodes
 	to.Bytes += more.Bytes

@@ -7,38 +7,39 @@ import (
 	"time"
 )
 
-// TurnID names a turn in all processes of a file. It is the time at which the turn began, in microseconds
-// since 1970, so a later turn has a greater one.
+// TurnID identifies a turn across all processes that use a file. It is the time at which the turn began, in
+// microseconds since 1970, so a later turn has a greater id.
 type TurnID uint64
 
-// Next returns the id for a turn that begins now, after the one with this id.
+// Next returns the id for a turn that begins now. The result is always greater than id.
 func (id TurnID) Next() TurnID { return max(id+1, TurnID(now().UnixMicro())) }
 
 func now() time.Time { return time.Now() } //nolint:forbidigo // waits take real time, whatever the commits' clock says
 
-// TurnOptions say what a turn is for.
+// TurnOptions configures a turn, the write lock that a transaction holds.
 type TurnOptions struct {
-	// Patience is how long others wait for it. Zero makes it exclusive.
+	// Patience is how long other writers wait before they end the turn. Zero makes the turn exclusive.
 	Patience time.Duration
-	// Plan says that it is for a guest's plan, and not for a caller's transaction. A plan cannot commit without its turn.
+	// Plan is true if the turn is for a guest's plan, and not for a caller's transaction. A guest's plan cannot
+	// commit once its turn has ended.
 	Plan bool
-	// Process is the owner's, or zero if that is unknown.
+	// Process is the process id of the turn's owner, or zero if it is unknown.
 	Process int
 }
 
-// Turn is the right to make the next commit. Its methods may be called concurrently.
+// Turn is a write lock: the right to make the next commit. Its methods may be called concurrently.
 type Turn struct {
-	// Activity is the owner's.
+	// Activity records when the turn's owner last used the turn.
 	Activity Activity
 
 	queue   *Queue
-	options TurnOptions // the line's lock guards Process
+	options TurnOptions // line.mu guards options.Process
 	id      TurnID
-	arrived time.Time // when it was asked for
+	arrived time.Time // when the turn was requested
 }
 
-// TakeTurn waits until all earlier writes and turns have finished, or ctx ends. The turn lasts until its
-// commit or End, or until the line takes it away.
+// TakeTurn waits until all earlier writes and turns have finished, or ctx ends, and then begins a turn. The turn
+// lasts until its commit, until End is called, or until a waiting writer revokes it.
 func (q *Queue) TakeTurn(ctx context.Context, options TurnOptions) (*Turn, error) {
 	t := &Turn{queue: q, options: options, arrived: now()}
 	q.line.mu.Lock()
@@ -50,27 +51,28 @@ func (q *Queue) TakeTurn(ctx context.Context, options TurnOptions) (*Turn, error
 	return t, nil
 }
 
-// InheritTurn continues an exclusive turn that the file's previous holder gave. Call it before the first write.
+// InheritTurn continues an exclusive turn that the file's previous holder granted. Call it before the first write.
 func (q *Queue) InheritTurn(id TurnID) *Turn {
 	t := &Turn{queue: q, arrived: now()}
 	q.line.mu.Lock()
 	defer q.line.mu.Unlock()
-	q.line.begin(t, id)
+	q.line.beginTurn(t, id)
 	return t
 }
 
-// FindTurn returns the turn with an id, or nil unless that is under way.
+// FindTurn returns the active turn if it has the given id, and nil otherwise.
 func (q *Queue) FindTurn(id TurnID) *Turn {
-	t, _ := q.line.present()
+	t, _ := q.line.activeTurn()
 	if t == nil || t.id != id {
 		return nil
 	}
 	return t
 }
 
-// Hurry says that a waiting write is about to give up, at a deadline that its context does not have.
+// Hurry ends the active turn if it belongs to a retried transaction or is abandoned. Call it when a waiting write
+// is about to give up, at a deadline that its context does not carry.
 func (q *Queue) Hurry() {
-	t, _ := q.line.present()
+	t, _ := q.line.activeTurn()
 	if t != nil {
 		t.yield()
 	}
@@ -78,13 +80,13 @@ func (q *Queue) Hurry() {
 
 type turnKey struct{}
 
-// WithTurn returns a context whose next write is a turn's commit. If the turn is over by then, that write
-// waits like any other.
+// WithTurn returns a context whose next write is the commit of the turn id. If the turn has ended by then, the
+// write waits like any other write.
 func WithTurn(ctx context.Context, id TurnID) context.Context {
 	return context.WithValue(ctx, turnKey{}, id)
 }
 
-// TurnOf returns what WithTurn has given a context, or zero.
+// TurnOf returns the turn id that WithTurn stored in ctx, or zero.
 func TurnOf(ctx context.Context) TurnID {
 	id, _ := ctx.Value(turnKey{}).(TurnID)
 	return id
@@ -96,29 +98,30 @@ func (t *Turn) ID() TurnID { return t.id }
 // IsOver reports whether the turn has ended.
 func (t *Turn) IsOver() bool { return t.queue.FindTurn(t.id) == nil }
 
-// SetProcess names the owner of an inherited turn.
+// SetProcess sets the process id of the owner of an inherited turn.
 func (t *Turn) SetProcess(process int) {
 	t.queue.line.mu.Lock()
 	defer t.queue.line.mu.Unlock()
 	t.options.Process = process
 }
 
-// End lets the next in line go on. It may be called again.
+// End ends the turn, and unblocks the next waiters. It may be called more than once.
 func (t *Turn) End() {
 	l := &t.queue.line
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.turn == t {
 		l.turn = nil
-		t.queue.release()
+		t.queue.releaseReservation()
 		l.admit(true)
 	}
 }
 
-// Commit is [Queue.Commit] for the turn's write. It ends the turn, and returns ErrLate if that was over already.
+// Commit commits w as the turn's write, like [Queue.Commit], and ends the turn. It returns ErrLate if the turn had
+// already ended.
 func (t *Turn) Commit(ctx context.Context, w Write) (int64, error) {
 	q := t.queue
-	if !q.line.enterIn(t) {
+	if !q.line.enterInTurn(t) {
 		return 0, ErrLate
 	}
 	defer q.line.leave()
@@ -130,7 +133,8 @@ func (t *Turn) isExclusive() bool { return t.options.Patience == 0 }
 
 func (t *Turn) isAbandoned() bool { return t.Activity.Idle() >= max(MaxIdle, t.options.Patience) }
 
-// yield ends a retry's turn, or an abandoned one. No write should fail for those.
+// yield ends the turn if it belongs to a retried transaction or is abandoned. No other write should fail because of
+// such a turn.
 func (t *Turn) yield() {
 	isRetry := !t.isExclusive() && !t.options.Plan
 	if isRetry || t.isAbandoned() {
@@ -138,7 +142,7 @@ func (t *Turn) yield() {
 	}
 }
 
-// describe names the owner for an error. The line's lock is held.
+// describe returns the turn's owner and age, for an error message. line.mu is held.
 func (t *Turn) describe() string {
 	owner := "another process"
 	if t.options.Process != 0 {
@@ -148,24 +152,24 @@ func (t *Turn) describe() string {
 	return fmt.Sprintf("%s has had its turn for %.1f seconds", owner, age.Seconds())
 }
 
-// Activity records when the owner of a turn has last used it. Its methods may be called concurrently.
-// A nil one records nothing.
+// Activity records when the owner of a turn last used the turn. Its methods may be called concurrently. A nil
+// *Activity records nothing.
 type Activity struct {
 	mu    sync.Mutex
 	last  time.Time
-	calls int // under way
+	calls int // the number of calls in progress
 }
 
-// Touch records a short call, or some bytes that have moved.
+// Touch records activity now, such as a short call or the transfer of some bytes.
 func (a *Activity) Touch() { a.record(0, 0) }
 
-// Begin records a call that lasts until End.
+// Begin records the start of a long call. The owner counts as active until End is called.
 func (a *Activity) Begin() { a.record(1, 0) }
 
-// End records the end of such a call.
+// End records the end of a call that Begin recorded.
 func (a *Activity) End() { a.record(-1, 0) }
 
-// SetIdle records what Idle has returned in another process.
+// SetIdle sets the idle time to a value that Idle has returned in another process.
 func (a *Activity) SetIdle(idle time.Duration) { a.record(0, idle) }
 
 func (a *Activity) record(calls int, ago time.Duration) {
@@ -178,7 +182,7 @@ func (a *Activity) record(calls int, ago time.Duration) {
 	a.last = now().Add(-ago)
 }
 
-// Idle returns for how long nothing has been recorded, or zero during a call.
+// Idle returns the time since the last recorded activity, or zero while a call is in progress.
 func (a *Activity) Idle() time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()

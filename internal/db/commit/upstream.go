@@ -12,17 +12,19 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// Upstream is a remote authority for commits: a group of writes takes effect when the upstream has it.
-// It commits what others write by [Queue.ApplyOthers]. Its methods may be called concurrently.
+// Upstream is a remote authority for commits: a group of writes takes effect when the upstream has stored it. An
+// Upstream applies the commits of other machines locally through [Queue.ApplyOthers]. Its methods may be called
+// concurrently.
 type Upstream interface {
-	// Begin waits until a group should be tried. It is not called again before that attempt has ended.
+	// Begin waits until this machine should try to commit a group. It is not called again before the returned
+	// Attempt has ended.
 	Begin(ctx context.Context) (Attempt, error)
-	// Reserve is called when a [Turn] begins. It catches up, and has other writers wait until the turn's commit
-	// or release, but only while wanted returns true. release does not block.
+	// Reserve is called when a [Turn] begins. It catches up with the upstream, and makes other machines wait until
+	// the turn commits or release is called, but only while wanted returns true. release does not block.
 	Reserve(ctx context.Context, wanted func() bool) (release func(), err error)
-	// CatchUp returns once the tables have every commit that the upstream had when it was called.
+	// CatchUp returns once the tables have every commit that the upstream had when CatchUp was called.
 	CatchUp(ctx context.Context) error
-	// IsReachable reports whether its last attempt at that has succeeded.
+	// IsReachable reports whether the last attempt to catch up with the upstream succeeded.
 	IsReachable() bool
 }
 
@@ -32,8 +34,9 @@ func withArrival(ctx context.Context, at time.Time) context.Context {
 	return context.WithValue(ctx, arrivalKey{}, at)
 }
 
-// Waited returns how long ago the call came for which an [Upstream] works, including its time in the line.
-// For a group, that is its latest write. It is zero for any other context.
+// Waited returns how long the call that an [Upstream] is serving has been waiting, including its wait for turns.
+// For a group of writes, it measures the most recent write. It returns zero for a context that the queue did not
+// pass to an Upstream.
 func Waited(ctx context.Context) time.Duration {
 	at, known := ctx.Value(arrivalKey{}).(time.Time)
 	if !known {
@@ -42,39 +45,43 @@ func Waited(ctx context.Context) time.Duration {
 	return now().Sub(at)
 }
 
-// Attempt is the time in which nothing but the queue's present group changes the tables.
+// Attempt is one try to commit a group of writes to an Upstream. Until End is called, nothing but that group
+// changes the tables.
 type Attempt interface {
-	// Append makes a group durable upstream, from inside its transaction. If the group wrote nothing, it
-	// only checks that the tables were current. ErrUpstreamAhead means that none of the group was stored.
-	// appended says that all of it was, even with an error.
+	// Append makes a group durable upstream, from inside the group's SQLite transaction. If the group wrote
+	// nothing, Append only checks that the tables were up to date. ErrUpstreamAhead means that none of the group
+	// was stored. appended is true if all of the group was stored, even if there is an error.
 	Append(tx *catalog.Tx, group Group) (appended bool, err error)
-	// Recover brings a group that was appended, but not committed here, into the tables. It returns the error of its writes.
+	// Recover fetches a group that the upstream has stored, but whose local commit failed, and applies it to the
+	// tables. Its result becomes the error of the group's writes.
 	Recover() error
 	End()
 }
 
-// Group describes the writes of one transaction.
+// Group describes the writes that share one SQLite transaction.
 type Group struct {
 	Before, After catalog.Position
-	// Early says that all of them were waiting when Begin was called.
+	// Early is true if all the group's writes were already waiting when [Upstream.Begin] was called.
 	Early bool
-	// TurnGoesOn says that they lie within a turn, and are not its commit.
+	// TurnGoesOn is true if the writes happen during a turn but are not the turn's commit, so the turn continues
+	// afterwards.
 	TurnGoesOn bool
 }
 
-// ErrUpstreamAhead is the error of an Append when others wrote first.
+// ErrUpstreamAhead is returned by [Attempt.Append] if another machine has committed first.
 var ErrUpstreamAhead = errors.New("the upstream has commits that are not here")
 
-// UpstreamError is the error of a group that an upstream has not taken, or may have
-// taken.
+// UpstreamError is the error of a group of writes whose commit through the upstream failed. The upstream may have
+// stored the group nevertheless.
 type UpstreamError struct {
 	Err error
-	// Taken says that the upstream has the group.
+	// Taken is true if the upstream is known to have stored the group.
 	Taken bool
 }
 
-// Of returns the error for one write of the group. If the write's plan refused it, the
-// refusal stands as long as the upstream has the state that the plan saw.
+// Of returns the error for one write of the group. refused is that write's own refusal, or nil. The refusal is
+// returned only if the upstream has stored the group, because only then has the upstream the state that the write's
+// plan saw. Otherwise Of returns e.
 func (e *UpstreamError) Of(refused error) error {
 	if e.Taken && refused != nil {
 		return refused
@@ -88,9 +95,10 @@ func (e *UpstreamError) Error() string { return e.Err.Error() }
 // Unwrap returns the upstream's error.
 func (e *UpstreamError) Unwrap() error { return e.Err }
 
-// Attach makes commits go to an upstream from now on. The tables must be in sync with it. It is called at most once.
+// Attach sends all later commits to the upstream u. The tables must be in sync with u. Attach must be called at
+// most once.
 func (q *Queue) Attach(ctx context.Context, u Upstream) error {
-	return q.alone(ctx, func() error {
+	return q.runStandalone(ctx, func() error {
 		q.upstream.Store(&u)
 		return nil
 	})
@@ -99,7 +107,8 @@ func (q *Queue) Attach(ctx context.Context, u Upstream) error {
 // HasUpstream reports whether commits go to an upstream.
 func (q *Queue) HasUpstream() bool { return q.upstream.Load() != nil }
 
-// CatchUp is that of the upstream. It returns NoHolder if there is none, and ErrHeld if commits have to wait for a hold.
+// CatchUp calls [Upstream.CatchUp]. It returns the error of NoHolder if there is no upstream, and ErrHeld if new
+// commits cannot be applied because writes are on hold.
 func (q *Queue) CatchUp(ctx context.Context) error {
 	if !q.HasUpstream() {
 		return NoHolder()
@@ -107,10 +116,11 @@ func (q *Queue) CatchUp(ctx context.Context) error {
 	return (*q.upstream.Load()).CatchUp(withArrival(ctx, now()))
 }
 
-// IsReachable is that of the upstream, or false if there is none.
+// IsReachable reports whether the queue has an upstream and the last attempt to catch up with it succeeded.
 func (q *Queue) IsReachable() bool { return q.HasUpstream() && (*q.upstream.Load()).IsReachable() }
 
-// Reserve lets a turn begin on the upstream's latest state, and extends it to other machines, if there is an upstream.
+// Reserve catches up with the upstream, and extends the turn t to other machines. Without an upstream it does
+// nothing, except that it fails for a live file.
 func (q *Queue) Reserve(ctx context.Context, t *Turn) error {
 	if !q.HasUpstream() && q.catalog.IsLive() {
 		return NoHolder()
@@ -119,12 +129,13 @@ func (q *Queue) Reserve(ctx context.Context, t *Turn) error {
 		return nil
 	}
 	q.line.mu.Lock()
-	reserved := q.line.turn == t && q.unreserve != nil // its owner has only connected again
+	reserved := q.line.turn == t && q.unreserve != nil // the turn is already reserved, and its owner has merely reconnected
 	q.line.mu.Unlock()
 	if reserved {
 		return nil
 	}
-	// Waiters on other machines cannot end a turn. So the reservation lapses once a waiter here could end it.
+	// Waiters on other machines cannot end a turn. So the reservation lapses as soon as a local waiter could end
+	// the turn.
 	patienceEnds := sync.OnceValue(func() time.Time { return now().Add(t.options.Patience) })
 	release, err := (*q.upstream.Load()).Reserve(withArrival(ctx, t.arrived), func() bool {
 		if t.isExclusive() {
@@ -132,7 +143,7 @@ func (q *Queue) Reserve(ctx context.Context, t *Turn) error {
 		}
 		return now().Before(patienceEnds())
 	})
-	patienceEnds() // starts that clock
+	patienceEnds() // the first call starts the patience period
 	if err != nil {
 		return err
 	}
@@ -146,15 +157,15 @@ func (q *Queue) Reserve(ctx context.Context, t *Turn) error {
 	return nil
 }
 
-// release undoes Reserve. The line's lock is held.
-func (q *Queue) release() {
+// releaseReservation releases the upstream reservation that Reserve made, if any. line.mu is held.
+func (q *Queue) releaseReservation() {
 	if q.unreserve != nil {
 		q.unreserve()
 		q.unreserve = nil
 	}
 }
 
-// NoHolder returns the error of a write to a live file that cannot reach the bucket through its holder.
+// NoHolder returns the error for a write to a live file when no holder is connected to the bucket.
 func NoHolder() error {
 	return &status.Error{
 		Status: status.Unavailable, Code: status.CodeNoHolder,
@@ -162,8 +173,9 @@ func NoHolder() error {
 	}
 }
 
-// plan runs a write's plan. Without an upstream, a live file takes only what concerns no other machine.
-func (q *Queue) plan(p *Plan, w *Write) error {
+// planWrite runs a write's Plan function. A live file without an upstream accepts only pulled rows, and local
+// writes that add no rows or facts.
+func (q *Queue) planWrite(p *Plan, w *Write) error {
 	if q.HasUpstream() || w.Pulled || !q.catalog.IsLive() {
 		return p.run(w)
 	}
@@ -184,11 +196,11 @@ func (q *Queue) plan(p *Plan, w *Write) error {
 	return err
 }
 
-// Aside commits a change that is local to this file, such as a chunk's offset. It is in
-// no transaction, and the upstream has no part in it. If chunks is set, appended chunks
-// become durable first. It returns ErrHeld while writes are held.
+// Aside commits a change that is local to this file, such as a chunk's offset. The change is not recorded in the
+// transaction log, and bypasses the upstream. If chunks is set, appended chunks are made durable first. It returns
+// ErrHeld while writes are on hold.
 func (q *Queue) Aside(ctx context.Context, chunks bool, write func(*catalog.Tx) error) error {
-	return q.alone(ctx, func() error {
+	return q.runStandalone(ctx, func() error {
 		if chunks {
 			if err := q.syncChunks(); err != nil {
 				return err
@@ -198,31 +210,33 @@ func (q *Queue) Aside(ctx context.Context, chunks bool, write func(*catalog.Tx) 
 	})
 }
 
-// AsideFreeing is Aside for a change that frees space; see [Write.Frees].
+// AsideFreeing commits a change that is local to this file and frees space. On a full disk, the change may use the
+// reserved space; see [Write.Frees].
 func (q *Queue) AsideFreeing(ctx context.Context, write func(*catalog.Tx) error) error {
-	return q.alone(ctx, func() error {
+	return q.runStandalone(ctx, func() error {
 		return q.WithReserve(func() error { return q.catalog.Write(context.Background(), write) })
 	})
 }
 
-// alone runs a function on the queue's goroutine, outside of any transaction.
-func (q *Queue) alone(ctx context.Context, do func() error) error {
-	_, err := q.commit(&request{ctx: ctx, alone: do})
+// runStandalone runs do on the queue's goroutine, outside any SQLite transaction, and returns its error.
+func (q *Queue) runStandalone(ctx context.Context, do func() error) error {
+	_, err := q.commit(&request{ctx: ctx, standalone: do})
 	return err
 }
 
-// runAlone runs the requests that belong outside transactions, and returns the writes.
-func (q *Queue) runAlone(group []*request) []*request {
+// runStandaloneRequests runs the requests in group that have a standalone function, and returns the remaining
+// requests.
+func (q *Queue) runStandaloneRequests(group []*request) []*request {
 	writes := group[:0]
 	for _, r := range group {
-		if r.alone == nil {
+		if r.standalone == nil {
 			writes = append(writes, r)
 			continue
 		}
-		if q.refuses(r) {
+		if q.claimOrReject(r) {
 			continue
 		}
-		if err := r.alone(); err != nil {
+		if err := r.standalone(); err != nil {
 			r.fail(err)
 		} else {
 			finish([]*request{r})
@@ -231,24 +245,26 @@ func (q *Queue) runAlone(group []*request) []*request {
 	return writes
 }
 
-// ApplyOthers commits a plan of what others wrote upstream, whose chunks are in the heap. It returns ErrHeld while writes are held.
+// ApplyOthers commits a plan that applies what other machines wrote to the upstream. Their chunks must already have
+// been appended to the file. It returns ErrHeld while writes are on hold.
 func (q *Queue) ApplyOthers(ctx context.Context, chunks bool, plan func(*Plan) error) error {
 	return q.Aside(ctx, chunks, func(tx *catalog.Tx) error {
-		p := &Plan{tx: tx, next: q.next}
-		tx.OnCommit(func() { q.next = p.next })
+		p := &Plan{tx: tx, nextID: q.nextID}
+		tx.OnCommit(func() { q.nextID = p.nextID })
 		return plan(p)
 	})
 }
 
-// apply writes a group, after the writes that go ahead of it.
+// apply commits the pending priority writes, and then the group.
 func (q *Queue) apply(group []*request) error {
-	if err := q.writeAhead(); err != nil {
+	if err := q.commitPriorityWrites(); err != nil {
 		return err
 	}
 	return q.writeOrRecover(group)
 }
 
-// writeOrRecover writes a group. If only the upstream has taken it, it is fetched from there.
+// writeOrRecover writes a group. If the upstream has stored the group but the local commit failed, it fetches the
+// group back from the upstream.
 func (q *Queue) writeOrRecover(group []*request) error {
 	appended, err := q.write(group)
 	if err == nil || !appended {
@@ -260,48 +276,52 @@ func (q *Queue) writeOrRecover(group []*request) error {
 	return nil
 }
 
-// aheadWrite is a write that nobody waits for.
-type aheadWrite struct {
+// priorityWrite is a write that is committed before the next group. No caller waits for it: done receives its
+// outcome.
+type priorityWrite struct {
 	Write
 	done func(error)
 }
 
-// Ahead has a write committed before the next group, or before the present one runs again. done is
-// called with its outcome. Only a plan, or a function given to Tx.OnCommit, may call it.
-func (q *Queue) Ahead(w Write, done func(error)) { q.ahead = append(q.ahead, aheadWrite{w, done}) }
+// Ahead schedules w to be committed before the next group, or before the current group runs again. done is called
+// with w's outcome. Only a plan, or a function given to Tx.OnCommit, may call it.
+func (q *Queue) Ahead(w Write, done func(error)) {
+	q.priorityWrites = append(q.priorityWrites, priorityWrite{w, done})
+}
 
-// writeAhead commits those writes, each alone. It fails only if the upstream is ahead.
-func (q *Queue) writeAhead() error {
-	for len(q.ahead) > 0 {
-		next := q.ahead[0]
+// commitPriorityWrites commits each pending priority write in its own transaction. It fails only with
+// ErrUpstreamAhead.
+func (q *Queue) commitPriorityWrites() error {
+	for len(q.priorityWrites) > 0 {
+		next := q.priorityWrites[0]
 		r := &request{Write: next.Write, ctx: context.Background()}
 		err := q.writeOrRecover([]*request{r})
 		if errors.Is(err, ErrUpstreamAhead) {
 			return err
 		}
-		q.ahead = q.ahead[1:]
+		q.priorityWrites = q.priorityWrites[1:]
 		next.done(cmp.Or(err, r.err))
 	}
 	return nil
 }
 
-// appendUpstream hands what a transaction wrote to the upstream. When it wrote nothing,
-// the upstream is still consulted if a write was judged against the local state, which
-// others may have changed.
-func (q *Queue) appendUpstream(tx *catalog.Tx, writes []*request, before catalog.Position, judged bool) (appended bool, err error) {
+// appendUpstream sends what a transaction wrote to the upstream. If the transaction wrote nothing, the upstream is
+// consulted only if needsFreshState is set. That flag means that a write was refused or had no effect because of
+// the local state, which other machines may have changed.
+func (q *Queue) appendUpstream(tx *catalog.Tx, writes []*request, before catalog.Position, needsFreshState bool) (appended bool, err error) {
 	after, err := tx.Position()
-	concernsOthers := after != before || judged
+	concernsOthers := after != before || needsFreshState
 	if err != nil || !concernsOthers {
 		return false, err
 	}
-	if q.waitlist.attempt == nil { // a local write has turned out to add rows
+	if q.waitlist.attempt == nil { // a local write has added rows after all, so it must wait for an attempt
 		return false, ErrUpstreamAhead
 	}
 	q.line.mu.Lock()
 	group := Group{Before: before, After: after, Early: true, TurnGoesOn: q.line.turn != nil}
 	q.line.mu.Unlock()
 	for _, r := range writes {
-		group.Early = group.Early && r.early
+		group.Early = group.Early && r.isEarly
 		group.TurnGoesOn = group.TurnGoesOn && r.Local
 	}
 	appended, err = q.waitlist.attempt.Append(tx, group)
@@ -311,38 +331,41 @@ func (q *Queue) appendUpstream(tx *catalog.Tx, writes []*request, before catalog
 	return appended, err
 }
 
-// With an upstream, a group cannot run until other machines let it. That may take seconds, in which the
-// queue must still apply what they write. So its writes go on a waitlist:
+// With an upstream, a group cannot run until other machines allow it. That may take seconds, during which the queue
+// must still apply the other machines' commits. So the group's writes wait on a waitlist:
 //
-//  1. Another goroutine calls [Upstream.Begin]. The queue goes on with local work, and adds new writes to the list.
-//  2. When Begin returns, all writes on the list run as one group.
-//  3. If another machine came first, they return to the list. Their callers may give up there.
+//  1. Another goroutine calls [Upstream.Begin]. The queue continues with local work, and adds new writes to the
+//     waitlist.
+//  2. When Begin returns, all writes on the waitlist run as one group.
+//  3. If another machine committed first, the writes return to the waitlist. Their callers may give up while they
+//     wait.
 
-// waitlist belongs to the queue's goroutine.
+// waitlist holds the writes that wait for the upstream. Only the queue's goroutine uses it.
 type waitlist struct {
 	writes []*request
-	// early is how many of them were there when Begin was called. begun gets its result, and is nil between two calls.
-	early  int
-	begun  chan begunAttempt
-	cancel context.CancelFunc
-	// attempt is the one that the present group runs in, or nil.
+	// earlyCount is how many of the writes were already waiting when Upstream.Begin was called. beginDone receives
+	// Begin's result, and is nil while no call is in progress.
+	earlyCount int
+	beginDone  chan beginResult
+	cancel     context.CancelFunc
+	// attempt is the Attempt in which the current group runs, or nil.
 	attempt Attempt
-	// deferred has the writes that arrived during a recovery.
+	// deferred holds the writes that arrived while recoverGroup was running.
 	deferred []*request
 }
 
-type begunAttempt struct {
+type beginResult struct {
 	Attempt
 	err error
 }
 
-// divert puts the writes that need the upstream on the waitlist, and returns the other requests.
-func (q *Queue) divert(group []*request) []*request {
+// divertToWaitlist puts the writes that need the upstream on the waitlist, and returns the other requests.
+func (q *Queue) divertToWaitlist(group []*request) []*request {
 	if !q.HasUpstream() {
 		return group
 	}
 	return slices.DeleteFunc(group, func(r *request) bool {
-		waits := r.alone == nil && !r.Local
+		waits := r.standalone == nil && !r.Local
 		if waits {
 			q.waitlist.writes = append(q.waitlist.writes, r)
 		}
@@ -350,15 +373,16 @@ func (q *Queue) divert(group []*request) []*request {
 	})
 }
 
-// retry returns writes to the waitlist if their error says that they must wait, and reports whether it did.
-func (q *Queue) retry(group []*request, err error) bool {
+// requeueIfBehind returns the group's writes to the waitlist if err is ErrUpstreamAhead, and reports whether it
+// did.
+func (q *Queue) requeueIfBehind(group []*request, err error) bool {
 	if !errors.Is(err, ErrUpstreamAhead) {
 		return false
 	}
 	for _, r := range group {
-		r.decided.Store(false)
+		r.claimed.Store(false)
 		if r.ctx.Err() != nil {
-			q.refuses(r) // its caller has canceled during the attempt, and still waits for an answer
+			q.claimOrReject(r) // the caller canceled during the attempt, and still waits for an answer
 			continue
 		}
 		q.waitlist.writes = append(q.waitlist.writes, r)
@@ -366,50 +390,51 @@ func (q *Queue) retry(group []*request, err error) bool {
 	return true
 }
 
-// beginAttempt calls Begin if a write waits, unless that is under way.
+// beginAttempt calls Upstream.Begin in a new goroutine, if a write is waiting and no such call is in progress.
 func (q *Queue) beginAttempt() {
 	w := &q.waitlist
-	if w.begun != nil {
+	if w.beginDone != nil {
 		return
 	}
-	w.writes = slices.DeleteFunc(w.writes, func(r *request) bool { return r.decided.Load() })
+	w.writes = slices.DeleteFunc(w.writes, func(r *request) bool { return r.claimed.Load() })
 	if len(w.writes) == 0 {
 		return
 	}
 	latest := w.writes[len(w.writes)-1]
 	ctx, cancel := context.WithCancel(withArrival(context.Background(), now().Add(-Waited(latest.ctx))))
-	upstream, begun := q.upstream.Load(), make(chan begunAttempt, 1)
-	w.early, w.begun, w.cancel = len(w.writes), begun, cancel
+	upstream, begun := q.upstream.Load(), make(chan beginResult, 1)
+	w.earlyCount, w.beginDone, w.cancel = len(w.writes), begun, cancel
 	go func() {
 		attempt, err := (*upstream).Begin(ctx)
-		begun <- begunAttempt{attempt, err}
+		begun <- beginResult{attempt, err}
 	}()
 }
 
-// runAttempt commits the waitlist, or fails the writes for which Begin has failed.
-func (q *Queue) runAttempt(begun begunAttempt) {
+// runAttempt commits the writes on the waitlist. If Upstream.Begin failed, it instead fails the writes that were
+// waiting when Begin was called.
+func (q *Queue) runAttempt(begun beginResult) {
 	w := &q.waitlist
 	w.cancel()
-	w.begun = nil
+	w.beginDone = nil
 	if begun.err != nil {
-		q.failAll(w.writes[:w.early], &UpstreamError{Err: begun.err})
-		w.writes = w.writes[w.early:]
+		q.failAll(w.writes[:w.earlyCount], &UpstreamError{Err: begun.err})
+		w.writes = w.writes[w.earlyCount:]
 		return
 	}
 	count := min(len(w.writes), maxUpstreamGroup)
 	group, rest := w.writes[:count], w.writes[count:]
 	for i, r := range group {
-		r.early = i < w.early
+		r.isEarly = i < w.earlyCount
 	}
 	w.writes, w.attempt = nil, begun.Attempt
 	q.commitGroup(group)
 	begun.End()
 	deferred := w.deferred
 	w.writes, w.attempt, w.deferred = append(w.writes, rest...), nil, nil
-	q.commitGroup(q.divert(deferred))
+	q.commitGroup(q.divertToWaitlist(deferred))
 }
 
-// recoverGroup calls [Attempt.Recover], and meanwhile commits what that fetches.
+// recoverGroup calls [Attempt.Recover]. Meanwhile it serves the queue, so that Recover can commit what it fetches.
 func (q *Queue) recoverGroup() error {
 	w := &q.waitlist
 	recovered := make(chan error, 1)
@@ -419,21 +444,22 @@ func (q *Queue) recoverGroup() error {
 		case err := <-recovered:
 			return err
 		case r := <-q.requests:
-			r.always = r.always || r.alone != nil // the group came before any hold
-			w.deferred = append(w.deferred, q.runAlone([]*request{r})...)
+			r.ignoresHold = r.ignoresHold || r.standalone != nil // the recovered group precedes any hold, so a hold must not block it
+			w.deferred = append(w.deferred, q.runStandaloneRequests([]*request{r})...)
 		}
 	}
 }
 
-// closeWaitlist fails the writes that still wait.
+// closeWaitlist fails the writes on the waitlist with ErrClosed, and cancels a call of Upstream.Begin that is in
+// progress.
 func (q *Queue) closeWaitlist() {
 	w := &q.waitlist
 	q.failAll(w.writes, ErrClosed)
-	if w.begun == nil {
+	if w.beginDone == nil {
 		return
 	}
 	w.cancel()
-	begun := <-w.begun
+	begun := <-w.beginDone
 	if begun.err == nil {
 		begun.End()
 	}
@@ -441,7 +467,7 @@ func (q *Queue) closeWaitlist() {
 
 func (q *Queue) failAll(group []*request, err error) {
 	for _, r := range group {
-		if !q.refuses(r) {
+		if !q.claimOrReject(r) {
 			r.fail(err)
 		}
 	}

@@ -140,7 +140,7 @@ func TestARefusalOnStaleStateDoesNotStand(t *testing.T) {
 		u := q.attach()
 		u.otherCreates("a")
 		revision, err := q.Commit(t.Context(), Write{Plan: func(p *Plan) error {
-			_, err := p.plan(&Edit{Verb: Mkdir, At: Target{Entity: 1, Names: []string{"child"}}, New: true})
+			_, err := p.planEdit(&Edit{Verb: Mkdir, At: Target{Entity: 1, Names: []string{"child"}}, New: true})
 			return err
 		}})
 		if revision != 4 || err != nil {

@@ -7,29 +7,32 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// A note is an attribute of the root directory, which has no node. It says something about the
-// database, or about the commit that writes it.
+// An annotation is an attribute of the root directory, which has no node. An annotation describes the database as a
+// whole, or the commit that writes it.
 
-// AttributeAuthor is the note that names who made a commit.
+// AttributeAuthor is the name of the annotation that records who made a commit.
 const AttributeAuthor = "stardust/author"
 
-// AnnotationID names one value that a note has had.
+// AnnotationID identifies one value of an annotation, by the annotation's name and the revision that wrote the
+// value.
 type AnnotationID struct {
 	Name     string
 	Revision int64
 }
 
-// versionNotes begins the names of the notes about one version of a node. They go with that version.
-const versionNotes = "stardust/version/"
+// versionAnnotationPrefix begins the name of every annotation about one version of a node. Such an annotation is
+// deleted when its version is forgotten.
+const versionAnnotationPrefix = "stardust/version/"
 
-// AnnotationName returns the name of a note about the version.
+// AnnotationName returns the name of the annotation that stores key for this version.
 func (id VersionID) AnnotationName(key string) string {
-	return fmt.Sprintf("%s%d.%d/%s", versionNotes, id.Entity, id.Revision, key)
+	return fmt.Sprintf("%s%d.%d/%s", versionAnnotationPrefix, id.Entity, id.Revision, key)
 }
 
-// VersionOfAnnotation is the reverse of AnnotationName, and reports whether the name is of that kind.
+// VersionOfAnnotation parses a name made by [VersionID.AnnotationName], and returns the version that the annotation
+// is about. ok is false for any other name.
 func VersionOfAnnotation(name string) (id VersionID, ok bool) {
-	rest, ok := strings.CutPrefix(name, versionNotes)
+	rest, ok := strings.CutPrefix(name, versionAnnotationPrefix)
 	if !ok {
 		return id, false
 	}
@@ -37,18 +40,20 @@ func VersionOfAnnotation(name string) (id VersionID, ok bool) {
 	return id, err == nil
 }
 
-// Annotation returns the row of a note that the view shows. Its Value is nil if there is none.
+// Annotation returns the row of the named annotation at the view's revision. The row's Value is nil if the
+// annotation is not set.
 func (v *View) Annotation(name string) (AttributeRow, error) {
 	at := min(v.at, forever-1)
-	row, err := v.lastNote(name, at)
+	row, err := v.lastAnnotationRow(name, at)
 	if row.Until <= at {
 		row = AttributeRow{}
 	}
 	return row, err
 }
 
-// lastNote returns the last row of a stored name that begins at or before a revision, or the zero row.
-func (v *View) lastNote(name string, revision int64) (row AttributeRow, err error) {
+// lastAnnotationRow returns the last row of an annotation that begins at or before revision, or the zero row. name
+// must be in its stored form; see shortName.
+func (v *View) lastAnnotationRow(name string, revision int64) (row AttributeRow, err error) {
 	err = v.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = 0 AND name = ? AND revision <= ? ORDER BY revision DESC LIMIT 1`,
 		func(s *sqlite3.Stmt) (_ bool, err error) {
 			row, err = scanAttribute(s, Root)
@@ -57,8 +62,8 @@ func (v *View) lastNote(name string, revision int64) (row AttributeRow, err erro
 	return row, err
 }
 
-// Annotations calls fn with the notes that the view shows whose names have a prefix of ASCII, in the
-// order of their names, until fn returns false.
+// Annotations calls fn, in name order, with each annotation that is set at the view's revision and whose name
+// starts with prefix, until fn returns false. prefix must be ASCII.
 func (v *View) Annotations(prefix string, fn func(*AttributeRow) bool) error {
 	at := min(v.at, forever-1)
 	return v.AttributeRows(Root, prefix, func(a *AttributeRow) bool {
@@ -66,8 +71,8 @@ func (v *View) Annotations(prefix string, fn func(*AttributeRow) bool) error {
 	})
 }
 
-// AnnotationNames returns the names with a prefix of ASCII that notes have ever had, in order. Unlike
-// Notes, it takes no longer if they have had many values.
+// AnnotationNames returns the sorted names of all past and present annotations that start with prefix, which must
+// be ASCII. Unlike the cost of [View.Annotations], its cost does not grow with the number of past values.
 func (v *View) AnnotationNames(prefix string) (names []string, err error) {
 	for from := prefix; ; {
 		next := ""
@@ -84,7 +89,8 @@ func (v *View) AnnotationNames(prefix string) (names []string, err error) {
 	}
 }
 
-// AnnotationValues calls fn with the values that a note was given, the newest first, until fn returns false.
+// AnnotationValues calls fn with each value that the named annotation has had, the newest first, until fn returns
+// false.
 func (v *View) AnnotationValues(name string, fn func(*AttributeRow) bool) error {
 	return v.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = 0 AND name = ? ORDER BY revision DESC`,
 		func(s *sqlite3.Stmt) (bool, error) {

@@ -10,97 +10,98 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// AttributeRow is an attribute of an entity from Revision until, but not
-// including, Until.
+// AttributeRow is one value of an entity's attribute. The value is valid from Revision up to, but not including,
+// Until.
 type AttributeRow struct {
 	Name            string
 	Revision, Until int64
 	Value           []byte
 }
 
-// The checksum covers a row as it reads here. Tables of shortVersion keep two of its
-// columns in short forms, and those of denseVersion three, since every imported file has
-// such a row.
+// attributeColumns are the columns that scanAttribute reads. Every imported file has an attribute row, so the
+// tables abbreviate some columns: until and value from shortFormsVersion on, and name from borrowedDigestVersion
+// on. The row's checksum covers the expanded values.
 const attributeColumns = `name, revision, until, value, crc`
 
 func scanAttribute(s *sqlite3.Stmt, entity int64) (a AttributeRow, err error) {
 	a = AttributeRow{
 		Name: longName(s.ColumnRawBlob(0)), Revision: s.ColumnInt64(1), Until: longUntil(s.ColumnInt64(2)),
-		Value: appendLong(nil, s.ColumnRawBlob(3)),
+		Value: appendLongValue(nil, s.ColumnRawBlob(3)),
 	}
-	if attributeSum(entity, a.Revision, a.Until, a.Name, a.Value).sum() != s.ColumnInt64(4) {
+	if attributeChecksum(entity, a.Revision, a.Until, a.Name, a.Value).sum() != s.ColumnInt64(4) {
 		err = corrupt("attribute %q of entity %d: row checksum differs", a.Name, entity)
 	}
 	return a, err
 }
 
-func attributeSum(entity, revision, until int64, name string, value []byte) *rowsum {
-	return newRowsum('a').ints(entity, revision, until).text(name).bytes(value)
+func attributeChecksum(entity, revision, until int64, name string, value []byte) *rowChecksum {
+	return newRowChecksum('a').ints(entity, revision, until).text(name).bytes(value)
 }
 
 func (t *Tx) putAttribute(entity int64, a *AttributeRow) error {
-	kept, err := t.keptAttribute(*a)
+	stored, err := t.storedAttribute(*a)
 	if err != nil {
 		return err
 	}
 	return t.conn.exec(`INSERT INTO attribute(entity, name, revision, until, value, crc) VALUES(?, ?, ?, ?, ?, ?)`,
-		entity, []byte(kept.Name), a.Revision, kept.Until, kept.Value, attributeSum(entity, a.Revision, a.Until, a.Name, a.Value).sum())
+		entity, []byte(stored.Name), a.Revision, stored.Until, stored.Value, attributeChecksum(entity, a.Revision, a.Until, a.Name, a.Value).sum())
 }
 
 func (t *Tx) dropAttribute(entity int64, a *AttributeRow) error {
-	kept, err := t.keptAttribute(*a)
+	stored, err := t.storedAttribute(*a)
 	if err != nil {
 		return err
 	}
-	return t.conn.exec(`DELETE FROM attribute WHERE entity = ? AND name = ? AND revision = ?`, entity, []byte(kept.Name), a.Revision)
+	return t.conn.exec(`DELETE FROM attribute WHERE entity = ? AND name = ? AND revision = ?`, entity, []byte(stored.Name), a.Revision)
 }
 
-// moveAttribute changes when an attribute begins and ends.
-func (t *Tx) moveAttribute(entity int64, a, to *AttributeRow) error {
+// setAttributeRange changes the Revision and Until of the stored row a to the values in to.
+func (t *Tx) setAttributeRange(entity int64, a, to *AttributeRow) error {
 	if a.Revision == to.Revision && a.Until == to.Until {
 		return nil
 	}
-	kept, err := t.keptAttribute(*to)
+	stored, err := t.storedAttribute(*to)
 	if err != nil {
 		return err
 	}
 	return t.conn.exec(`UPDATE attribute SET revision = ?, until = ?, crc = ? WHERE entity = ? AND name = ? AND revision = ?`,
-		to.Revision, kept.Until, attributeSum(entity, to.Revision, to.Until, a.Name, a.Value).sum(),
-		entity, []byte(kept.Name), a.Revision)
+		to.Revision, stored.Until, attributeChecksum(entity, to.Revision, to.Until, a.Name, a.Value).sum(),
+		entity, []byte(stored.Name), a.Revision)
 }
 
-// keptAttribute returns a row in the short forms that the tables' version has.
-func (t *Tx) keptAttribute(a AttributeRow) (AttributeRow, error) {
+// storedAttribute converts a row to its stored form, with the abbreviations that the schema version allows.
+func (t *Tx) storedAttribute(a AttributeRow) (AttributeRow, error) {
 	version, err := t.version()
-	if version >= ownerVersion {
-		a.Value = shortOwned(a.Value)
+	if version >= ownerFormsVersion {
+		a.Value = shortOwnerValue(a.Value)
 	}
-	if version >= shortVersion {
+	if version >= shortFormsVersion {
 		a.Until, a.Value = shortUntil(a.Until), shortValue(a.Value)
 	}
 	a.Name = shortName(a.Name, version)
 	return a, err
 }
 
-// commonName is the attribute whose short name is empty, which no name is.
+// fileAttributeName is the attribute that holds file metadata. Its name is stored as the empty string, which is not
+// a valid name otherwise. shortenNamesSQL converts existing rows to that stored name.
 const (
-	commonName   = "stardust/file"
-	shortenNames = `UPDATE main.attribute SET name = x'' WHERE name = CAST('` + commonName + `' AS BLOB);`
+	fileAttributeName = "stardust/file"
+	shortenNamesSQL   = `UPDATE main.attribute SET name = x'' WHERE name = CAST('` + fileAttributeName + `' AS BLOB);`
 )
 
-// shortName returns what stands for a name in tables of a version.
+// shortName returns the stored form of an attribute name in tables of the given schema version.
 func shortName(name string, version int64) string {
-	if version >= denseVersion && name == commonName {
+	if version >= borrowedDigestVersion && name == fileAttributeName {
 		return ""
 	}
 	return name
 }
 
-// longName returns the name that a column stands for.
-func longName(column []byte) string { return cmp.Or(string(column), commonName) }
+// longName expands a stored name column to the attribute's full name.
+func longName(column []byte) string { return cmp.Or(string(column), fileAttributeName) }
 
-// shortUntil returns the short form of when an attribute ends, which takes no space
-// while the attribute is current.
+// shortUntil returns the stored form of the revision at which an attribute value ends. A current value is stored as
+// 0, which takes no space in SQLite.
 func shortUntil(until int64) int64 {
 	if until == forever {
 		return 0
@@ -116,69 +117,69 @@ func longUntil(column int64) int64 {
 	return column
 }
 
-// File metadata is nearly always JSON text of this form. The short form takes a fifth
-// of the space: a byte that begins no JSON text, the permissions, and nanoseconds since
-// 1970.
+// File metadata is nearly always JSON text of the form {"mode":"0644","mtime":"..."}. Such a value is stored in a
+// short form that takes a fifth of the space: a tag byte that cannot begin JSON text, the permission bits, and the
+// time in nanoseconds since 1970.
 const (
-	modeAndTime     = 1
+	tagModeAndTime  = 1
 	modeAndTimeSize = 1 + 2 + 8
 
-	beforeMode = `{"mode":"`
-	beforeTime = `","mtime":"`
-	afterTime  = `"}`
+	jsonBeforeMode = `{"mode":"`
+	jsonBeforeTime = `","mtime":"`
+	jsonAfterTime  = `"}`
 )
 
-// shortValue returns the short form of a value, or the value when it has none.
+// shortValue returns the short form of file metadata that has only a mode and a time. It returns any other value
+// unchanged.
 func shortValue(value []byte) []byte {
-	const digits, least = 4, len(beforeMode) + 4 + len(beforeTime)
-	if len(value) <= least+len(afterTime) || string(value[:len(beforeMode)]) != beforeMode {
+	const digits, least = 4, len(jsonBeforeMode) + 4 + len(jsonBeforeTime)
+	if len(value) <= least+len(jsonAfterTime) || string(value[:len(jsonBeforeMode)]) != jsonBeforeMode {
 		return value
 	}
 	mode := uint16(0)
-	for _, c := range value[len(beforeMode) : len(beforeMode)+digits] {
+	for _, c := range value[len(jsonBeforeMode) : len(jsonBeforeMode)+digits] {
 		mode = mode<<3 | uint16(c-'0')&7
 	}
-	at, err := time.Parse(time.RFC3339Nano, string(value[least:len(value)-len(afterTime)]))
+	at, err := time.Parse(time.RFC3339Nano, string(value[least:len(value)-len(jsonAfterTime)]))
 	if err != nil {
 		return value
 	}
 	short := make([]byte, 1, modeAndTimeSize)
-	short[0] = modeAndTime
+	short[0] = tagModeAndTime
 	short = binary.LittleEndian.AppendUint16(short, mode)
 	short = binary.LittleEndian.AppendUint64(short, uint64(at.UnixNano()))
 	var again [64]byte
-	if string(appendLong(again[:0], short)) != string(value) {
-		return value // it only looks like one
+	if string(appendLongValue(again[:0], short)) != string(value) {
+		return value // the short form would not expand to the same bytes
 	}
 	return short
 }
 
-// appendLong appends the value that a column stands for.
-func appendLong(b, column []byte) []byte {
-	if long, ok := appendOwned(b, column); ok {
+// appendLongValue expands a stored value column to the attribute's JSON text, and appends the text to b.
+func appendLongValue(b, column []byte) []byte {
+	if long, ok := appendLongOwnerValue(b, column); ok {
 		return long
 	}
-	if len(column) != modeAndTimeSize || column[0] != modeAndTime {
+	if len(column) != modeAndTimeSize || column[0] != tagModeAndTime {
 		return append(b, column...)
 	}
 	return append(appendModeAndTime(b, column), '}')
 }
 
-// appendModeAndTime appends the beginning of the value that a short form stands for, up to the
-// end of the time.
+// appendModeAndTime appends the JSON text for the mode and the time in a short form. It omits the closing brace.
 func appendModeAndTime(b, column []byte) []byte {
 	mode, nanoseconds := binary.LittleEndian.Uint16(column[1:]), int64(binary.LittleEndian.Uint64(column[3:]))
-	b = append(b, beforeMode...)
+	b = append(b, jsonBeforeMode...)
 	for shift := 9; shift >= 0; shift -= 3 {
 		b = append(b, '0'+byte(mode>>shift&7))
 	}
-	b = append(b, beforeTime...)
+	b = append(b, jsonBeforeTime...)
 	b = time.Unix(0, nanoseconds).UTC().AppendFormat(b, time.RFC3339Nano)
 	return append(b, '"')
 }
 
-// AttributeRows calls fn with the past and present rows of an entity's attributes whose names
-// have a prefix of ASCII, by name and then by revision, until fn returns false.
+// AttributeRows calls fn with the past and present rows of an entity's attributes whose names start with prefix,
+// until fn returns false. prefix must be ASCII. The rows are ordered by name, and then by revision.
 func (v *View) AttributeRows(entity int64, prefix string, fn func(*AttributeRow) bool) error {
 	return v.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = ? AND name >= ? AND name < ? ORDER BY name, revision`,
 		func(s *sqlite3.Stmt) (bool, error) {
@@ -187,84 +188,87 @@ func (v *View) AttributeRows(entity int64, prefix string, fn func(*AttributeRow)
 		}, entity, []byte(prefix), []byte(prefix+"\xff"))
 }
 
-// File metadata with an owner has two more short forms in tables of ownerVersion. Both begin as
-// modeAndTime does. The names are spelled out in each row, so that salvage needs no other.
+// From ownerFormsVersion on, file metadata with an owner has two more short forms. Both begin with a tag byte, the
+// permission bits and the time. The user and group names are stored in every row, so that salvage can decode a row
+// without any other row.
 const (
-	withOwner    = 2 // then come the user's number, the group's, the length of the user's name, and both names
-	withOwnGroup = 3 // the group has the user's number and name, which come once
+	tagOwner              = 2 // followed by the uid, the gid, the length of the user name, and both names
+	tagOwnerWithSameGroup = 3 // the group's id and name equal the user's, and are stored only once
 
-	beforeUID   = `,"owner":{"uid":`
-	beforeGID   = `,"gid":`
-	beforeUser  = `,"user":"`
-	beforeGroup = `,"group":"`
-	afterOwner  = `}}`
+	jsonBeforeUID   = `,"owner":{"uid":`
+	jsonBeforeGID   = `,"gid":`
+	jsonBeforeUser  = `,"user":"`
+	jsonBeforeGroup = `,"group":"`
+	jsonAfterOwner  = `}}`
 )
 
-// shortOwned returns the short form of a value with an owner, or the value when it has none.
-func shortOwned(value []byte) []byte {
-	basic, owner, found := bytes.Cut(value, []byte(beforeUID))
+// shortOwnerValue returns the short form of file metadata that has an owner. It returns any other value unchanged.
+func shortOwnerValue(value []byte) []byte {
+	basic, owner, found := bytes.Cut(value, []byte(jsonBeforeUID))
 	if !found {
 		return value
 	}
 	short := shortValue(append(bytes.Clone(basic), '}'))
-	if len(short) != modeAndTimeSize || short[0] != modeAndTime {
+	if len(short) != modeAndTimeSize || short[0] != tagModeAndTime {
 		return value
 	}
-	owner, group := cutName(bytes.TrimSuffix(owner, []byte(afterOwner)), beforeGroup)
-	owner, user := cutName(owner, beforeUser)
-	uidText, gidText, _ := bytes.Cut(owner, []byte(beforeGID))
-	uid, _ := strconv.ParseUint(string(uidText), 10, 32) // the comparison below notices a failure
+	owner, group := cutStringMember(bytes.TrimSuffix(owner, []byte(jsonAfterOwner)), jsonBeforeGroup)
+	owner, user := cutStringMember(owner, jsonBeforeUser)
+	uidText, gidText, _ := bytes.Cut(owner, []byte(jsonBeforeGID))
+	uid, _ := strconv.ParseUint(string(uidText), 10, 32) // the round-trip check below catches a parse error
 	gid, _ := strconv.ParseUint(string(gidText), 10, 32)
 
 	short = binary.AppendUvarint(short, uid)
 	if uid == gid && bytes.Equal(user, group) {
-		short[0] = withOwnGroup
+		short[0] = tagOwnerWithSameGroup
 	} else {
-		short[0] = withOwner
+		short[0] = tagOwner
 		short = binary.AppendUvarint(short, gid)
 		short = binary.AppendUvarint(short, uint64(len(user)))
 		short = append(short, user...)
 	}
 	short = append(short, group...)
 	var again [160]byte
-	if long, _ := appendOwned(again[:0], short); !bytes.Equal(long, value) {
-		return value // it only looks like one
+	if long, _ := appendLongOwnerValue(again[:0], short); !bytes.Equal(long, value) {
+		return value // the short form would not expand to the same bytes
 	}
 	return short
 }
 
-// cutName takes the last member off text, if it is that one. A missing name is empty.
-func cutName(text []byte, member string) (rest, name []byte) {
+// cutStringMember splits a trailing JSON string member off text. member is the text that precedes the member's
+// value. name is that value, or empty if text has no such member.
+func cutStringMember(text []byte, member string) (rest, name []byte) {
 	rest, name, _ = bytes.Cut(text, []byte(member))
 	name, _, _ = bytes.Cut(name, []byte(`"`))
 	return rest, name
 }
 
-// appendOwned appends the value that a column stands for, if it is a short form with an owner.
-func appendOwned(b, column []byte) (long []byte, ok bool) {
-	if len(column) <= modeAndTimeSize || column[0] != withOwner && column[0] != withOwnGroup {
+// appendLongOwnerValue expands a short form with an owner to JSON text, and appends the text to b. ok is false if
+// column holds anything else.
+func appendLongOwnerValue(b, column []byte) (long []byte, ok bool) {
+	if len(column) <= modeAndTimeSize || column[0] != tagOwner && column[0] != tagOwnerWithSameGroup {
 		return nil, false
 	}
 	d := recordDecoder{b: column[modeAndTimeSize:]}
 	uid := d.uvarint()
 	gid, user, group := uid, d.b, d.b
-	if column[0] == withOwner {
+	if column[0] == tagOwner {
 		gid = d.uvarint()
 		user = d.bytes()
 		group = d.b
 	}
-	if d.bad {
+	if d.failed {
 		return nil, false
 	}
-	b = append(appendModeAndTime(b, column), beforeUID...)
+	b = append(appendModeAndTime(b, column), jsonBeforeUID...)
 	b = strconv.AppendUint(b, uid, 10)
-	b = strconv.AppendUint(append(b, beforeGID...), gid, 10)
-	b = appendName(b, beforeUser, user)
-	b = appendName(b, beforeGroup, group)
-	return append(b, afterOwner...), true
+	b = strconv.AppendUint(append(b, jsonBeforeGID...), gid, 10)
+	b = appendStringMember(b, jsonBeforeUser, user)
+	b = appendStringMember(b, jsonBeforeGroup, group)
+	return append(b, jsonAfterOwner...), true
 }
 
-func appendName(b []byte, member string, name []byte) []byte {
+func appendStringMember(b []byte, member string, name []byte) []byte {
 	if len(name) == 0 {
 		return b
 	}
@@ -273,36 +277,38 @@ func appendName(b []byte, member string, name []byte) []byte {
 	return append(b, '"')
 }
 
-// longPast is after how many values that a view does not show it is cheaper to seek those that it does.
-const longPast = 8
+// maxSkippedRows is how many rows of other revisions visibleAttributes skips in a scan. After that many, seeking
+// each visible row is cheaper.
+const maxSkippedRows = 8
 
-const attributesOfEntity = `SELECT ` + attributeColumns + ` FROM attribute WHERE entity = ? `
+const selectEntityAttributes = `SELECT ` + attributeColumns + ` FROM attribute WHERE entity = ? `
 
-// shownAttributes calls fn with the rows of an entity's attributes that the view shows, in the order of
-// their stored names, until fn returns false. It takes no longer if they have had many values.
-func (v *View) shownAttributes(entity int64, fn func(*sqlite3.Stmt) (bool, error)) error {
+// visibleAttributes calls fn with the rows of an entity's attributes that are valid at the view's revision, until
+// fn returns false. The rows are ordered by stored name. The cost does not grow with the number of past values.
+func (v *View) visibleAttributes(entity int64, fn func(*sqlite3.Stmt) (bool, error)) error {
 	passed := 0
-	return v.conn.query(attributesOfEntity+`ORDER BY name, revision`, func(s *sqlite3.Stmt) (bool, error) {
-		if v.showsAttribute(s) {
+	return v.conn.query(selectEntityAttributes+`ORDER BY name, revision`, func(s *sqlite3.Stmt) (bool, error) {
+		if v.isAttributeVisible(s) {
 			return fn(s)
 		}
 		passed++
-		if passed < longPast {
+		if passed < maxSkippedRows {
 			return true, nil
 		}
 		from := string(s.ColumnRawBlob(0))
-		if s.ColumnInt64(1) > v.at { // the value of this name has come already
+		if s.ColumnInt64(1) > v.at { // the scan has already passed the visible row of this name
 			from += "\x00"
 		}
-		return false, v.seekAttributes(entity, from, fn) // within this query, and so in its snapshot
+		return false, v.seekAttributes(entity, from, fn) // nested in this query, to share its snapshot
 	}, entity)
 }
 
-// seekAttributes is shownAttributes from a stored name on, with two seeks for each name.
+// seekAttributes does the work of visibleAttributes for the stored names from name on. It makes two index seeks per
+// name instead of scanning.
 func (v *View) seekAttributes(entity int64, name string, fn func(*sqlite3.Stmt) (bool, error)) error {
 	for more := true; more; name += "\x00" {
 		more = false
-		err := v.conn.query(attributesOfEntity+`AND name >= ? ORDER BY name LIMIT 1`, func(s *sqlite3.Stmt) (bool, error) {
+		err := v.conn.query(selectEntityAttributes+`AND name >= ? ORDER BY name LIMIT 1`, func(s *sqlite3.Stmt) (bool, error) {
 			name = string(s.ColumnRawBlob(0))
 			more = true
 			return false, nil
@@ -310,8 +316,8 @@ func (v *View) seekAttributes(entity int64, name string, fn func(*sqlite3.Stmt) 
 		if err != nil || !more {
 			return err
 		}
-		err = v.conn.query(attributesOfEntity+`AND name = ? AND revision <= ? ORDER BY revision DESC LIMIT 1`, func(s *sqlite3.Stmt) (_ bool, err error) {
-			if v.showsAttribute(s) {
+		err = v.conn.query(selectEntityAttributes+`AND name = ? AND revision <= ? ORDER BY revision DESC LIMIT 1`, func(s *sqlite3.Stmt) (_ bool, err error) {
+			if v.isAttributeVisible(s) {
 				more, err = fn(s)
 			}
 			return false, err
@@ -323,7 +329,7 @@ func (v *View) seekAttributes(entity int64, name string, fn func(*sqlite3.Stmt) 
 	return nil
 }
 
-func (v *View) showsAttribute(row *sqlite3.Stmt) bool {
+func (v *View) isAttributeVisible(row *sqlite3.Stmt) bool {
 	at := min(v.at, forever-1)
 	return row.ColumnInt64(1) <= at && at < longUntil(row.ColumnInt64(2))
 }

@@ -17,9 +17,9 @@ import (
 
 // older turns new tables into version 2 tables, as earlier software creates them.
 func older(t *Tx) error {
-	t.tables = 0
-	return t.conn.sq.Exec(`DROP INDEX chunk_digest; DROP INDEX payload_digest;
-		CREATE UNIQUE INDEX chunk_digest ON chunk(digest); CREATE UNIQUE INDEX payload_digest ON payload(digest);` + setRemovedVersion)
+	t.schemaVersion = 0
+	return t.conn.sqlite.Exec(`DROP INDEX chunk_digest; DROP INDEX payload_digest;
+		CREATE UNIQUE INDEX chunk_digest ON chunk(digest); CREATE UNIQUE INDEX payload_digest ON payload(digest);` + setRemovedTableVersion)
 }
 
 // The bytes on the right are stored in files and must never change.
@@ -32,7 +32,7 @@ func TestValuesOfThisFormAreStoredShort(t *testing.T) {
 		if got := fmt.Sprintf("%x", short); got != want {
 			t.Errorf("%s is stored as %s, want %s", value, got, want)
 		}
-		if got := appendLong(nil, short); string(got) != value {
+		if got := appendLongValue(nil, short); string(got) != value {
 			t.Errorf("%x is read as %s, want %s", short, got, value)
 		}
 	}
@@ -64,14 +64,14 @@ func TestOwnersAreStoredShort(t *testing.T) {
 		`{"uid":1,"gid":1,"user":"u","group":"g"},"link":""`: "",
 	} {
 		value := []byte(basic + owner + "}")
-		short := shortOwned(value)
+		short := shortOwnerValue(value)
 		if want == "" {
 			want = fmt.Sprintf("%x", value)
 		}
 		if got := fmt.Sprintf("%x", short); got != want {
 			t.Errorf("%s is stored as %s, want %s", owner, got, want)
 		}
-		if got := appendLong(nil, short); !bytes.Equal(got, value) {
+		if got := appendLongValue(nil, short); !bytes.Equal(got, value) {
 			t.Errorf("%x is read as %s, want %s", short, got, value)
 		}
 	}
@@ -79,21 +79,21 @@ func TestOwnersAreStoredShort(t *testing.T) {
 
 func TestOwnersStayLongInTablesOfVersion6UntilShorten(t *testing.T) {
 	c := openTest(t)
-	write(t, c, func(tx *Tx) error { return tx.conn.execAll(setDenseVersion) })
+	write(t, c, func(tx *Tx) error { return tx.conn.execAll(setBorrowedDigestVersion) })
 	file := attributes.File{HasMode: true, MTime: time.Unix(1, 0), Owner: &attributes.Owner{User: "root", Group: "root"}}
 	value, err := file.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
-	apply(t, c, 2, append(node(1, 0, "f"), Raw(1, commonName, value))...)
+	apply(t, c, 2, append(node(1, 0, "f"), Raw(1, fileAttributeName, value))...)
 	if err := c.Shorten(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	apply(t, c, 4, append(node(3, 0, "g"), Raw(3, commonName, value))...)
+	apply(t, c, 4, append(node(3, 0, "g"), Raw(3, fileAttributeName, value))...)
 	read(t, c, Live, func(v *View) error {
 		for entity, want := range map[int64]int{1: len(value), 3: 16} {
-			size, sizeErr := v.conn.number(fmt.Sprint(`SELECT length(value) FROM attribute WHERE entity = `, entity))
-			got, err := v.Attribute(entity, commonName)
+			size, sizeErr := v.conn.queryInt(fmt.Sprint(`SELECT length(value) FROM attribute WHERE entity = `, entity))
+			got, err := v.Attribute(entity, fileAttributeName)
 			if !bytes.Equal(got, value) || size != int64(want) || err != nil || sizeErr != nil {
 				t.Errorf("entity %d has %s in %d bytes, want %d: %v, %v", entity, got, size, want, err, sizeErr)
 			}
@@ -109,11 +109,11 @@ func FuzzValuesAreReadAsTheyWere(f *testing.F) {
 	f.Add([]byte(`{"mode":"0644","mtime":"2026-12-02T10:15:30Z","owner":{"uid":501,"gid":20,"user":"al","group":"staff"}}`))
 	f.Add([]byte("\x020123456789\x01\x02\x7fa"))
 	f.Fuzz(func(t *testing.T, value []byte) {
-		if len(value) > 0 && value[0] >= modeAndTime && value[0] <= withOwnGroup {
-			appendLong(nil, value) // not JSON, but a damaged row may hold it
+		if len(value) > 0 && value[0] >= tagModeAndTime && value[0] <= tagOwnerWithSameGroup {
+			appendLongValue(nil, value) // not JSON, but a damaged row may hold it
 			return
 		}
-		if got := appendLong(nil, shortValue(shortOwned(value))); !bytes.Equal(got, value) {
+		if got := appendLongValue(nil, shortValue(shortOwnerValue(value))); !bytes.Equal(got, value) {
 			t.Errorf("%q became %q", value, got)
 		}
 	})
@@ -182,7 +182,7 @@ func TestTablesOfEarlierSoftwareStayAsItReadsThem(t *testing.T) {
 
 func TestAttributesComeInTheOrderOfTheirLongNames(t *testing.T) {
 	c := openTest(t)
-	for i, names := range [][]string{{commonName}, {"a", commonName}, {commonName, "z"}, {"a", "b", commonName, "y", "z"}} {
+	for i, names := range [][]string{{fileAttributeName}, {"a", fileAttributeName}, {fileAttributeName, "z"}, {"a", "b", fileAttributeName, "y", "z"}} {
 		entity := int64(2*i + 1)
 		facts := node(entity, 0, fmt.Sprint(i))
 		for _, name := range names {
@@ -204,12 +204,12 @@ func TestAttributesComeInTheOrderOfTheirLongNames(t *testing.T) {
 func TestAnAttributeFromAnOlderImageCanBeReplaced(t *testing.T) {
 	to := openTest(t)
 	write(t, to, older)
-	apply(t, to, 2, append(node(1, 0, "f"), Raw(1, commonName, []byte("1")))...)
+	apply(t, to, 2, append(node(1, 0, "f"), Raw(1, fileAttributeName, []byte("1")))...)
 	// A clone from an image snapshot shortened the names, and left the rest in the long form.
-	write(t, to, func(tx *Tx) error { return tx.conn.execAll(shortenNames, setDenseVersion) })
-	apply(t, to, 3, Raw(1, commonName, []byte("2")))
+	write(t, to, func(tx *Tx) error { return tx.conn.execAll(shortenNamesSQL, setBorrowedDigestVersion) })
+	apply(t, to, 3, Raw(1, fileAttributeName, []byte("2")))
 	read(t, to, Live, func(v *View) error {
-		got, err := v.Attribute(1, commonName)
+		got, err := v.Attribute(1, fileAttributeName)
 		if string(got) != "2" {
 			t.Errorf("it is %s", got)
 		}
@@ -226,9 +226,9 @@ func TestALargeAttributeIsNotReadForEachOfItsNeighbors(t *testing.T) {
 			facts = append(facts, Raw(1, fmt.Sprintf("%04d", i), []byte("1")))
 		}
 		write(t, c, func(tx *Tx) error {
-			before, _, errBefore := tx.conn.sq.Status(sqlite3.DBSTATUS_CACHE_HIT, false)
+			before, _, errBefore := tx.conn.sqlite.Status(sqlite3.DBSTATUS_CACHE_HIT, false)
 			err := tx.Apply(&Transaction{ID: 3, Time: time.Unix(3, 0), Facts: facts})
-			after, _, errAfter := tx.conn.sq.Status(sqlite3.DBSTATUS_CACHE_HIT, false)
+			after, _, errAfter := tx.conn.sqlite.Status(sqlite3.DBSTATUS_CACHE_HIT, false)
 			pages = after - before
 			return errors.Join(errBefore, err, errAfter)
 		})

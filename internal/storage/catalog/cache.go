@@ -16,128 +16,141 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// The cache keeps verified rows of the latest state, so that a small read needs no query.
+// The row cache holds verified rows of the latest state, so that a small read needs no query.
 //
-// The one rule of invalidation: a row is used only if no commit since it was read can have changed it.
+// There is one invalidation rule: a cached row is used only if no commit since it was read can have changed it.
 //
-//   - A commit of this catalog drops the nodes that it changes, and the latest revision. If it does anything but apply
-//     transactions and add content, it drops everything. SQLite counts the changed rows, so no new kind
-//     of write can be overlooked. It drops them before it becomes visible, and keeps them out until then.
-//   - A commit of another process shows as a change of [Options.Stamp], and drops the same (cache.go).
+//   - A commit by this catalog evicts the nodes that it changes, and the cached latest revision. If the commit does
+//     anything but apply transactions and add content, it evicts everything. SQLite counts the changed rows, so a
+//     new kind of write cannot be overlooked. The rows are evicted before the commit becomes visible, and cannot be
+//     cached again until it is visible.
+//   - A commit by another process is detected as a change of [Options.Stamp], and evicts the same rows; see
+//     Catalog.revalidateCache.
 //
-// Absence is never kept, so new rows concern nobody. Each drop begins a new epoch. A [Lookup] that
-// ends in the epoch in which it began has seen one snapshot; any other is made again without the cache.
+// The absence of a row is never cached, so inserts invalidate nothing. Each invalidation begins a new epoch. A
+// [Lookup] that begins and ends in the same epoch has seen one snapshot. Any other lookup is repeated without the
+// cache.
 
 // Stamp is a value that every commit changes.
 type Stamp = [48]byte
 
-// Budget lends the cache its memory, in bytes. It is never called with a lock held.
+// Budget grants memory to the row cache, in bytes. The cache never calls a Budget while it holds a lock.
 type Budget interface {
-	// Lend reports whether the cache, which has some bytes, may have more.
+	// Lend reports whether a borrower that already holds has bytes may take more bytes in addition.
 	Lend(has, more int64) bool
 	Return(bytes int64)
 }
 
 const (
-	// rowCost is the memory of a row with its place in the map, besides its name.
+	// rowCost is the memory in bytes of one cached row and its map entry, not counting the node's name.
 	rowCost = 400
-	// loanStep is how much memory the cache asks for at a time.
+	// loanStep is how many bytes the row cache borrows from its Budget at a time.
 	loanStep = 64 << 10
-	// mostChanged is how many keys a commit drops one by one.
-	mostChanged = 4096
+	// maxInvalidatedKeys is how many cache keys a commit evicts individually. A commit that changes more empties
+	// the cache.
+	maxInvalidatedKeys = 4096
 )
 
-// key names a cached row.
-type key struct {
-	kind keyKind
+// cacheKey identifies a cached row. The meaning of a, b and name depends on kind.
+type cacheKey struct {
+	kind cacheKeyKind
 	a, b int64
 	name string
 }
 
-type keyKind int64
+type cacheKeyKind int64
 
 const (
-	ofChild    keyKind = iota // a parent and a name
-	ofNode                    // an entity
-	ofDigest                  // its bytes, as the name
-	ofSummary                 // an entity and a revision
-	ofRevision                // one that is readable
-	ofLast                    // the latest revision, which every transaction changes
+	keyChild            cacheKeyKind = iota // a node, by its parent (a) and name
+	keyNode                                 // a node, by its entity (a)
+	keyDigest                               // a payload, by its digest's bytes (name)
+	keySummary                              // a Summary, by entity (a) and revision (b)
+	keyReadableRevision                     // present if the revision (a) is readable
+	keyLastRevision                         // the latest revision, which every transaction changes
 )
 
-func childKey(parent int64, name string) key { return key{kind: ofChild, a: parent, name: name} }
-func nodeKey(entity int64) key               { return key{kind: ofNode, a: entity} }
+func childKey(parent int64, name string) cacheKey {
+	return cacheKey{kind: keyChild, a: parent, name: name}
+}
+func nodeKey(entity int64) cacheKey { return cacheKey{kind: keyNode, a: entity} }
 
-// cachedRow is what the cache has for a key. It never changes.
+// cachedRow is the value of a cache entry. The key's kind determines which fields are set. It is immutable once
+// cached.
 type cachedRow struct {
-	node    Node
-	content Content
-	summary Summary
-	last    int64
+	node         Node
+	content      Content
+	summary      Summary
+	lastRevision int64
 }
 
 func (r *cachedRow) cost() int64 { return rowCost + int64(len(r.node.Name)) }
 
-// keyedRow is a row on its way into the cache.
+// keyedRow is a row that a Lookup has read from the tables and will add to the cache.
 type keyedRow struct {
-	key key
+	key cacheKey
 	row *cachedRow
 }
 
-// changed says which cached rows a Tx has made untrue.
-type changed struct {
-	keys map[key]bool
+// invalidation lists the cached rows that a commit makes stale: the rows in keys, or every row if all is set.
+type invalidation struct {
+	keys map[cacheKey]bool
 	all  bool
-	// accounted counts the Tx's changes of rows that concern no other keys.
+	// accounted counts the Tx's row changes that are known to affect no cached row outside keys. If SQLite counts
+	// more changes, the whole cache is invalidated.
 	accounted int64
 }
 
-func (c *changed) any() bool { return c.all || len(c.keys) > 0 }
+func (c *invalidation) any() bool { return c.all || len(c.keys) > 0 }
 
-// noteChange is told of a node's row before it is changed or removed.
-func (t *Tx) noteChange(n *Node) { t.changed.addNode(n) }
+// invalidateNode schedules the eviction of a node's cached rows. Call it before the node's row is changed or
+// deleted.
+func (t *Tx) invalidateNode(n *Node) { t.changed.addNode(n) }
 
-func (c *changed) addNode(n *Node) {
+func (c *invalidation) addNode(n *Node) {
 	c.add(childKey(n.Parent, n.Name))
 	c.add(nodeKey(n.Entity))
 }
 
-func (c *changed) add(k key) {
-	if len(c.keys) >= mostChanged {
+func (c *invalidation) add(k cacheKey) {
+	if len(c.keys) >= maxInvalidatedKeys {
 		c.all = true
 		return
 	}
 	if c.keys == nil {
-		c.keys = make(map[key]bool)
+		c.keys = make(map[cacheKey]bool)
 	}
 	c.keys[k] = true
 }
 
-// account declares the changes of rows since a count of SQLite's harmless, but for those told to noteChange.
-func (t *Tx) account(since int64) { t.changed.accounted += t.conn.sq.TotalChanges() - since }
+// accountChanges declares that the recent row changes affect no cached row, except for nodes passed to
+// invalidateNode. since is the value of SQLite's change counter before those changes.
+func (t *Tx) accountChanges(since int64) { t.changed.accounted += t.conn.sqlite.TotalChanges() - since }
 
-// cache may be used concurrently. Without a budget it keeps nothing.
-type cache struct {
+// rowCache caches verified rows of the latest state. It is safe for concurrent use. Without a budget it stores
+// nothing.
+type rowCache struct {
 	budget Budget
 	epoch  atomic.Int64 // changes only while mu is held
 
-	mu         sync.RWMutex
-	rows       map[key]*cachedRow
-	used, lent int64
-	committing changed
-	of         state // in a catalog that is read-only
+	mu                       sync.RWMutex
+	rows                     map[cacheKey]*cachedRow
+	usedBytes, borrowedBytes int64
+	// committing lists the rows that the commit in progress changes, which must not be cached.
+	committing invalidation
+	tableState tableState // the state that the cached rows belong to; used only in a read-only catalog
 }
 
-// SetBudget lets the cache keep rows. Call it before the first [Catalog.Look].
+// SetBudget enables the row cache, with memory from b. Call it before the first [Catalog.Look].
 func (c *Catalog) SetBudget(b Budget) { c.cache.budget = b }
 
-// DropCache returns the memory of cached rows and pages to the budget, and reports whether there was any.
+// DropCache frees the cached rows and pages, and returns their memory to the budget. It reports whether any memory
+// was returned.
 func (c *Catalog) DropCache() bool {
 	m := &c.cache
-	lent := c.express.drop()
+	lent := c.lookupConn.drop()
 	m.mu.Lock()
-	lent += m.lent
-	m.rows, m.used, m.lent = nil, 0, 0
+	lent += m.borrowedBytes
+	m.rows, m.usedBytes, m.borrowedBytes = nil, 0, 0
 	m.mu.Unlock()
 	if lent > 0 {
 		m.budget.Return(lent)
@@ -145,83 +158,86 @@ func (c *Catalog) DropCache() bool {
 	return lent > 0
 }
 
-func (m *cache) get(k key) *cachedRow {
+func (m *rowCache) get(k cacheKey) *cachedRow {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.rows[k]
 }
 
-// remove drops the row of a key, if there is one. m.mu is held.
-func (m *cache) remove(k key) {
+// remove evicts the row with key k, if it is cached. m.mu is held.
+func (m *rowCache) remove(k cacheKey) {
 	r := m.rows[k]
 	if r != nil {
-		m.used -= r.cost()
+		m.usedBytes -= r.cost()
 		delete(m.rows, k)
 	}
 }
 
-// setCommitting drops the rows that a commit changes, and keeps them out until it is called again.
-func (m *cache) setCommitting(c changed) {
+// setCommitting evicts the rows that a commit in progress changes. Those rows cannot be cached again until the next
+// call of setCommitting.
+func (m *rowCache) setCommitting(c invalidation) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.committing = c
 	m.drop(c)
 }
 
-// drop begins a new epoch without some rows. m.mu is held.
-func (m *cache) drop(c changed) {
+// drop evicts the rows that c lists, and begins a new epoch. m.mu is held.
+func (m *rowCache) drop(c invalidation) {
 	m.epoch.Add(1)
 	if c.all {
-		m.rows, m.used = nil, 0
+		m.rows, m.usedBytes = nil, 0
 	}
 	for k := range c.keys {
 		m.remove(k)
 	}
 }
 
-func (m *cache) state() state {
+func (m *rowCache) state() tableState {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.of
+	return m.tableState
 }
 
-// advance takes the cache from one state to another, unless it has left the first.
-func (m *cache) advance(from, to *state, c changed) {
+// advance moves the cache from the state from to the state to, and evicts the rows that c lists. It does nothing if
+// the cache is no longer in the state from.
+func (m *rowCache) advance(from, to *tableState, c invalidation) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.of == *from {
-		m.of = *to
+	if m.tableState == *from {
+		m.tableState = *to
 		m.drop(c)
 	}
 }
 
-// add keeps rows that were read in an epoch, unless that is over. When it is full, random rows make way.
-func (m *cache) add(epoch int64, rows []keyedRow) {
+// add caches rows that were read during epoch, unless that epoch has ended. If the cache is full, it evicts random
+// rows.
+func (m *rowCache) add(epoch int64, rows []keyedRow) {
 	if len(rows) == 0 || m.budget == nil {
 		return
 	}
 	m.mu.RLock()
-	lent, nearlyFull := m.lent, m.lent-m.used < loanStep/4
+	lent, nearlyFull := m.borrowedBytes, m.borrowedBytes-m.usedBytes < loanStep/4
 	m.mu.RUnlock()
 	more := nearlyFull && m.budget.Lend(lent, loanStep)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if more {
-		m.lent += loanStep
+		m.borrowedBytes += loanStep
 	}
 	if m.epoch.Load() != epoch || m.committing.all {
 		return
 	}
 	if m.rows == nil {
-		m.rows = make(map[key]*cachedRow)
+		m.rows = make(map[cacheKey]*cachedRow)
 	}
 	for _, r := range rows {
 		if !m.committing.keys[r.key] && m.rows[r.key] == nil {
 			m.rows[r.key] = r.row
-			m.used += r.row.cost()
+			m.usedBytes += r.row.cost()
 		}
 	}
-	for m.used > m.lent {
+	for m.usedBytes > m.borrowedBytes {
 		for victim := range m.rows {
 			m.remove(victim)
 			break
@@ -229,57 +245,61 @@ func (m *cache) add(epoch int64, rows []keyedRow) {
 	}
 }
 
-// Content is a payload, with the row of its chunk if it has just one.
+// Content is a payload's row, together with its chunk's row if the payload has exactly one chunk.
 type Content struct {
 	Payload
-	// Only is the zero Chunk if the payload has none or several, or if that row is damaged.
+	// Only is the payload's only chunk. It is the zero Chunk if the payload has no chunk or several, or if the
+	// chunk's row is damaged.
 	Only Chunk
 }
 
-// Summary is what a stat says of one version of a node, besides its row.
+// Summary is the metadata that a stat call reports for one version of a node, beyond the node's row.
 type Summary struct {
 	Mode     fs.FileMode
 	Modified time.Time
 }
 
-// Lookup reads single rows of one snapshot, from the cache where it can. It belongs to one goroutine,
-// and is valid only within the call that received it.
+// Lookup reads single rows from one snapshot, using the row cache where possible. It must be used by one goroutine,
+// and only within the callback that received it.
 type Lookup struct {
-	catalog *Catalog
-	ctx     context.Context //nolint:containedctx // of the one call that it serves
-	view    View            // has no connection until a row is missing
-	pooled  *conn           // is borrowed beside the express too, so that Close waits
-	from    *pool           // which has lent that
-	cached  bool            // it may use the cache
-	last    *cachedRow      // of the node that it found last
-	read    []keyedRow      // from the tables
+	catalog  *Catalog
+	ctx      context.Context //nolint:containedctx // of the one call that it serves
+	view     View            // gets a connection at the first cache miss
+	pooled   *conn           // borrowed even while the lookup connection is used, so that Close waits
+	pool     *pool           // the pool that the borrowed connection came from
+	useCache bool            // the lookup may use the row cache
+	lastNode *cachedRow      // the row of the node that was found last
+	newRows  []keyedRow      // the rows read from the tables, which will be cached
 }
 
-// ErrWouldWait says that a read under [AtOnce] needs the disk.
+// ErrWouldWait is returned by a read that would need the disk, if its context comes from [AtOnce].
 var ErrWouldWait = errors.New("the answer is not in memory")
 
-type atOnceKey struct{}
+type memoryOnlyKey struct{}
 
-// AtOnce returns a context whose lookups, and reads of whole payloads, answer from memory or return ErrWouldWait.
-func AtOnce(ctx context.Context) context.Context { return context.WithValue(ctx, atOnceKey{}, true) }
+// AtOnce returns a context under which lookups, and reads of whole payloads, never touch the disk. They answer from
+// memory or return ErrWouldWait.
+func AtOnce(ctx context.Context) context.Context {
+	return context.WithValue(ctx, memoryOnlyKey{}, true)
+}
 
 // IsAtOnce reports whether a context comes from AtOnce.
-func IsAtOnce(ctx context.Context) bool { return ctx.Value(atOnceKey{}) != nil }
+func IsAtOnce(ctx context.Context) bool { return ctx.Value(memoryOnlyKey{}) != nil }
 
-// Look is [Catalog.ReadFew] through the cache. It calls fn a second time if a commit came in between,
-// and then only that call counts. When it returns, what fn saw was either still the latest state after
-// fn, or was held by a read transaction during fn.
+// Look calls fn with a Lookup of revision at. It is like [Catalog.ReadFew], but uses the row cache. If a commit
+// happens during fn, fn is called a second time, and only the second call counts. On return, the rows that fn saw
+// were either still the latest state after fn, or came from one read transaction.
 func (c *Catalog) Look(ctx context.Context, at int64, fn func(*Lookup) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	for cached := true; ; cached = false {
 		epoch := c.cache.epoch.Load()
-		l := &Lookup{catalog: c, ctx: ctx, view: View{at: at}, cached: cached}
+		l := &Lookup{catalog: c, ctx: ctx, view: View{at: at}, useCache: cached}
 		err := l.run(fn)
-		current := !c.options.ReadOnly || c.observe(ctx)
+		current := !c.options.ReadOnly || c.revalidateCache(ctx)
 		if current && c.cache.epoch.Load() == epoch {
-			c.cache.add(epoch, l.read)
+			c.cache.add(epoch, l.newRows)
 			return err
 		}
 		if !cached {
@@ -296,12 +316,12 @@ func (l *Lookup) run(fn func(*Lookup) error) (err error) {
 		if l.view.conn == l.pooled {
 			err = l.view.endSnapshot(err)
 		} else {
-			l.catalog.express.giveBack()
+			l.catalog.lookupConn.giveBack()
 		}
-		l.from.giveBack(l.pooled)
+		l.pool.giveBack(l.pooled)
 	}()
 	if l.view.at != Live {
-		_, err = l.row(key{kind: ofRevision, a: l.view.at}, func(v *View, _ *cachedRow) (bool, error) { return true, v.readable() })
+		_, err = l.row(cacheKey{kind: keyReadableRevision, a: l.view.at}, func(v *View, _ *cachedRow) (bool, error) { return true, v.readable() })
 	}
 	if err != nil {
 		return err
@@ -309,7 +329,7 @@ func (l *Lookup) run(fn func(*Lookup) error) (err error) {
 	return fn(l)
 }
 
-// View returns the tables themselves, in the same snapshot.
+// View returns a view that queries the tables directly, in the lookup's snapshot.
 func (l *Lookup) View() (_ *View, err error) {
 	if l.view.conn != nil {
 		return &l.view, nil
@@ -318,23 +338,23 @@ func (l *Lookup) View() (_ *View, err error) {
 		return nil, ErrWouldWait
 	}
 	var early bool
-	l.pooled, l.from, early, err = l.catalog.borrowWarm(l.ctx)
+	l.pooled, l.pool, early, err = l.catalog.borrowWarm(l.ctx)
 	if err != nil {
 		return nil, err
 	}
 	l.view.conn = l.pooled
 	if !early {
-		l.view.conn = cmp.Or(l.catalog.borrowExpress(), l.pooled)
+		l.view.conn = cmp.Or(l.catalog.borrowLookupConn(), l.pooled)
 	}
-	if !l.view.conn.sq.GetAutocommit() {
+	if !l.view.conn.sqlite.GetAutocommit() {
 		return &l.view, nil
 	}
 	return &l.view, l.view.conn.exec(`BEGIN`)
 }
 
-// row returns the row of a key, or nil if there is none. Unless it is cached, read fills it in.
-func (l *Lookup) row(k key, read func(*View, *cachedRow) (found bool, err error)) (*cachedRow, error) {
-	if l.cached {
+// row returns the row with key k, or nil if there is none. On a cache miss, it calls read to load the row.
+func (l *Lookup) row(k cacheKey, read func(*View, *cachedRow) (found bool, err error)) (*cachedRow, error) {
+	if l.useCache {
 		r := l.catalog.cache.get(k)
 		if r != nil {
 			return r, nil
@@ -349,14 +369,14 @@ func (l *Lookup) row(k key, read func(*View, *cachedRow) (found bool, err error)
 	if err != nil || !found {
 		return nil, err
 	}
-	if k.kind == ofChild {
-		k.name = r.node.Name // the caller's is part of a longer path
+	if k.kind == keyChild {
+		k.name = r.node.Name // the caller's string would keep a longer path in memory
 	}
-	l.read = append(l.read, keyedRow{k, r})
+	l.newRows = append(l.newRows, keyedRow{k, r})
 	return r, nil
 }
 
-// Child is [View.Child].
+// Child returns a directory's child by name, like [View.Child], but uses the row cache.
 func (l *Lookup) Child(parent int64, name string) (Node, bool, error) {
 	r, err := l.row(childKey(parent, name), func(v *View, r *cachedRow) (bool, error) {
 		return v.readRow(r, childWithContent, selectChild, parent, []byte(name))
@@ -364,10 +384,10 @@ func (l *Lookup) Child(parent int64, name string) (Node, bool, error) {
 	if err != nil {
 		return Node{}, false, err
 	}
-	return l.nodeOr(r, func(v *View) (Node, bool, error) { return v.Child(parent, name) })
+	return l.nodeAtRevision(r, func(v *View) (Node, bool, error) { return v.Child(parent, name) })
 }
 
-// Node is [View.Node].
+// Node returns the node of an entity, like [View.Node], but uses the row cache.
 func (l *Lookup) Node(entity int64) (Node, bool, error) {
 	r, err := l.row(nodeKey(entity), func(v *View, r *cachedRow) (bool, error) {
 		return v.readRow(r, nodeWithContent, selectNode, entity)
@@ -375,13 +395,14 @@ func (l *Lookup) Node(entity int64) (Node, bool, error) {
 	if err != nil {
 		return Node{}, false, err
 	}
-	return l.nodeOr(r, func(v *View) (Node, bool, error) { return v.Node(entity) })
+	return l.nodeAtRevision(r, func(v *View) (Node, bool, error) { return v.Node(entity) })
 }
 
-// nodeOr returns the latest node, of a row that may be nil, unless the lookup is of a time before it.
-func (l *Lookup) nodeOr(latest *cachedRow, earlier func(*View) (Node, bool, error)) (Node, bool, error) {
+// nodeAtRevision returns the node in latest, if that version already existed at the lookup's revision. Otherwise a
+// lookup of the past calls earlier to find an older version. latest is nil if the node does not exist now.
+func (l *Lookup) nodeAtRevision(latest *cachedRow, earlier func(*View) (Node, bool, error)) (Node, bool, error) {
 	if latest != nil && latest.node.Revision <= l.view.at {
-		l.last = latest
+		l.lastNode = latest
 		return latest.node, true, nil
 	}
 	if l.view.at == Live {
@@ -394,37 +415,38 @@ func (l *Lookup) nodeOr(latest *cachedRow, earlier func(*View) (Node, bool, erro
 	return earlier(v)
 }
 
-// Content is [View.Payload], and returns nil if there is none. The result must not be changed. That
-// of the file which was just found costs nothing more.
+// Content returns the payload with digest d, or nil if there is none. The caller must not modify the result. Asking
+// for the payload of the file that was just looked up needs no further read.
 func (l *Lookup) Content(d digest.Digest) (*Content, error) {
-	if l.last != nil && l.last.node.File && l.last.node.Digest == d {
-		return &l.last.content, nil
+	if l.lastNode != nil && l.lastNode.node.File && l.lastNode.node.Digest == d {
+		return &l.lastNode.content, nil
 	}
-	r, err := l.row(key{kind: ofDigest, name: string(d[:])}, func(v *View, r *cachedRow) (bool, error) { return v.content(d, &r.content) })
+	r, err := l.row(cacheKey{kind: keyDigest, name: string(d[:])}, func(v *View, r *cachedRow) (bool, error) { return v.readContent(d, &r.content) })
 	if r == nil {
 		return nil, err
 	}
 	return &r.content, nil
 }
 
-// LastRevision is [View.LastRevision] of the latest state.
+// LastRevision returns the database's latest revision, even if the lookup is of a past revision.
 func (l *Lookup) LastRevision() (int64, error) {
-	r, err := l.row(key{kind: ofLast}, func(v *View, r *cachedRow) (_ bool, err error) {
-		r.last, err = v.At(Live).LastRevision()
-		if err == nil && r.last != 0 { // the latest is never forgotten
-			l.read = append(l.read, keyedRow{key{kind: ofRevision, a: r.last}, r})
+	r, err := l.row(cacheKey{kind: keyLastRevision}, func(v *View, r *cachedRow) (_ bool, err error) {
+		r.lastRevision, err = v.At(Live).LastRevision()
+		if err == nil && r.lastRevision != 0 { // the latest revision is never forgotten, so it is readable
+			l.newRows = append(l.newRows, keyedRow{cacheKey{kind: keyReadableRevision, a: r.lastRevision}, r})
 		}
 		return true, err
 	})
 	if err != nil {
 		return 0, err
 	}
-	return r.last, nil
+	return r.lastRevision, nil
 }
 
-// Summary returns that of a node which this lookup has found. Unless it is cached, read makes it.
+// Summary returns the Summary of a node version that this lookup has found. On a cache miss, it calls read to
+// compute the Summary.
 func (l *Lookup) Summary(entity, revision int64, read func(*View) (Summary, error)) (Summary, error) {
-	r, err := l.row(key{kind: ofSummary, a: entity, b: revision}, func(v *View, r *cachedRow) (_ bool, err error) {
+	r, err := l.row(cacheKey{kind: keySummary, a: entity, b: revision}, func(v *View, r *cachedRow) (_ bool, err error) {
 		r.summary, err = read(v)
 		return true, err
 	})
@@ -435,18 +457,18 @@ func (l *Lookup) Summary(entity, revision int64, read func(*View) (Summary, erro
 }
 
 const (
-	onlyColumns      = `, c.offset, c.size, c.crc`
-	onlyJoin         = ` LEFT JOIN chunk c ON c.id = p.chunk `
-	byChild          = `WHERE n.parent = ? AND n.name = ?`
-	byEntity         = `WHERE n.entity = ?`
-	selectChild      = `SELECT ` + nodeColumns + nodeJoin + byChild
-	selectNode       = `SELECT ` + nodeColumns + nodeJoin + byEntity
-	childWithContent = `SELECT ` + nodeColumns + onlyColumns + nodeJoin + onlyJoin + byChild
-	nodeWithContent  = `SELECT ` + nodeColumns + onlyColumns + nodeJoin + onlyJoin + byEntity
+	onlyChunkColumns = `, c.offset, c.size, c.crc`
+	onlyChunkJoin    = ` LEFT JOIN chunk c ON c.id = p.chunk `
+	whereChild       = `WHERE n.parent = ? AND n.name = ?`
+	whereEntity      = `WHERE n.entity = ?`
+	selectChild      = `SELECT ` + nodeColumns + nodeJoin + whereChild
+	selectNode       = `SELECT ` + nodeColumns + nodeJoin + whereEntity
+	childWithContent = `SELECT ` + nodeColumns + onlyChunkColumns + nodeJoin + onlyChunkJoin + whereChild
+	nodeWithContent  = `SELECT ` + nodeColumns + onlyChunkColumns + nodeJoin + onlyChunkJoin + whereEntity
 )
 
-// readRow runs a query with onlyColumns. A damaged page of chunks must not hide a name, so it
-// falls back on the same query without them.
+// readRow loads a node and its content into r, with a query that includes onlyChunkColumns. A damaged page of the
+// chunk table must not hide the node. So on corruption it runs without, the same query minus those columns.
 func (v *View) readRow(r *cachedRow, query, without string, args ...any) (found bool, err error) {
 	scan := func(s *sqlite3.Stmt) (bool, error) {
 		found = true
@@ -457,7 +479,7 @@ func (v *View) readRow(r *cachedRow, query, without string, args ...any) (found 
 		r.content.Payload = Payload{ID: n.Payload, Digest: n.Digest, Size: n.Size, Chunks: s.ColumnInt64(8), Chunk: s.ColumnInt64(9)}
 		const afterNode = 11 // the number of nodeColumns
 		if s.ColumnCount() > afterNode {
-			r.content.scanOnly(s, afterNode)
+			r.content.scanOnlyChunk(s, afterNode)
 		}
 		return false, nil
 	}
@@ -468,12 +490,12 @@ func (v *View) readRow(r *cachedRow, query, without string, args ...any) (found 
 	return found, err
 }
 
-func (v *View) content(d digest.Digest, c *Content) (found bool, err error) {
-	err = v.conn.query(`SELECT p.*`+onlyColumns+` FROM (SELECT `+payloadColumns+` FROM payload `+byDigest+`) p`+onlyJoin,
+func (v *View) readContent(d digest.Digest, c *Content) (found bool, err error) {
+	err = v.conn.query(`SELECT p.*`+onlyChunkColumns+` FROM (SELECT `+payloadColumns+` FROM payload `+whereDigest+`) p`+onlyChunkJoin,
 		func(s *sqlite3.Stmt) (bool, error) {
 			found, c.ID = true, s.ColumnInt64(5)
 			err := scanPayload(s, &c.Payload, 0)
-			c.scanOnly(s, 6)
+			c.scanOnlyChunk(s, 6)
 			return false, err
 		}, d[:])
 	if found && err == nil && c.Digest != d {
@@ -482,71 +504,78 @@ func (v *View) content(d digest.Digest, c *Content) (found bool, err error) {
 	return found, err
 }
 
-// scanOnly reads onlyColumns, the first at column i. The row's checksum covers the digest, which an
-// only chunk shares with its payload.
-func (c *Content) scanOnly(s *sqlite3.Stmt, i int) {
+// scanOnlyChunk sets c.Only from onlyChunkColumns, which start at column i, if the chunk's row is valid. The row's
+// checksum covers the chunk's digest, which equals the payload's digest when the payload has one chunk.
+func (c *Content) scanOnlyChunk(s *sqlite3.Stmt, i int) {
 	only := Chunk{ID: c.Chunk, Digest: c.Digest, Offset: s.ColumnInt64(i)}
-	if c.Chunks == 1 && only.setSizes(s.ColumnInt64(i+1)) && only.Size == c.Size && only.sum().sum() == s.ColumnInt64(i+2) {
+	if c.Chunks == 1 && only.setSizes(s.ColumnInt64(i+1)) && only.Size == c.Size && only.checksum().sum() == s.ColumnInt64(i+2) {
 		c.Only = only
 	}
 }
 
-// A catalog that only reads must learn which of its cached rows another process's commits have changed.
-// The log names the nodes. But a forget, a heal or a compaction changes rows that the log does not name.
+// A read-only catalog must learn which of its cached rows the commits of another process have changed. The
+// transaction log lists the changed nodes. But a forget, the repair of a chunk or a compaction changes rows that
+// the transaction log does not list.
 //
-// Call a commit plain if its writer drops only the rows of nodes (cache.go). A setting counts the plain
-// commits, and SQLite counts all commits in the Stamp.
+// A commit is called log-only if it invalidates no cached rows except the nodes that its transactions list. A
+// setting counts the log-only commits, and SQLite counts all commits in the Stamp.
 //
-// Invariant: the cached rows are those of one state, and are used only while the Stamp is that state's.
+// Invariant: all cached rows belong to one state of the tables, and are used only while the file has that state's
+// Stamp.
 //
 // Steps, when the Stamp has changed:
 //
 //  1. Read the new state in a snapshot. Give up if the Stamp changes meanwhile: the next lookup tries again.
-//  2. If both counts have grown alike, drop the nodes that the log names.
-//  3. Otherwise drop everything. So do all commits of releases up to c762c764, which count nothing.
+//  2. If both counts have grown by the same amount, evict the nodes that the transaction log lists.
+//  3. Otherwise evict everything. This includes every commit by release 0.6 or earlier, which does not update the
+//     setting.
 
-// settingPlain has the count of plain commits. It shares the page of the totals.
-const settingPlain = "plain"
+// settingLogOnlyCommits is the setting that counts the commits whose effect on cached rows the transaction log
+// fully describes. It is stored on the same page as the totals.
+const settingLogOnlyCommits = "plain"
 
-// mostFollowed is how many short records of the log a lookup reads, rather than drop everything.
-const mostFollowed = 256
+// maxInvalidationRecords is how many short transaction records a reader scans to find stale cached rows. If there
+// are more, it empties the cache.
+const maxInvalidationRecords = 256
 
-// state names the tables after one commit. It may be compared.
-type state struct {
+// tableState identifies the state of the tables after one commit. It is comparable with ==.
+type tableState struct {
 	stamp Stamp
-	// counted says that the rest is known.
-	counted         bool
-	plain, revision int64
-	forget          ForgetGeneration
+	// hasCounts is true if the fields other than stamp were read successfully.
+	hasCounts                bool
+	logOnlyCommits, revision int64
+	forgetGeneration         ForgetGeneration
 }
 
-// commits returns SQLite's count (https://sqlite.org/walformat.html).
-func (s *state) commits() uint32 { return binary.LittleEndian.Uint32(s.stamp[8:]) }
+// commits returns SQLite's count of commits, from the WAL index header (https://sqlite.org/walformat.html).
+func (s *tableState) commits() uint32 { return binary.LittleEndian.Uint32(s.stamp[8:]) }
 
-// isPlainSince reports whether only plain commits lie between an earlier state and this one.
-// SQLite counts anew after some crashes, so a forget is not left to the counts alone.
-func (s *state) isPlainSince(earlier *state) bool {
-	return earlier.counted && s.forget == earlier.forget && s.plain-earlier.plain == int64(s.commits()-earlier.commits())
+// isLogOnlySince reports whether the transaction log describes every change of cached rows between earlier and s.
+// SQLite restarts its commit count after some crashes, so the forget generations are compared too.
+func (s *tableState) isLogOnlySince(earlier *tableState) bool {
+	return earlier.hasCounts && s.forgetGeneration == earlier.forgetGeneration && s.logOnlyCommits-earlier.logOnlyCommits == int64(s.commits()-earlier.commits())
 }
 
-func (v *View) plainCommits() (int64, error) {
-	return v.conn.number(`SELECT CAST(value AS INTEGER) FROM setting WHERE name = ?`, []byte(settingPlain))
+func (v *View) logOnlyCommits() (int64, error) {
+	return v.conn.queryInt(`SELECT CAST(value AS INTEGER) FROM setting WHERE name = ?`, []byte(settingLogOnlyCommits))
 }
 
-// countPlain counts a Tx that is plain. Tables without totals count nothing.
-func (t *Tx) countPlain() (err error) {
-	if t.keepsTotals && t.plain == 0 {
-		t.plain, err = t.plainCommits()
+// countLogOnlyCommit increments the stored count of log-only commits; see settingLogOnlyCommits. It does nothing in
+// tables that store no totals.
+func (t *Tx) countLogOnlyCommit() (err error) {
+	if t.hasTotals && t.logOnlyCount == 0 {
+		t.logOnlyCount, err = t.logOnlyCommits()
 	}
-	if err != nil || !t.keepsTotals {
+	if err != nil || !t.hasTotals {
 		return err
 	}
-	t.plain++
-	return t.putSetting(settingPlain, strconv.FormatInt(t.plain, 10))
+	t.logOnlyCount++
+	return t.putSetting(settingLogOnlyCommits, strconv.FormatInt(t.logOnlyCount, 10))
 }
 
-// observe reports whether the cache is of the latest state. If not, it tries to bring it there for later lookups.
-func (c *Catalog) observe(ctx context.Context) (current bool) {
+// revalidateCache reports whether the row cache of a read-only catalog matches the latest state. If not, it tries
+// to update the cache for later lookups.
+func (c *Catalog) revalidateCache(ctx context.Context) (current bool) {
 	from := c.cache.state()
 	stamp, known := c.options.Stamp()
 	if known && stamp == from.stamp {
@@ -555,68 +584,69 @@ func (c *Catalog) observe(ctx context.Context) (current bool) {
 	if IsAtOnce(ctx) {
 		return false
 	}
-	to, dropped := state{}, changed{all: true}
+	to, dropped := tableState{}, invalidation{all: true}
 	if known {
 		to.stamp = stamp
 		err := c.Read(ctx, Live, func(v *View) error { return c.readState(v, &from, &to, &dropped) })
-		if err != nil { // a lookup reports it, if it needs the same rows
-			to.counted = false
+		if err != nil { // a lookup that needs the same rows reports the error
+			to.hasCounts = false
 		}
 	}
-	c.warmLeft.Store(warmReads)
+	c.warmReadsLeft.Store(warmReads)
 	c.cache.advance(&from, &to, dropped)
 	return false
 }
 
-// readState takes the steps. It fills in a state that has its stamp, and narrows what is dropped.
-func (c *Catalog) readState(v *View, from, to *state, dropped *changed) (err error) {
+// readState fills in to, whose stamp is already set, from the view's snapshot. If only log-only commits lie between
+// from and to, it narrows dropped to the nodes that those commits changed.
+func (c *Catalog) readState(v *View, from, to *tableState, dropped *invalidation) (err error) {
 	to.revision, err = v.LastRevision()
 	if err != nil {
 		return err
 	}
 	stamp, _ := c.options.Stamp()
-	if stamp != to.stamp { // the snapshot may be of either
-		*to, *dropped = *from, changed{}
+	if stamp != to.stamp { // the snapshot may belong to either stamp
+		*to, *dropped = *from, invalidation{}
 		return nil
 	}
-	var errPlain, errForget error
-	to.plain, errPlain = v.plainCommits()
-	to.forget, errForget = v.ForgetGeneration()
-	to.counted, err = true, cmp.Or(errPlain, errForget)
-	if err != nil || !to.isPlainSince(from) {
+	var errCount, errForget error
+	to.logOnlyCommits, errCount = v.logOnlyCommits()
+	to.forgetGeneration, errForget = v.ForgetGeneration()
+	to.hasCounts, err = true, cmp.Or(errCount, errForget)
+	if err != nil || !to.isLogOnlySince(from) {
 		return err
 	}
 	*dropped, err = v.changedAfter(from.revision)
 	return err
 }
 
-// changedAfter returns the rows of a revision that the later transactions have changed. It returns all after
-// an error, and if the transactions are many.
-func (v *View) changedAfter(revision int64) (changed, error) {
-	records, err := v.conn.number(`SELECT sum(1 + size / ?) FROM (SELECT length(record) AS size FROM log WHERE id > ? LIMIT ?)`,
-		int64(bytesOfRecord), revision, int64(mostFollowed+1))
-	if err != nil || records > mostFollowed {
-		return changed{all: true}, err
+// changedAfter returns the cached rows that the transactions after revision have made stale. After an error, or if
+// there are many such transactions, the result covers all rows.
+func (v *View) changedAfter(revision int64) (invalidation, error) {
+	records, err := v.conn.queryInt(`SELECT sum(1 + size / ?) FROM (SELECT length(record) AS size FROM log WHERE id > ? LIMIT ?)`,
+		int64(shortRecordBytes), revision, int64(maxInvalidationRecords+1))
+	if err != nil || records > maxInvalidationRecords {
+		return invalidation{all: true}, err
 	}
 	var entities []int64
 	err = v.Transactions(revision+1, func(t *Transaction) bool {
 		for facts := range ByEntity(t.Facts) {
 			entity := facts[0].Entity
-			if entity != Root && entity <= revision { // a greater one is new
+			if entity != Root && entity <= revision { // a greater entity was created after revision
 				entities = append(entities, entity)
 			}
 		}
 		return true
 	})
-	if err != nil || len(entities) > mostFollowed {
-		return changed{all: true}, err
+	if err != nil || len(entities) > maxInvalidationRecords {
+		return invalidation{all: true}, err
 	}
-	var rows changed
-	rows.add(key{kind: ofLast})
+	var rows invalidation
+	rows.add(cacheKey{kind: keyLastRevision})
 	for _, entity := range entities {
-		n, found, err := v.At(revision).endedNode(entity)
+		n, found, err := v.At(revision).pastNode(entity)
 		if err != nil {
-			return changed{all: true}, err
+			return invalidation{all: true}, err
 		}
 		if found {
 			rows.addNode(&n)

@@ -15,93 +15,96 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/addressspace"
 )
 
-// Options says how to open a catalog.
+// Options configures [Open].
 type Options struct {
 	ReadOnly bool
-	// Readers bounds the connections that read at the same time.
+	// Readers is the maximum number of pooled connections that read at the same time.
 	Readers int
 	// Pragmas run on every connection before anything else.
 	Pragmas []string
-	// Made, when not nil, is called within the transaction that makes the tables of
-	// a new file.
+	// Made, if not nil, is called inside the transaction that creates the tables of a new file.
 	Made func(*Tx) error
-	// Damage, when not nil, reports which page just failed to read as damaged, since
-	// SQLite's own errors don't.
+	// Damage, if not nil, returns an error that names the page that was last found damaged. SQLite's own errors do
+	// not name the page.
 	Damage func() error
-	// Placed, when not nil, returns an error while the file is not at its path. That
-	// explains a failed write or open better than SQLite does.
+	// CheckAtPath, if not nil, returns an error if the database file is missing from its path. That error explains
+	// a failed write or open better than SQLite's error does.
 	CheckAtPath func() error
-	// Stamp returns the present Stamp, and whether it is known. A catalog that is read-only needs it to Look.
+	// Stamp returns the file's current Stamp, and whether it is known. A read-only catalog needs it for
+	// [Catalog.Look], to detect commits by other processes.
 	Stamp func() (Stamp, bool)
-	// Begin, when not nil, is called before the tables of a new file are made.
+	// Begin, if not nil, is called before the tables of a new file are created.
 	Begin func() error
-	// EraseFailed, when not nil, gets the writer's connection after a transaction has failed that may
-	// have reached the log. Unless it returns an error, that transaction never takes effect.
+	// EraseFailed, if not nil, is called with the write connection after a failed transaction that may have reached
+	// SQLite's WAL. If it returns nil, the failed transaction can never take effect.
 	EraseFailed func(*sqlite3.Conn) error
-	// Upgraded, when not nil, is told when a commit has raised the tables' version.
+	// Upgraded, if not nil, is called after a commit has raised the schema version.
 	Upgraded func(from, to int)
-	// Records is needed to write tables that have copies of records.
+	// Records gives access to the chunk records in the file. It is required to write a file that has fast commits.
 	Records Records
 }
 
 // busyTimeout bounds the wait for locks that other processes hold briefly.
 const busyTimeout = 30 * time.Second
 
-// Catalog is the tables of one database. All methods but Close may be called
-// concurrently; writes run one at a time.
+// Catalog gives access to the SQLite tables of one database. All methods but Close may be called concurrently.
+// Writes run one at a time.
 type Catalog struct {
-	dsn     string
-	options Options
-	readers *pool
-	writer  *pool
-	packer  *packer
-	digests digestFilter
-	log     logWatch
-	cache   cache
-	express express
-	written endings
-	logged  endings
-	sharers *sharers    // nil if it is read-only
-	live    atomic.Bool // see replica.go
-	oldest  bool        // the tables were of version 1 when they were opened
+	dsn        string
+	options    Options
+	readers    *pool
+	writer     *pool
+	codec      *recordCodec
+	digests    digestFilter
+	walLimiter walLimiter
+	cache      rowCache
+	lookupConn lookupConn
+	// ownEnded tracks the node versions that this catalog's own commits ended.
+	ownEnded endedVersions
+	// loggedEnded tracks the ended node versions that were read from the transaction log.
+	loggedEnded      endedVersions
+	manifestIndex    *manifestIndex // nil in a read-only catalog
+	isLive           atomic.Bool    // the file belongs to replicate --live; see Tx.MakeLive
+	openedAtVersion1 bool           // the schema version was 1 when the catalog was opened
 
-	warmLeft atomic.Int64 // see readers.go
-	fast     atomic.Bool  // see fast_commits.go
-	carried  int64        // the bytes of the copies; only the writer uses it
+	warmReadsLeft atomic.Int64 // how many more reads may share the connection with a warm page cache; see borrowWarm
+	fastCommitsOn atomic.Bool  // the file has fast commits turned on
+	carriedBytes  int64        // total size of the record copies in the carried table; used only by the writer
 }
 
-// Open opens the tables behind a SQLite URI, and makes them when the database
-// is empty and not read-only.
+// Open opens the tables of the SQLite database at the URI dsn. It creates the tables if the database is empty and
+// options.ReadOnly is false.
 func Open(dsn string, options Options) (*Catalog, error) {
 	if options.Readers <= 0 {
 		options.Readers = 4
 	}
-	c := &Catalog{dsn: dsn, options: options, packer: newPacker()}
-	c.written.restart(Live)
+	c := &Catalog{dsn: dsn, options: options, codec: newRecordCodec()}
+	c.ownEnded.restart(Live)
 	if !options.ReadOnly {
-		c.sharers = &sharers{blocks: make(map[int64]rowRange)}
+		c.manifestIndex = &manifestIndex{blocks: make(map[int64]rowRange)}
 	}
 	c.readers = newPool(options.Readers, func() (*conn, error) { return c.connect(true) })
 	c.writer = newPool(1, func() (*conn, error) { return c.connect(false) })
-	if err := c.prepare(); err != nil {
+	if err := c.initSchema(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-// prepare checks the schema's version and creates the tables of a new file.
-func (c *Catalog) prepare() error {
+// initSchema checks the schema's version and creates the tables of a new file.
+func (c *Catalog) initSchema() error {
 	var version, tables int64
 	err := c.Read(context.Background(), Live, func(v *View) (err error) {
 		live, err := v.isLive()
 		if err != nil {
 			return err
 		}
-		c.live.Store(live)
+		c.isLive.Store(live)
 		version, tables, err = schemaOf(v.conn)
-		last, unknown := v.LastRevision()
-		if !c.options.ReadOnly && (unknown == nil || tables == 0) { // all later commits are this catalog's
-			c.written.restart(last)
+		last, errLast := v.LastRevision()
+		// This catalog makes all later commits, so it sees every version that they end.
+		if !c.options.ReadOnly && (errLast == nil || tables == 0) {
+			c.ownEnded.restart(last)
 		}
 		return err
 	})
@@ -115,7 +118,7 @@ func (c *Catalog) prepare() error {
 			}
 		}
 		return c.Write(context.Background(), func(t *Tx) error {
-			err := translate(t.conn.sq.Exec(schema + schemaSince1 + schemaSince3 + schemaSince5 + setOwnerVersion))
+			err := translate(t.conn.sqlite.Exec(schema + removedTable + digestPrefixIndexes + upgradeToVersion6 + setOwnerFormsVersion))
 			if err == nil && c.options.Made != nil {
 				err = c.options.Made(t)
 			}
@@ -129,12 +132,12 @@ func (c *Catalog) prepare() error {
 	case version < 1:
 		return corrupt("tables of version %d, want 1 to %d", version, newestVersion)
 	}
-	c.fast.Store(version >= carriedVersion)
-	c.oldest = version < removedVersion
+	c.fastCommitsOn.Store(version >= fastCommitsVersion)
+	c.openedAtVersion1 = version < removedTableVersion
 	return nil
 }
 
-// CheckVersion returns an error that wraps ErrNewer for tables that this software cannot read.
+// CheckVersion returns an error that wraps ErrNewer if a schema version is too new for this release.
 func CheckVersion(version int64) error {
 	if version > newestVersion {
 		return fmt.Errorf("%w: tables of version %d, this software knows %d; use a newer one", ErrNewer, version, newestVersion)
@@ -142,17 +145,17 @@ func CheckVersion(version int64) error {
 	return nil
 }
 
-// schemaOf returns the tables' version and how many tables and indexes there are.
+// schemaOf returns the schema version and the number of tables and indexes.
 func schemaOf(c *conn) (version, tables int64, err error) {
 	if version, err = c.version(); err != nil {
 		return 0, 0, err
 	}
-	tables, err = c.number(`SELECT count(*) FROM sqlite_schema`)
+	tables, err = c.queryInt(`SELECT count(*) FROM sqlite_schema`)
 	return version, tables, err
 }
 
-// version returns the tables' version.
-func (c *conn) version() (int64, error) { return c.number(`PRAGMA user_version`) }
+// version returns the schema version.
+func (c *conn) version() (int64, error) { return c.queryInt(`PRAGMA user_version`) }
 
 func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	flags := sqlite3.OPEN_URI | sqlite3.OPEN_READWRITE | sqlite3.OPEN_CREATE
@@ -166,29 +169,31 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 		}
 		return nil, translate(fmt.Errorf("open the catalog: %w", err))
 	}
-	// Another process that opens, closes or recovers the file holds SQLite's locks
-	// briefly; no one else writes, so waiting always ends.
+	// Another process holds SQLite's locks briefly while it opens, closes or recovers the file. No other process
+	// writes, so the wait for a lock always ends.
 	if err := sq.BusyTimeout(busyTimeout); err != nil {
 		return nil, errors.Join(translate(err), sq.Close())
 	}
-	// Otherwise the planner looks at bound values, and compiles a statement again whenever one is
-	// 0 or 1: at every look-up in the root.
+	// Enable SQLite's query planner stability guarantee. Without it, the planner inspects bound values, and
+	// recompiles a statement whenever a value is 0 or 1. That happens at every lookup in the root directory.
 	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_QPSG, true); err != nil {
 		return nil, errors.Join(translate(err), sq.Close())
 	}
-	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_TRIGGER, false); err != nil { // see replica.go
+	// Triggers only lock older releases out; see liveTriggers.
+	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_TRIGGER, false); err != nil {
 		return nil, errors.Join(translate(err), sq.Close())
 	}
-	made := &conn{sq: sq, stmts: make(map[string]*sqlite3.Stmt), packer: c.packer, damage: c.options.Damage, placed: c.options.CheckAtPath}
-	made.sharers = c.sharers
-	made.written, made.logged = &c.written, new(endings) // the writer's log may yet be rolled back
+	made := &conn{sqlite: sq, stmts: make(map[string]*sqlite3.Stmt), codec: c.codec, damage: c.options.Damage, checkAtPath: c.options.CheckAtPath}
+	made.manifestIndex = c.manifestIndex
+	// The write connection sees uncommitted transactions, so it does not share c.logged.
+	made.ownEnded, made.loggedEnded = &c.ownEnded, new(endedVersions)
 	pragmas := c.options.Pragmas
 	if readOnly {
-		made.logged = &c.logged
+		made.loggedEnded = &c.loggedEnded
 		pragmas = append(slices.Clip(pragmas), `PRAGMA query_only = ON`)
 	}
 	for _, pragma := range pragmas {
-		err := whileIndexChanges(func() error { return sq.Exec(pragma) })
+		err := retryWhileWALIndexChanges(func() error { return sq.Exec(pragma) })
 		if err != nil {
 			return nil, errors.Join(made.translate(fmt.Errorf("%s: %w", pragma, err)), sq.Close())
 		}
@@ -196,9 +201,9 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	return made, nil
 }
 
-// ReadOne calls fn with a view for a single query, which is a snapshot in
-// itself. It is cheaper than Read, except for a view of the past, which is
-// checked first as by Read.
+// ReadOne calls fn with a view for a single query. One query sees one snapshot without a read transaction, so
+// ReadOne is cheaper than Read. For a past revision, ReadOne just calls Read, which first checks that the revision
+// is readable.
 func (c *Catalog) ReadOne(ctx context.Context, at int64, fn func(*View) error) error {
 	if at != Live {
 		return c.Read(ctx, at, fn)
@@ -215,9 +220,8 @@ func (c *Catalog) readOne(ctx context.Context, at int64, fn func(*View) error) e
 	return fn(&View{got, at})
 }
 
-// Read calls fn with a view whose queries all see one snapshot. The error is a
-// [*ForgottenError], and fn is not called, when the view would be of a revision
-// that was forgotten.
+// Read calls fn with a view of revision at, whose queries all see one snapshot. If that revision was forgotten,
+// Read returns a [*ForgottenError] and does not call fn.
 func (c *Catalog) Read(ctx context.Context, at int64, fn func(*View) error) error {
 	return c.readOne(ctx, at, func(v *View) error { return v.inSnapshot(fn) })
 }
@@ -234,34 +238,35 @@ func (v *View) inSnapshot(fn func(*View) error) error {
 	return v.endSnapshot(err)
 }
 
-// endSnapshot ends a read transaction, and adds its own error to that of the reads.
+// endSnapshot ends a read transaction. It returns err, the result of the reads, joined with any error from ending
+// the transaction.
 func (v *View) endSnapshot(err error) error {
-	if v.conn.sq.GetAutocommit() {
-		return err // SQLite ended it, as it may after an error of the disk
+	if v.conn.sqlite.GetAutocommit() {
+		return err // SQLite has ended the transaction, as it may after a disk error
 	}
-	// Nothing was written, so a failing end loses nothing, but the connection
-	// must not go back with its transaction open.
+	// Nothing was written, so a failed COMMIT loses nothing. But the connection must not return to the pool with an
+	// open transaction.
 	if end := v.conn.exec(`COMMIT`); end != nil {
-		err = errors.Join(err, end, translate(v.conn.sq.Exec(`ROLLBACK`)))
+		err = errors.Join(err, end, translate(v.conn.sqlite.Exec(`ROLLBACK`)))
 	}
 	return err
 }
 
-// Write calls fn with a Tx and commits what it wrote, durably, when it returns
-// nil; otherwise nothing is written. The view of the next Write has it.
+// Write calls fn with a Tx. If fn returns nil, Write commits the changes durably, and the next Write sees them.
+// Otherwise nothing is written.
 func (c *Catalog) Write(ctx context.Context, fn func(*Tx) error) error {
 	return c.withWriter(ctx, func(got *conn) error {
-		c.log.bound(ctx, got)
+		c.walLimiter.limit(ctx, got)
 		return c.transact(got, fn)
 	})
 }
 
-// transact runs fn in one transaction, which is durable when it returns nil. Tables of
-// version 1 are raised only along with a change.
+// transact runs fn in one SQLite transaction, which is durable when transact returns nil. Tables of schema version
+// 1 are upgraded only if fn changes a row.
 func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	c.digests.refill(conn)
-	t := &Tx{View: View{conn, Live}, digests: &c.digests, live: &c.live}
-	if err := t.beginCounters(); err != nil {
+	t := &Tx{View: View{conn, Live}, digests: &c.digests, isLiveFile: &c.isLive}
+	if err := t.loadCounters(); err != nil {
 		return err
 	}
 	defer func() { conn.uncommitted = Totals{} }()
@@ -270,37 +275,37 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	}
 	defer t.endBulk()
 	var err error
-	if c.oldest {
-		err = t.raise(removedVersion, schemaSince1+setRemovedVersion)
+	if c.openedAtVersion1 {
+		err = t.upgradeSchema(removedTableVersion, removedTable+setRemovedTableVersion)
 	}
-	changes := conn.sq.TotalChanges()
+	changes := conn.sqlite.TotalChanges()
 	if err == nil {
 		err = fn(t)
 	}
 	if err == nil {
 		err = t.commitTotals()
 	}
-	t.changed.all = t.changed.all || conn.sq.TotalChanges()-changes != t.changed.accounted
+	t.changed.all = t.changed.all || conn.sqlite.TotalChanges()-changes != t.changed.accounted
 	if err == nil && !t.changed.all && t.changed.accounted > 0 {
-		err = t.countPlain()
+		err = t.countLogOnlyCommit()
 	}
 	if err == nil {
 		err = c.makeDurable(t)
 	}
-	commits := err == nil && (t.raisedTo != removedVersion || conn.sq.TotalChanges() != changes)
+	commits := err == nil && (t.raisedTo != removedTableVersion || conn.sqlite.TotalChanges() != changes)
 	if commits {
 		err = c.commit(t)
 		if err == nil && t.raisedTo != 0 && c.options.Upgraded != nil {
 			c.options.Upgraded(int(t.raisedFrom), int(t.raisedTo))
 		}
-		for _, fn := range t.committed {
+		for _, fn := range t.commitHooks {
 			if err == nil {
 				fn()
 			}
 		}
 	}
-	if !conn.sq.GetAutocommit() {
-		if undo := conn.sq.Exec(`ROLLBACK`); undo != nil {
+	if !conn.sqlite.GetAutocommit() {
+		if undo := conn.sqlite.Exec(`ROLLBACK`); undo != nil {
 			err = errors.Join(err, translate(undo))
 		}
 	}
@@ -310,40 +315,40 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	return err
 }
 
-// eraseFailed returns the error of a transaction, once nothing of it is left in the log.
+// eraseFailed removes a failed transaction from SQLite's WAL. It returns cause, joined with any error from the
+// removal.
 func (c *Catalog) eraseFailed(conn *conn, cause error) error {
 	if c.options.EraseFailed == nil {
 		return cause
 	}
-	if err := c.options.EraseFailed(conn.sq); err != nil {
+	if err := c.options.EraseFailed(conn.sqlite); err != nil {
 		return fmt.Errorf("%w; %w", cause, err)
 	}
 	return cause
 }
 
-// commit commits a Tx, and keeps the cache true.
+// commit commits t, and invalidates the cached rows that t has changed.
 func (c *Catalog) commit(t *Tx) error {
 	if t.changed.any() {
 		c.cache.setCommitting(t.changed)
-		defer c.cache.setCommitting(changed{})
+		defer c.cache.setCommitting(invalidation{})
 	}
 	err := t.conn.exec(`COMMIT`)
-	if err == nil && t.keepsTotals && !t.changed.all {
-		t.conn.known = new(t.counters)
+	if err == nil && t.hasTotals && !t.changed.all {
+		t.conn.lastCounters = new(t.counters)
 	}
-	c.warmLeft.Store(warmReads)
+	c.warmReadsLeft.Store(warmReads)
 	return err
 }
 
-// Close waits for the calls under way and closes every connection. The
-// catalog must not be used afterwards.
+// Close waits for the calls in progress and closes every connection. The catalog must not be used afterwards.
 func (c *Catalog) Close() error {
 	conns := append(c.readers.drain(), c.writer.drain()...)
-	c.express.drop()
+	c.lookupConn.drop()
 	var errs []error
 	for i, got := range conns {
 		if i == len(conns)-1 && !c.options.ReadOnly && c.options.CheckAtPath != nil {
-			got.emptyLog()
+			got.truncateWAL()
 		}
 		errs = append(errs, got.close())
 	}
@@ -353,7 +358,7 @@ func (c *Catalog) Close() error {
 // ErrCorrupt is wrapped by every error that means stored metadata is damaged.
 var ErrCorrupt = errors.New("stored metadata is damaged")
 
-// ErrNewer is wrapped by the error of tables that a newer version made.
+// ErrNewer is wrapped by the error for tables whose schema version is too new for this release.
 var ErrNewer = errors.New("the tables have a newer format")
 
 // ErrFull is wrapped by errors that mean the disk is full.
@@ -363,7 +368,8 @@ func corrupt(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...))
 }
 
-// translate marks SQLite's errors that mean damage or a full disk.
+// translate wraps a SQLite error in ErrCorrupt if it means damage, and in ErrFull if it means a full disk. An error
+// caused by another process that is still opening the file becomes a conflict.
 func translate(err error) error {
 	switch {
 	case err == nil, errors.Is(err, ErrCorrupt), errors.Is(err, ErrFull):
@@ -372,7 +378,7 @@ func translate(err error) error {
 		errors.Is(err, sqlite3.IOERR_DATA), errors.Is(err, sqlite3.IOERR_CORRUPTFS),
 		errors.Is(err, sqlite3.IOERR_SHORT_READ):
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
-	case errors.Is(err, sqlite3.FULL), errors.Is(err, sqlite3.IOERR_SHMSIZE): // no room for its shared memory
+	case errors.Is(err, sqlite3.FULL), errors.Is(err, sqlite3.IOERR_SHMSIZE): // no space for SQLite's shared memory file
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	case errors.Is(err, sqlite3.PROTOCOL), errors.Is(err, sqlite3.BUSY_RECOVERY):
 		return &status.Error{Status: status.Conflict, Code: status.CodeInUse, Message: "another process has not finished opening the file, and may be stopped", Err: err}

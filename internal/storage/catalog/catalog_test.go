@@ -179,7 +179,7 @@ func TestAttributesHaveVersionsAndGoWithTheirNode(t *testing.T) {
 // byte of it.
 func TestLongManifestsAreReadInRuns(t *testing.T) {
 	c := openTest(t)
-	const count = 2*segmentEntries + 7
+	const count = 2*maxSegmentEntries + 7
 	p := Payload{Digest: digest.Digest{1}, Size: 0}
 	for i := range int64(count) {
 		p.Size += i%5 + 1
@@ -414,7 +414,7 @@ func TestTablesOfVersion1AreUpgraded(t *testing.T) {
 	dsn := "file:" + filepath.Join(t.TempDir(), "c.db")
 	c := openDSN(t, dsn, Options{})
 	err := c.Write(context.Background(), func(tx *Tx) error {
-		return tx.conn.sq.Exec(`DROP TABLE removed; PRAGMA user_version = 1`)
+		return tx.conn.sqlite.Exec(`DROP TABLE removed; PRAGMA user_version = 1`)
 	})
 	if err := errors.Join(err, c.Close()); err != nil {
 		t.Fatal(err)

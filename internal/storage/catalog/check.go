@@ -10,14 +10,14 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// Counts are how many rows of each kind a check saw.
+// Counts holds the number of rows of each kind that a check has read.
 type Counts struct {
 	Payloads, Nodes, Versions, Transactions int64
 }
 
-// Check verifies every row's checksum, and the rows against each other. It
-// calls problem for everything that is wrong and goes on if it can; the error
-// says what ended the check itself, such as the end of ctx.
+// Check verifies every row's checksum, and checks the rows against each other. It calls problem for each defect,
+// and continues if it can. It returns an error only if the check itself could not finish, for example because ctx
+// ended.
 func (v *View) Check(ctx context.Context, problem func(error)) (Counts, error) {
 	if err := v.CheckPages(ctx, problem); err != nil {
 		return Counts{}, err
@@ -25,79 +25,81 @@ func (v *View) Check(ctx context.Context, problem func(error)) (Counts, error) {
 	return v.CheckRows(ctx, problem)
 }
 
-// CheckPages is the half of Check that SQLite does: its trees of pages, and each index against its table.
+// CheckPages runs the part of Check that SQLite performs: it verifies the b-trees, and each index against its
+// table.
 func (v *View) CheckPages(ctx context.Context, problem func(error)) error {
-	c := checker{view: v, problem: problem}
-	return c.run(ctx, c.integrity)
+	c := checker{view: v, reportProblem: problem}
+	return c.run(ctx, c.checkIntegrity)
 }
 
-// CheckRows is the other half of Check.
+// CheckRows runs the part of Check that CheckPages omits: it verifies row checksums and the references between
+// rows.
 func (v *View) CheckRows(ctx context.Context, problem func(error)) (Counts, error) {
 	sound := true
-	c := checker{view: v, problem: func(err error) {
+	c := checker{view: v, reportProblem: func(err error) {
 		sound = false
 		problem(err)
 	}}
-	err := c.run(ctx, c.payloads, c.nodes, c.tree, c.versions, c.attributes, c.log, c.forgotten, c.journal, c.settings, c.places)
-	if err == nil && sound { // or these would only tell of the same damage again
-		err = c.run(ctx, c.totals, c.logged)
+	err := c.run(ctx, c.checkPayloads, c.checkNodes, c.checkTree, c.checkVersions, c.checkAttributes, c.checkLog, c.checkGaps, c.checkJournal, c.checkSettings, c.checkLocations)
+	if err == nil && sound { // otherwise the remaining checks would only report the same damage again
+		err = c.run(ctx, c.checkTotals, c.checkLogIsComplete)
 	}
 	return c.counts, err
 }
 
-// CheckHistory is the part of Check that transactions can fail although each was applied: whether
-// they make a tree, and versions that end after they begin.
+// CheckHistory runs the checks that can fail even though every transaction was applied without error. It verifies
+// that the nodes form a tree, that versions end after they begin, and that the forgotten ranges are valid.
 func (v *View) CheckHistory(ctx context.Context, problem func(error)) error {
-	c := checker{view: v, problem: problem}
-	return c.run(ctx, c.tree, c.versions, c.forgotten)
+	c := checker{view: v, reportProblem: problem}
+	return c.run(ctx, c.checkTree, c.checkVersions, c.checkGaps)
 }
 
-// CheckNoChunkIsMissing compares the table of chunks with what leads to it. A disk that lost
-// a write leaves an older page with a right checksum, and the records of the rows that it lacks
-// would pass for free space. The error wraps ErrCorrupt.
+// CheckNoChunkIsMissing compares the chunk table with the index and the payload rows that refer to it. A disk that
+// lost a write leaves an older page with a valid checksum. The records of the chunks missing from that page would
+// be mistaken for free space. The error wraps ErrCorrupt.
 func (v *View) CheckNoChunkIsMissing() error {
 	const (
-		// The count and the sum of the ids in one number: an older page may have as many rows,
-		// but then with smaller ids.
+		// tally combines the count and the sum of the ids in one number. An older page may have the same number of
+		// rows, but their ids are then smaller.
 		tally   = `SELECT coalesce(sum(id + (1 << 32)), 0) FROM `
 		rows    = tally + `chunk NOT INDEXED`
 		entries = tally + `chunk INDEXED BY chunk_digest`
 		singles = tally + `(SELECT chunk AS id FROM payload)`
-		own     = ` WHERE ` + ownDigest
+		own     = ` WHERE ` + hasOwnDigestSQL
 	)
 	version, err := v.conn.version()
 	if err != nil {
 		return err
 	}
 	query := `SELECT (` + rows + `) = (` + entries + `)`
-	if version >= denseVersion { // the first case is quick, and holds where every chunk borrows that can
+	if version >= borrowedDigestVersion { // the first CASE branch is fast, and holds if every single-chunk payload lends its digest
 		query = `SELECT CASE WHEN (` + rows + `) = (` + entries + own + `) + (` + singles + `) THEN 1
 			ELSE (` + rows + own + `) = (` + entries + own + `)
 			AND (SELECT count(p.chunk) = count(c.id) FROM payload p LEFT JOIN chunk c ON c.id = p.chunk) END`
 	}
-	complete, err := v.conn.number(query)
+	complete, err := v.conn.queryInt(query)
 	if err == nil && complete == 0 {
 		return corrupt("rows of chunks are missing")
 	}
 	return err
 }
 
-// FirstProblem is Check for a caller that needs sound tables.
+// FirstProblem runs Check and returns the first defect that it finds, or nil if the tables are intact.
 func (v *View) FirstProblem(ctx context.Context) (first error) {
 	_, err := v.Check(ctx, func(problem error) { first = cmp.Or(first, problem) })
 	return errors.Join(first, err)
 }
 
-// Sound is FirstProblem of the latest state.
+// Sound checks the latest state of the tables, and returns the first defect that it finds, or nil.
 func (c *Catalog) Sound(ctx context.Context) error {
 	return c.Read(ctx, Live, func(v *View) error { return v.FirstProblem(ctx) })
 }
 
 func (c *checker) run(ctx context.Context, steps ...func() error) error {
 	for _, step := range steps {
-		err := c.view.conn.until(ctx, step) // a check of large tables is long
+		err := c.view.conn.interruptible(ctx, step) // checking large tables takes long
 		if errors.Is(err, ErrCorrupt) {
-			c.problem(err)
+			c.reportProblem(err)
 			continue
 		}
 		if err != nil {
@@ -107,36 +109,39 @@ func (c *checker) run(ctx context.Context, steps ...func() error) error {
 	return nil
 }
 
+// checker holds the state of one consistency check. Each of its check methods covers one table or one rule.
 type checker struct {
-	view    *View
-	problem func(error)
-	counts  Counts
+	view          *View
+	reportProblem func(error)
+	counts        Counts
 }
 
-// note reports an error of one row and lets the scan go on.
-func (c *checker) note(err error) (bool, error) {
+// reportAndContinue reports err, if it is not nil, as a defect of one row. Its results tell conn.query to continue
+// the scan.
+func (c *checker) reportAndContinue(err error) (bool, error) {
 	if err != nil {
-		c.problem(err)
+		c.reportProblem(err)
 	}
 	return true, nil
 }
 
-// integrity is SQLite's own check, which reads every page.
-func (c *checker) integrity() error {
-	// It looks each payload up in the index of digests, whose order is random.
-	if err := c.view.conn.execAll(bulkCache); err != nil {
+// checkIntegrity runs SQLite's integrity_check, which reads every page.
+func (c *checker) checkIntegrity() error {
+	// SQLite's check looks up each payload in the digest index, whose order is random, so it needs a large page
+	// cache.
+	if err := c.view.conn.execAll(setBulkCacheSize); err != nil {
 		return err
 	}
-	defer func() { _ = c.view.conn.execAll(usualCache) }() // a larger one does no harm
+	defer func() { _ = c.view.conn.execAll(setUsualCacheSize) }() // if this fails, the larger cache does no harm
 	return c.view.conn.query(`PRAGMA integrity_check(100)`, func(s *sqlite3.Stmt) (bool, error) {
 		if text := s.ColumnText(0); text != "ok" {
-			c.problem(corrupt("tables: %s", text))
+			c.reportProblem(corrupt("tables: %s", text))
 		}
 		return true, nil
 	})
 }
 
-func (c *checker) payloads() error {
+func (c *checker) checkPayloads() error {
 	var all []Payload
 	for after := int64(0); ; {
 		all = all[:0]
@@ -145,7 +150,7 @@ func (c *checker) payloads() error {
 				p := Payload{ID: s.ColumnInt64(5)}
 				after = p.ID
 				if err := scanPayload(s, &p, 0); err != nil {
-					return c.note(err)
+					return c.reportAndContinue(err)
 				}
 				all = append(all, p)
 				c.counts.Payloads++
@@ -166,11 +171,11 @@ func (c *checker) payloads() error {
 			if all[i].Chunks == 1 && only[i].ID != 0 && only[i].Size == all[i].Size {
 				continue
 			}
-			if err := c.payload(&all[i]); err != nil {
+			if err := c.checkPayload(&all[i]); err != nil {
 				if !errors.Is(err, ErrCorrupt) {
 					return err
 				}
-				c.problem(fmt.Errorf("payload %v: %w", all[i].Digest, err))
+				c.reportProblem(fmt.Errorf("payload %v: %w", all[i].Digest, err))
 			}
 		}
 		if len(all) == 0 {
@@ -179,8 +184,9 @@ func (c *checker) payloads() error {
 	}
 }
 
-// payload checks that a manifest's chunks exist and add up.
-func (c *checker) payload(p *Payload) error {
+// checkPayload checks that the chunks in a payload's manifest exist, and that their sizes and count match the
+// payload.
+func (c *checker) checkPayload(p *Payload) error {
 	chunks := int64(0)
 	for at := int64(0); at < p.Size; {
 		segment, err := c.view.Segment(p, at)
@@ -208,21 +214,21 @@ func (c *checker) payload(p *Payload) error {
 	return nil
 }
 
-func (c *checker) nodes() error {
+func (c *checker) checkNodes() error {
 	return c.view.conn.query(`SELECT `+nodeColumns+nodeJoin+`ORDER BY n.entity`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			var n Node
 			c.counts.Nodes++
-			return c.note(scanNode(s, &n))
+			return c.reportAndContinue(scanNode(s, &n))
 		})
 }
 
-// tree checks that every node is connected to the root by directories that
+// checkTree checks that every node is connected to the root by directories that
 // exist.
-func (c *checker) tree() error {
+func (c *checker) checkTree() error {
 	complain := func(format string) func(*sqlite3.Stmt) (bool, error) {
 		return func(s *sqlite3.Stmt) (bool, error) {
-			return c.note(corrupt(format, s.ColumnInt64(0), s.ColumnInt64(1)))
+			return c.reportAndContinue(corrupt(format, s.ColumnInt64(0), s.ColumnInt64(1)))
 		}
 	}
 	err := c.view.conn.query(`SELECT n.entity, n.parent FROM node n LEFT JOIN node d ON d.entity = n.parent
@@ -242,63 +248,63 @@ func (c *checker) tree() error {
 		SELECT (SELECT count(*) FROM node), count(*) FROM reached`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			if all, reached := s.ColumnInt64(0), s.ColumnInt64(1); all != reached {
-				c.problem(corrupt("of %d nodes, %d are reachable from the root", all, reached))
+				c.reportProblem(corrupt("of %d nodes, %d are reachable from the root", all, reached))
 			}
 			return true, nil
 		})
 }
 
-func (c *checker) versions() error {
+func (c *checker) checkVersions() error {
 	return c.view.conn.query(`SELECT `+versionColumns+versionJoin+`ORDER BY n.entity, n.revision`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			var old Version
 			c.counts.Versions++
 			if err := scanVersion(s, &old); err != nil {
-				return c.note(err)
+				return c.reportAndContinue(err)
 			}
 			if old.Until <= old.Revision {
-				return c.note(corrupt("version %d of node %d ends at %d", old.Revision, old.Entity, old.Until))
+				return c.reportAndContinue(corrupt("version %d of node %d ends at %d", old.Revision, old.Entity, old.Until))
 			}
 			return true, nil
 		})
 }
 
-func (c *checker) attributes() error {
+func (c *checker) checkAttributes() error {
 	return c.view.conn.query(`SELECT `+attributeColumns+`, entity FROM attribute`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			_, err := scanAttribute(s, s.ColumnInt64(5))
-			return c.note(err)
+			return c.reportAndContinue(err)
 		})
 }
 
-func (c *checker) log() error {
+func (c *checker) checkLog() error {
 	last := int64(0)
 	return c.view.conn.query(`SELECT `+logColumns+` FROM log ORDER BY id`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			c.counts.Transactions++
 			id, record, err := c.view.conn.scanLog(s)
 			if err != nil {
-				return c.note(err)
+				return c.reportAndContinue(err)
 			}
 			t, err := DecodeRecord(record)
 			if err != nil {
-				return c.note(fmt.Errorf("transaction %d: %w", id, err))
+				return c.reportAndContinue(fmt.Errorf("transaction %d: %w", id, err))
 			}
 			if t.ID != id || id <= last {
-				return c.note(corrupt("transaction %d: its record says %d, after %d", id, t.ID, last))
+				return c.reportAndContinue(corrupt("transaction %d: its record says %d, after %d", id, t.ID, last))
 			}
 			last = id
-			err = c.notes(t)
+			err = c.checkAnnotations(t)
 			if errors.Is(err, ErrCorrupt) {
-				return c.note(err)
+				return c.reportAndContinue(err)
 			}
 			return true, err
 		})
 }
 
-// forgotten checks that the ranges of forgotten revisions are separate, each followed
-// by a kept revision.
-func (c *checker) forgotten() error {
+// checkGaps checks that the ranges of forgotten revisions do not overlap or touch, and that a kept revision follows
+// each range.
+func (c *checker) checkGaps() error {
 	all, err := c.view.Gaps()
 	if err != nil {
 		return err
@@ -310,21 +316,21 @@ func (c *checker) forgotten() error {
 		case err != nil:
 			return err
 		case g.first <= last:
-			c.problem(corrupt("forgotten revisions from %d begin before %d", g.first, last))
+			c.reportProblem(corrupt("forgotten revisions from %d begin before %d", g.first, last))
 		case !found:
-			c.problem(corrupt("forgotten revisions from %d: revision %d after them is not in the log (%v)", g.first, g.last+1, record))
+			c.reportProblem(corrupt("forgotten revisions from %d: revision %d after them is not in the log (%v)", g.first, g.last+1, record))
 		}
 		last = g.last + 1
 	}
 	return nil
 }
 
-// A disk that loses a write leaves an older page with a right checksum. The log and the notes have no
-// index that would tell of it, so they are checked against each other. A forget depends on that: it
-// would take a revision whose tag, run or policy is missing.
+// A disk that loses a write leaves an older page with a valid checksum. The transaction log and the annotations
+// have no index that would reveal such a page, so they are checked against each other. A forget depends on this
+// check: it would delete a revision whose tag, run info or policy is missing.
 
-// notes checks that the rows of notes say what a transaction did.
-func (c *checker) notes(t *Transaction) error {
+// checkAnnotations checks that the annotation rows hold the values that transaction t wrote.
+func (c *checker) checkAnnotations(t *Transaction) error {
 	written := make(map[string][]byte)
 	for i := range t.Facts {
 		if t.Facts[i].Entity == Root {
@@ -332,22 +338,23 @@ func (c *checker) notes(t *Transaction) error {
 		}
 	}
 	for name, value := range written {
-		note, err := c.view.At(t.ID).Annotation(name)
+		annotation, err := c.view.At(t.ID).Annotation(name)
 		if err != nil {
 			return err
 		}
-		if !bytes.Equal(note.Value, value) {
+		if !bytes.Equal(annotation.Value, value) {
 			return corrupt("attribute %q of the root is not as transaction %d left it", name, t.ID)
 		}
 	}
 	return nil
 }
 
-// logged checks that the log has each transaction that began or ended a version or a note.
-func (c *checker) logged() error {
+// checkLogIsComplete checks that the transaction log contains every transaction that began or ended a past version,
+// or wrote an annotation.
+func (c *checker) checkLogIsComplete() error {
 	return c.view.conn.query(`SELECT revision FROM version UNION SELECT until FROM version
 		UNION SELECT revision FROM attribute WHERE entity = 0 EXCEPT SELECT id FROM log LIMIT 100`,
 		func(s *sqlite3.Stmt) (bool, error) {
-			return c.note(corrupt("transaction %d is not in the log", s.ColumnInt64(0)))
+			return c.reportAndContinue(corrupt("transaction %d is not in the log", s.ColumnInt64(0)))
 		})
 }

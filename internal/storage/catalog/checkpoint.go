@@ -11,80 +11,82 @@ import (
 	"github.com/stardustdb/stardust/internal/base/clock"
 )
 
-// SQLite begins its log anew only at a moment when no read uses it (https://sqlite.org/wal.html).
-// Beside reads that always overlap, that moment comes only if writes pause.
+// SQLite resets its WAL only at a moment when no read uses the WAL (https://sqlite.org/wal.html). If reads always
+// overlap, that moment comes only when writes pause.
 //
-// So the writer pauses before a log gets long: first for the reads that lack the last commit, and then for
-// those that began before the checkpoint. It does not pause for one long read, such as a backup. That shows
-// as a checkpoint that has made no progress since the last look.
+// So the writer pauses before the WAL gets long. It waits first for the reads that began before the last commit,
+// and then for the reads that began before the checkpoint. It does not pause for one long read, such as a backup.
+// Such a read is recognized by a checkpoint that has made no progress since the previous check.
 const (
-	usualFrames  = 1000 // at which SQLite makes its own checkpoint
-	lookFrames   = 250  // between two looks at a longer log
-	pauseTimeout = time.Second
+	autoCheckpointFrames = 1000 // the WAL length at which SQLite makes an automatic checkpoint
+	framesBetweenChecks  = 250  // frames between two checks of a WAL that is longer than usual
+	pauseTimeout         = time.Second
 )
 
 const (
-	// settleTimeout bounds each of the two waits of Settle for reads under way.
-	settleTimeout = 500 * time.Millisecond
-	settlePoll    = 2 * time.Millisecond
+	// checkpointTimeout bounds each of the two waits of WithEmptyLog for reads in progress.
+	checkpointTimeout      = 500 * time.Millisecond
+	checkpointPollInterval = 2 * time.Millisecond
 )
 
-// logWatch is what the writer knows of a log that is longer than usual.
-type logWatch struct {
-	copied int // the frames that were in the file at the last look
-	next   int // the log's frames at the next look; zero before the first
+// walLimiter tracks the checkpoint progress of a WAL that is longer than usual, so that the writer can decide when
+// to pause.
+type walLimiter struct {
+	checkpointed int // the frames that had been checkpointed at the previous check
+	nextCheck    int // the WAL length, in frames, at which the next check is due; zero before the first check
 }
 
-// bound is called before each Tx. It leaves errors to that.
-func (w *logWatch) bound(ctx context.Context, c *conn) {
-	frames, copied, err := c.sq.WALCheckpoint("main", sqlite3.CHECKPOINT_NOOP)
-	if err != nil || frames < usualFrames || copied < w.copied {
-		*w = logWatch{}
+// limit pauses the writer to let SQLite reset its WAL, if overlapping reads have made the WAL long. It is called
+// before each Tx. It ignores errors, and leaves it to the Tx to report them.
+func (w *walLimiter) limit(ctx context.Context, c *conn) {
+	frames, copied, err := c.sqlite.WALCheckpoint("main", sqlite3.CHECKPOINT_NOOP)
+	if err != nil || frames < autoCheckpointFrames || copied < w.checkpointed {
+		*w = walLimiter{}
 		return
 	}
-	if frames < w.next {
+	if frames < w.nextCheck {
 		return
 	}
-	readsEnd := w.next != 0 && copied > w.copied
-	*w = logWatch{copied, frames + lookFrames}
+	readsEnd := w.nextCheck != 0 && copied > w.checkpointed
+	*w = walLimiter{copied, frames + framesBetweenChecks}
 	if !readsEnd {
 		return
 	}
-	done, _ := c.drainLog(ctx, sqlite3.CHECKPOINT_RESTART, pauseTimeout)
+	done, _ := c.drainWAL(ctx, sqlite3.CHECKPOINT_RESTART, pauseTimeout)
 	if !done {
-		w.next = 2 * frames // so that slow reads cost few pauses
+		w.nextCheck = 2 * frames // back off, so that slow reads cause few pauses
 	}
 }
 
-// drainLog repeats a checkpoint of the writer until no read uses the log, and reports whether that came in time.
-// SQLite's own wait is for one lock, which overlapping reads can share for ever.
-func (c *conn) drainLog(ctx context.Context, mode sqlite3.CheckpointMode, timeout time.Duration) (done bool, err error) {
-	if err := c.sq.BusyTimeout(0); err != nil {
+// drainWAL repeats a checkpoint on the write connection until no read uses the WAL, and reports whether that
+// happened within timeout. It polls, because SQLite's own busy wait is for a single lock, which overlapping reads
+// can share forever.
+func (c *conn) drainWAL(ctx context.Context, mode sqlite3.CheckpointMode, timeout time.Duration) (done bool, err error) {
+	if err := c.sqlite.BusyTimeout(0); err != nil {
 		return false, translate(err)
 	}
-	defer func() { err = errors.Join(err, translate(c.sq.BusyTimeout(busyTimeout))) }()
-	for range timeout / settlePoll {
-		_, _, err := c.sq.WALCheckpoint("main", mode)
+	defer func() { err = errors.Join(err, translate(c.sqlite.BusyTimeout(busyTimeout))) }()
+	for range timeout / checkpointPollInterval {
+		_, _, err := c.sqlite.WALCheckpoint("main", mode)
 		if !errors.Is(err, sqlite3.BUSY) {
 			return err == nil, translate(err)
 		}
-		if err := clock.Sleep(ctx, settlePoll); err != nil {
+		if err := clock.Sleep(ctx, checkpointPollInterval); err != nil {
 			return false, err
 		}
 	}
 	return false, nil
 }
 
-// WithEmptyLog brings all that was committed into the main database, so that nothing is in
-// its log, and calls fn while nobody can write. It reports false, without having
-// called fn, when a reader keeps the log.
+// WithEmptyLog checkpoints all commits into the main database, truncates SQLite's WAL, and calls fn while no write
+// can run. If a reader keeps using the WAL, it reports false and does not call fn.
 func (c *Catalog) WithEmptyLog(ctx context.Context, fn func() error) (done bool, err error) {
 	ended, err := c.awaitOldReads(ctx)
 	if err != nil || !ended {
 		return false, err
 	}
 	err = c.withWriter(ctx, func(got *conn) error {
-		drained, err := got.drainLog(ctx, sqlite3.CHECKPOINT_TRUNCATE, settleTimeout)
+		drained, err := got.drainWAL(ctx, sqlite3.CHECKPOINT_TRUNCATE, checkpointTimeout)
 		if err != nil || !drained {
 			return err
 		}
@@ -94,21 +96,22 @@ func (c *Catalog) WithEmptyLog(ctx context.Context, fn func() error) (done bool,
 	return done, err
 }
 
-// awaitOldReads reports whether the reads end in time that began before the last commit. Writes go on
-// meanwhile, so a long read, or a reader that is stopped, does not make them wait.
+// awaitOldReads waits for the reads that began before the last commit, and reports whether they ended within
+// checkpointTimeout. Writes continue meanwhile, so a long read or a stopped reader does not block them.
 func (c *Catalog) awaitOldReads(ctx context.Context) (ended bool, _ error) {
-	first := 0 // the frames that the log had at the beginning
-	for range settleTimeout / settlePoll {
+	first := 0 // the WAL's length in frames when the wait began
+	for range checkpointTimeout / checkpointPollInterval {
 		err := c.withWriter(ctx, func(got *conn) error {
-			frames, copied, err := got.sq.WALCheckpoint("main", sqlite3.CHECKPOINT_PASSIVE)
+			frames, copied, err := got.sqlite.WALCheckpoint("main", sqlite3.CHECKPOINT_PASSIVE)
 			first = cmp.Or(first, frames)
-			ended = err != nil || copied >= first || frames < first // Settle reports an error; a shorter log has begun anew
+			// WithEmptyLog reports a checkpoint error; a shorter WAL has been reset.
+			ended = err != nil || copied >= first || frames < first
 			return nil
 		})
 		if err != nil || ended {
 			return ended, err
 		}
-		err = clock.Sleep(ctx, settlePoll)
+		err = clock.Sleep(ctx, checkpointPollInterval)
 		if err != nil {
 			return false, err
 		}

@@ -13,14 +13,14 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Chunk is a stored piece of payloads.
+// Chunk is the row of a stored piece of content. Several payloads may share one chunk.
 type Chunk struct {
 	ID     int64 // row id
 	Digest digest.Digest
-	Offset int64 // of its record in the file
+	Offset int64 // where the chunk's record starts in the file
 	Size   int64 // in bytes
-	// Stored is how many bytes the record has for them: Size, or fewer when they
-	// are compressed.
+	// Stored is the number of bytes that the chunk's data takes in its record. It equals Size, or is smaller if the
+	// data is compressed.
 	Stored int64
 }
 
@@ -28,7 +28,7 @@ type Chunk struct {
 // offset 0, where no record can be.
 func (c *Chunk) Local() bool { return c.Offset != 0 }
 
-// Kept returns how many bytes the file has for the chunk.
+// Kept returns how many bytes the chunk takes in the local file: Stored, or zero if the file lacks the chunk.
 func (c *Chunk) Kept() int64 {
 	if !c.Local() {
 		return 0
@@ -36,23 +36,22 @@ func (c *Chunk) Kept() int64 {
 	return c.Stored
 }
 
-// sizeBits is how many bits of the size column are the chunk's size. The bits above are
-// Stored when that is less, and otherwise zeros, as in all rows of tables before
-// version 3.
+// sizeBits is the number of low bits of the size column that hold the chunk's size. The bits above them hold Stored
+// for a compressed chunk. They are zero otherwise, as in all rows before schema version 3.
 const (
 	sizeBits = 32
 	sizeMask = 1<<sizeBits - 1
 )
 
-// sizes returns the value of the size column.
-func (c *Chunk) sizes() int64 {
+// sizeColumn packs Size and Stored into the value of the size column.
+func (c *Chunk) sizeColumn() int64 {
 	if c.Stored == c.Size {
 		return c.Size
 	}
 	return c.Stored<<sizeBits | c.Size
 }
 
-// setSizes is the reverse of sizes, and reports whether the sizes are valid.
+// setSizes sets Size and Stored from the value of the size column, and reports whether they are valid.
 func (c *Chunk) setSizes(column int64) bool {
 	c.Size, c.Stored = column&sizeMask, column>>sizeBits
 	if c.Stored == 0 {
@@ -62,8 +61,8 @@ func (c *Chunk) setSizes(column int64) bool {
 	return column > 0 && c.Stored < c.Size
 }
 
-func (c *Chunk) sum() *rowsum {
-	return newRowsum('c').ints(c.ID, c.Offset, c.sizes()).bytes(c.Digest[:])
+func (c *Chunk) checksum() *rowChecksum {
+	return newRowChecksum('c').ints(c.ID, c.Offset, c.sizeColumn()).bytes(c.Digest[:])
 }
 
 // scanChunk reads a row of selectChunks.
@@ -75,15 +74,15 @@ func scanChunk(s *sqlite3.Stmt, c *Chunk) error {
 	}
 	copy(c.Digest[:], digest)
 	c.Offset = s.ColumnInt64(2)
-	if !c.setSizes(s.ColumnInt64(3)) || c.sum().sum() != s.ColumnInt64(4) || c.Offset < 0 {
+	if !c.setSizes(s.ColumnInt64(3)) || c.checksum().sum() != s.ColumnInt64(4) || c.Offset < 0 {
 		return corrupt("chunk row %d: row checksum differs", c.ID)
 	}
 	return nil
 }
 
-// OnlyChunks returns, for each of some rows of payloads, the chunk that is all of it. It is the zero
-// Chunk for a payload of none or several, and where a row is damaged: reading the payload tells.
-// One join serves many payloads.
+// OnlyChunks returns the only chunk of each of the payloads with the given row ids. The result is the zero Chunk
+// for a payload with no chunk or several, and for a damaged row. Reading such a payload reports the damage. One
+// query serves many payloads.
 func (v *View) OnlyChunks(payloads []int64) ([]Chunk, error) {
 	const (
 		eight = `?, ?, ?, ?, ?, ?, ?, ?`
@@ -121,8 +120,8 @@ func (v *View) OnlyChunks(payloads []int64) ([]Chunk, error) {
 // ChunkTotals are sums over all stored chunks.
 type ChunkTotals struct {
 	Chunks int64
-	Bytes  int64 // their total size
-	Stored int64 // their size as stored
+	Bytes  int64 // the chunks' total uncompressed size
+	Stored int64 // the chunks' total size as stored
 	// Missing and MissingBytes count the chunks that the file lacks.
 	Missing, MissingBytes int64
 }
@@ -141,33 +140,35 @@ func (v *View) ChunkTotals() (t ChunkTotals, err error) {
 
 // PutChunk adds a chunk's row and sets its ID.
 func (t *Tx) PutChunk(c *Chunk) (err error) {
-	if c.ID, err = t.nextRow(kindChunk); err != nil {
+	if c.ID, err = t.nextRowID(kindChunk); err != nil {
 		return err
 	}
 	return t.putChunk(c, c.Digest[:])
 }
 
-// putChunk adds a chunk's row under its ID, with what stands for its digest.
+// putChunk inserts a chunk's row, using c.ID as the row id. digestColumn is the chunk's digest, or a reference to
+// the payload whose digest the chunk borrows.
 func (t *Tx) putChunk(c *Chunk, digestColumn []byte) error {
-	defer t.account(t.conn.sq.TotalChanges())
-	if err := t.allow(c); err != nil {
+	defer t.accountChanges(t.conn.sqlite.TotalChanges())
+	if err := t.prepareForChunk(c); err != nil {
 		return err
 	}
-	t.hasRow(kindChunk, c.ID)
-	if len(digestColumn) == len(c.Digest) { // otherwise its payload has the digest
+	t.trackRowID(kindChunk, c.ID)
+	// Otherwise the chunk borrows the digest, and its payload adds the digest to the filter.
+	if len(digestColumn) == len(c.Digest) {
 		t.digests.add(c.Digest)
 	}
-	t.added += c.Kept()
+	t.addedBytes += c.Kept()
 	if t.unflushed && c.Local() {
 		t.toCarry = append(t.toCarry, *c)
 	}
 	t.conn.uncommitted.countChunk(c, 1)
 	return t.conn.exec(`INSERT INTO chunk(id, digest, offset, size, crc) VALUES(?, ?, ?, ?, ?)`,
-		c.ID, digestColumn, c.Offset, c.sizes(), c.sum().sum())
+		c.ID, digestColumn, c.Offset, c.sizeColumn(), c.checksum().sum())
 }
 
-// MoveChunk points a chunk's row at another record of the same bytes, which
-// stores them in stored bytes.
+// MoveChunk points a chunk's row at another record with the same content. offset is the position of that record,
+// and stored is the size of the data in it.
 func (t *Tx) MoveChunk(id, offset, stored int64) error {
 	c, err := t.Chunk(id)
 	if err != nil {
@@ -176,37 +177,40 @@ func (t *Tx) MoveChunk(id, offset, stored int64) error {
 	return t.MoveKnownChunk(&c, offset, stored)
 }
 
-// MoveKnownChunk is MoveChunk for a caller that has read the row, which has not changed since.
+// MoveKnownChunk is like MoveChunk, but takes the chunk's row instead of reading it. The row must not have changed
+// since the caller read it.
 func (t *Tx) MoveKnownChunk(old *Chunk, offset, stored int64) error {
 	c := *old
 	c.Offset, c.Stored = offset, stored
-	if err := t.allow(&c); err != nil {
+	if err := t.prepareForChunk(&c); err != nil {
 		return err
 	}
 	t.conn.uncommitted.countChunk(old, -1)
 	t.conn.uncommitted.countChunk(&c, 1)
-	return t.conn.exec(`UPDATE chunk SET offset = ?, size = ?, crc = ? WHERE id = ?`, offset, c.sizes(), c.sum().sum(), c.ID)
+	return t.conn.exec(`UPDATE chunk SET offset = ?, size = ?, crc = ? WHERE id = ?`, offset, c.sizeColumn(), c.checksum().sum(), c.ID)
 }
 
-// allow raises the tables to version 3 before the first compressed chunk is referenced:
-// older software must not accept them.
-func (t *Tx) allow(c *Chunk) error {
+// prepareForChunk validates a chunk's sizes before its row is written. For a compressed chunk, it upgrades the
+// schema to compressionVersion, so that older releases refuse the file.
+func (t *Tx) prepareForChunk(c *Chunk) error {
 	if c.Size < 0 || c.Size > sizeMask || c.Stored <= 0 || c.Stored > c.Size {
 		return corrupt("chunk %v of %d bytes cannot have %d stored", c.Digest, c.Size, c.Stored)
 	}
 	if c.Stored == c.Size {
 		return nil
 	}
-	return t.makeCompressed()
+	return t.upgradeForCompression()
 }
 
-// makeCompressed raises tables of an older version to compressedVersion.
-func (t *Tx) makeCompressed() error { return t.raise(compressedVersion, setCompressedVersion) }
+// upgradeForCompression upgrades the schema to compressionVersion, if it is older.
+func (t *Tx) upgradeForCompression() error {
+	return t.upgradeSchema(compressionVersion, setCompressionVersion)
+}
 
-// HasMoreChunks reports whether there are more than n chunks. It reads at most n+1 rows, and
-// takes damage among them for more.
+// HasMoreChunks reports whether there are more than n chunks. It reads at most n+1 rows, and reports true if it
+// meets damage among them.
 func (v *View) HasMoreChunks(n int64) (more bool, err error) {
-	newest, err := v.conn.number(`SELECT max(id) FROM chunk`)
+	newest, err := v.conn.queryInt(`SELECT max(id) FROM chunk`)
 	if err != nil || newest <= n {
 		return false, err
 	}
@@ -220,10 +224,10 @@ func (v *View) HasMoreChunks(n int64) (more bool, err error) {
 	return more, err
 }
 
-// EveryChunk is [View.Chunks] for a caller that takes all other space for free: it begins with
-// [View.CheckNoChunkIsMissing]. It fails soon after ctx ends.
+// EveryChunk calls fn with every chunk, like [View.Chunks], but first runs [View.CheckNoChunkIsMissing]. It is for
+// callers that treat all space outside the chunks as free. It fails soon after ctx ends.
 func (v *View) EveryChunk(ctx context.Context, fn func(*Chunk) bool) error {
-	return v.conn.until(ctx, func() error {
+	return v.conn.interruptible(ctx, func() error {
 		if err := v.CheckNoChunkIsMissing(); err != nil {
 			return err
 		}
@@ -231,10 +235,11 @@ func (v *View) EveryChunk(ctx context.Context, fn func(*Chunk) bool) error {
 	})
 }
 
-// LastChunk returns the chunk whose record has the highest offset in the file. No index has the
-// offsets, so it reads them all.
+// LastChunk returns the chunk whose record has the highest offset in the file. Offsets are not indexed, so it scans
+// the whole chunk table.
 func (v *View) LastChunk() (c Chunk, found bool, err error) {
-	// To pass over a row is several times quicker than to sort it, and one of the newest is mostly far back.
+	// Skipping a row is several times faster than sorting it. One of the newest chunks usually lies near the end of
+	// the file, so their largest offset is a good lower bound.
 	const (
 		bound = `SELECT max(offset) FROM (SELECT offset FROM chunk ORDER BY id DESC LIMIT 64)`
 		last  = `SELECT id FROM chunk WHERE offset >= (` + bound + `) ORDER BY offset DESC LIMIT 1`
@@ -250,27 +255,30 @@ func (v *View) LastChunk() (c Chunk, found bool, err error) {
 	return c, found, err
 }
 
-// No index leads from a chunk to the manifests that have it, and a forget must find them all.
+// A forget must find all manifests that contain a chunk, and no SQL index maps a chunk to its manifests.
 //
-// So the one process that writes the tables keeps a coarse index in memory: for each block of neighboring
-// chunks, the first and the last payload whose manifest has one of them. It adds each manifest before it inserts
-// that, and reads the earlier ones once. It never takes one out, so the ranges can only be too wide.
+// So the process that writes the tables keeps a coarse index in memory. For each block of consecutive chunk ids,
+// the index holds the first and the last payload whose manifest contains a chunk of the block. Each new manifest is
+// added to the index before it is inserted, and the existing manifests are scanned once. Nothing is ever removed
+// from the index, so a range may be too wide but never too narrow.
 
-// chunksInBlock gives that index less than a byte for each chunk.
+// chunksInBlock is how many consecutive chunk ids share one entry of a manifestIndex. The index then takes less
+// than a byte per chunk.
 const chunksInBlock = 64
 
-// rowRange is the rows from first to last.
+// rowRange is a range of row ids, from first to last inclusive.
 type rowRange struct{ first, last int64 }
 
-// sharers is that index. It may be used concurrently. A nil *sharers knows nothing.
-type sharers struct {
+// manifestIndex maps each block of chunk ids to the range of payloads whose manifests may contain those chunks. It
+// is safe for concurrent use. A nil *manifestIndex is valid, and is never complete.
+type manifestIndex struct {
 	mu       sync.Mutex
 	blocks   map[int64]rowRange
-	complete bool // it has the manifests of earlier writers too
+	complete bool // the index also covers the manifests that were written before the catalog was opened
 }
 
-// add notes some entries of a payload's manifest.
-func (s *sharers) add(payload int64, entries []ChunkRef) {
+// add records that a payload's manifest contains the chunks in entries.
+func (s *manifestIndex) add(payload int64, entries []ChunkRef) {
 	if s == nil {
 		return
 	}
@@ -282,9 +290,9 @@ func (s *sharers) add(payload int64, entries []ChunkRef) {
 	}
 }
 
-// of returns ranges of payloads, in order, that have all manifests with one of some chunks. It reports false
-// if it lacks some manifests.
-func (s *sharers) of(chunks map[int64]bool) (joined []rowRange, known bool) {
+// payloadRanges returns sorted ranges of payload ids that cover every manifest containing one of the chunks. known
+// is false if the index is incomplete.
+func (s *manifestIndex) payloadRanges(chunks map[int64]bool) (joined []rowRange, known bool) {
 	if s == nil {
 		return nil, false
 	}
@@ -306,7 +314,7 @@ func (s *sharers) of(chunks map[int64]bool) (joined []rowRange, known bool) {
 	return joined, known
 }
 
-func (s *sharers) setComplete() {
+func (s *manifestIndex) setComplete() {
 	if s != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -314,16 +322,17 @@ func (s *sharers) setComplete() {
 	}
 }
 
-// eachSharer calls fn with each of some chunks and each payload whose manifest has it. fn may delete from chunks.
-func (v *View) eachSharer(chunks map[int64]bool, fn func(payload, chunk int64)) error {
-	index := v.conn.sharers
-	ranges, known := index.of(chunks)
+// eachManifestUse calls fn for each pair of a chunk in chunks and a payload whose manifest contains that chunk. fn
+// may delete from chunks.
+func (v *View) eachManifestUse(chunks map[int64]bool, fn func(payload, chunk int64)) error {
+	index := v.conn.manifestIndex
+	ranges, known := index.payloadRanges(chunks)
 	if !known {
 		ranges = []rowRange{{0, Live}}
 	}
 	row := func(s *sqlite3.Stmt) (bool, error) {
 		payload, start, encoded := s.ColumnInt64(0), s.ColumnInt64(1), s.ColumnRawBlob(2)
-		if segmentSum(payload, start, encoded).sum() != s.ColumnInt64(3) {
+		if segmentChecksum(payload, start, encoded).sum() != s.ColumnInt64(3) {
 			return false, corrupt("manifest of payload row %d: row checksum differs", payload)
 		}
 		entries, err := decodeEntries(encoded, start)
@@ -343,7 +352,8 @@ func (v *View) eachSharer(chunks map[int64]bool, fn func(payload, chunk int64)) 
 			return err
 		}
 	}
-	if !known && v.conn.sq.TxnState("main") != sqlite3.TXN_WRITE { // a Tx may have removed some, and yet fail
+	// A write transaction may have deleted manifests, and may still roll back.
+	if !known && v.conn.sqlite.TxnState("main") != sqlite3.TXN_WRITE {
 		index.setComplete()
 	}
 	return nil

@@ -33,15 +33,15 @@ func TestOlderSoftwareRefusesOnlyTablesWithCompressedChunks(t *testing.T) {
 	plain := Chunk{Digest: sha256.Sum256([]byte("plain")), Offset: 64, Size: 4 << 20, Stored: 4 << 20}
 	packed := Chunk{Digest: sha256.Sum256([]byte("packed")), Offset: 128, Size: 4 << 20, Stored: 100}
 	put := func(fn func(*Tx) error) error { return c.Write(context.Background(), fn) }
-	if err := put(func(tx *Tx) error { return tx.PutChunk(&plain) }); err != nil || version() != removedVersion {
+	if err := put(func(tx *Tx) error { return tx.PutChunk(&plain) }); err != nil || version() != removedTableVersion {
 		t.Fatalf("version %d with a chunk that is as it is, %v", version(), err)
 	}
 	undone := errors.New("undone")
 	err := put(func(tx *Tx) error { return errors.Join(tx.MoveChunk(plain.ID, 192, 7), undone) })
-	if !errors.Is(err, undone) || version() != removedVersion {
+	if !errors.Is(err, undone) || version() != removedTableVersion {
 		t.Fatalf("version %d after a commit that failed, %v", version(), err)
 	}
-	if err := put(func(tx *Tx) error { return tx.MoveChunk(plain.ID, 192, 7) }); err != nil || version() != compressedVersion {
+	if err := put(func(tx *Tx) error { return tx.MoveChunk(plain.ID, 192, 7) }); err != nil || version() != compressionVersion {
 		t.Fatalf("version %d with a compressed chunk, %v", version(), err)
 	}
 	if err := put(func(tx *Tx) error { return tx.PutChunk(&packed) }); err != nil {
@@ -103,7 +103,7 @@ func TestSettingsAreOfTheFile(t *testing.T) {
 		}
 	}
 	err := c.Write(context.Background(), func(tx *Tx) error {
-		return tx.conn.sq.Exec(`UPDATE setting SET value = CAST('none' AS BLOB) WHERE name = CAST('compression' AS BLOB)`)
+		return tx.conn.sqlite.Exec(`UPDATE setting SET value = CAST('none' AS BLOB) WHERE name = CAST('compression' AS BLOB)`)
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -148,7 +148,7 @@ func TestTheSharersOfAChunkAreFoundAmongFewManifests(t *testing.T) {
 	cost := func(chunk int64) (steps int) {
 		read(t, c, Live, func(v *View) error {
 			var got []int64
-			err := v.eachSharer(map[int64]bool{chunk: true}, func(payload, _ int64) { got = append(got, payload) })
+			err := v.eachManifestUse(map[int64]bool{chunk: true}, func(payload, _ int64) { got = append(got, payload) })
 			if !slices.Equal(got, want[chunk]) {
 				t.Errorf("chunk %d is in %v, not %v", chunk, got, want[chunk])
 			}
@@ -160,7 +160,7 @@ func TestTheSharersOfAChunkAreFoundAmongFewManifests(t *testing.T) {
 		return steps
 	}
 	add(1)
-	clear(c.sharers.blocks) // those were of an earlier writer
+	clear(c.manifestIndex.blocks) // those were of an earlier writer
 	all := cost(20)
 	add(1 + payloads/2)
 	cost(10)

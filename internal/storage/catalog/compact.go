@@ -12,42 +12,43 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// vacuumPart is the fraction of the pages that must be free for a Vacuum to be worth it.
-const vacuumPart = 8
+// vacuumFreeDivisor sets when a Vacuum is worthwhile: at least 1/vacuumFreeDivisor of the pages must be free.
+const vacuumFreeDivisor = 8
 
-// Shorten gives tables of an older version the smaller indexes and rows, and leaves others as
-// they are. Earlier software refuses the file from then on.
+// Shorten upgrades tables of an older schema version to ownerFormsVersion, which has smaller indexes and rows. It
+// leaves newer tables unchanged. Older releases refuse the file afterwards.
 func (c *Catalog) Shorten(ctx context.Context) error {
-	return c.Write(ctx, func(t *Tx) error { return t.conn.until(ctx, t.raiseToOwner) })
+	return c.Write(ctx, func(t *Tx) error { return t.conn.interruptible(ctx, t.upgradeToOwnerForms) })
 }
 
-func (t *Tx) raiseToOwner() error {
-	if err := t.shorten(); err != nil {
+func (t *Tx) upgradeToOwnerForms() error {
+	if err := t.upgradeToShortForms(); err != nil {
 		return err
 	}
-	if err := t.raise(denseVersion, schemaSince5+setDenseVersion); err != nil {
+	if err := t.upgradeSchema(borrowedDigestVersion, upgradeToVersion6+setBorrowedDigestVersion); err != nil {
 		return err
 	}
-	return t.raise(ownerVersion, setOwnerVersion)
+	return t.upgradeSchema(ownerFormsVersion, setOwnerFormsVersion)
 }
 
-func (t *Tx) shorten() error {
-	return t.raise(shortVersion, `DROP INDEX chunk_digest; DROP INDEX payload_digest;`+schemaSince3+setShortVersion)
+func (t *Tx) upgradeToShortForms() error {
+	return t.upgradeSchema(shortFormsVersion, `DROP INDEX chunk_digest; DROP INDEX payload_digest;`+digestPrefixIndexes+setShortFormsVersion)
 }
 
-// UsedPages returns how many pages the tables have that are not free.
+// UsedPages returns the number of SQLite pages that are in use.
 func (c *Catalog) UsedPages(ctx context.Context) (pages int64, err error) {
 	err = c.Read(ctx, Live, func(v *View) (err error) {
-		pages, err = v.conn.number(`SELECT page_count - freelist_count FROM pragma_page_count, pragma_freelist_count`)
+		pages, err = v.conn.queryInt(`SELECT page_count - freelist_count FROM pragma_page_count, pragma_freelist_count`)
 		return err
 	})
 	return pages, err
 }
 
-// WorthVacuum reports whether the tables have many free pages or, with erase, may have bytes of forgotten rows.
+// WorthVacuum reports whether a Vacuum is worthwhile. It is if many pages are free, or if erase is set and pages
+// may still contain bytes of forgotten rows.
 func (c *Catalog) WorthVacuum(ctx context.Context, erase bool) (worth bool, err error) {
 	err = c.Read(ctx, Live, func(v *View) error {
-		sparse, err := v.conn.number(`SELECT freelist_count * ? >= page_count FROM pragma_page_count, pragma_freelist_count`, int64(vacuumPart))
+		sparse, err := v.conn.queryInt(`SELECT freelist_count * ? >= page_count FROM pragma_page_count, pragma_freelist_count`, int64(vacuumFreeDivisor))
 		if err != nil {
 			return err
 		}
@@ -58,21 +59,22 @@ func (c *Catalog) WorthVacuum(ctx context.Context, erase bool) (worth bool, err 
 	return worth, err
 }
 
-// Vacuum rewrites the tables without their free pages. Nothing else is written meanwhile; reads go on. It
-// needs temporary disk space of the tables' size. They must be sound: it would drop the pages that one
-// which is out of date no longer leads to, and a salvage needs.
+// Vacuum rewrites the tables without their free pages. Writes wait meanwhile, and reads continue. It needs
+// temporary disk space of the tables' size. The caller must have checked that the tables are intact: Vacuum would
+// discard the pages that a stale page fails to reference, and a salvage needs those pages.
 //
-// The old pages stay in the file until the next [Catalog.WithEmptyLog]. If they may have forgotten rows, mark is
-// not empty, and HoldsForgotten stays true until [Catalog.RecordErased] gets the mark.
-func (c *Catalog) Vacuum(ctx context.Context) (mark string, err error) {
+// The old pages remain in the file until the next [Catalog.WithEmptyLog]. If they may contain forgotten rows,
+// Vacuum returns a token that is not empty. HoldsForgotten then stays true until the token is passed to
+// [Catalog.RecordErased].
+func (c *Catalog) Vacuum(ctx context.Context) (token string, err error) {
 	err = c.withWriter(ctx, func(got *conn) (err error) {
-		mark, err = c.vacuum(ctx, got)
+		token, err = c.vacuum(ctx, got)
 		return err
 	})
-	return mark, err
+	return token, err
 }
 
-func (c *Catalog) vacuum(ctx context.Context, got *conn) (mark string, _ error) {
+func (c *Catalog) vacuum(ctx context.Context, got *conn) (token string, _ error) {
 	forgot, err := (&View{got, Live}).Setting(settingForgot)
 	if err != nil {
 		return "", err
@@ -80,7 +82,7 @@ func (c *Catalog) vacuum(ctx context.Context, got *conn) (mark string, _ error) 
 	if err := got.exec(`PRAGMA temp_store = FILE`); err != nil { // otherwise temporary tables are in memory
 		return "", err
 	}
-	err = got.until(ctx, func() error { return got.translate(got.sq.Exec(`VACUUM`)) })
+	err = got.interruptible(ctx, func() error { return got.translate(got.sqlite.Exec(`VACUUM`)) })
 	if err != nil {
 		err = c.eraseFailed(got, err)
 	}
@@ -90,10 +92,10 @@ func (c *Catalog) vacuum(ctx context.Context, got *conn) (mark string, _ error) 
 			cmp.Or(os.Getenv("SQLITE_TMPDIR"), os.TempDir()), err)
 	}
 	if err == nil && forgot != "" {
-		mark = rand.Text() // a later forget or Vacuum replaces it
-		err = c.transact(got, func(t *Tx) error { return t.SetSetting(settingForgot, mark) })
+		token = rand.Text() // a later forget or Vacuum overwrites the stored token
+		err = c.transact(got, func(t *Tx) error { return t.SetSetting(settingForgot, token) })
 	}
-	return mark, errors.Join(err, got.exec(`PRAGMA temp_store = MEMORY`))
+	return token, errors.Join(err, got.exec(`PRAGMA temp_store = MEMORY`))
 }
 
 // HoldsForgotten reports whether unused parts of pages may have bytes of forgotten rows.
@@ -106,33 +108,36 @@ func (c *Catalog) HoldsForgotten(ctx context.Context) (holds bool, err error) {
 	return holds, err
 }
 
-// RecordErased says that the pages of the Vacuum with a mark have replaced the old ones. HoldsForgotten is
-// then false, unless more was forgotten meanwhile.
-func (c *Catalog) RecordErased(ctx context.Context, mark string) error {
+// RecordErased records that the pages written by the Vacuum that returned token have replaced the old pages.
+// HoldsForgotten is false afterwards, unless more was forgotten in the meantime.
+func (c *Catalog) RecordErased(ctx context.Context, token string) error {
 	return c.Write(ctx, func(t *Tx) error {
 		now, err := t.Setting(settingForgot)
-		if err != nil || now != mark {
+		if err != nil || now != token {
 			return err
 		}
 		return t.SetSetting(settingForgot, "")
 	})
 }
 
-// To wipe a purge is to overwrite the bytes that it has left in the file. These settings have the revision of the
-// last purge whose wipe has begun, and has ended. So a purge needs no mark, whichever release made or pulled it.
+// To wipe a purge is to overwrite the bytes that the purged data has left in the file. settingWiping holds the
+// revision of the last purge whose wipe has begun, and settingWiped the revision of the last purge whose wipe has
+// finished. So a purge does not have to set a flag, and is wiped whichever release made or pulled it.
 const (
 	settingWiping = "wiping"
 	settingWiped  = "wiped"
 )
 
-// PendingWipe is a purge whose bytes may still be in the file. The zero value stands for none.
+// PendingWipe describes a purge whose deleted bytes may still be in the file. The zero value means that there is no
+// such purge.
 type PendingWipe struct {
 	Revision int64
-	// Begun says that a compaction has set out to wipe it.
+	// Begun is true if a compaction has started to overwrite the purge's bytes.
 	Begun bool
 }
 
-// PendingWipe returns the last purge, unless that is wiped.
+// PendingWipe returns the last purge, or the zero value if that purge's bytes have been overwritten or there was no
+// purge.
 func (v *View) PendingWipe() (PendingWipe, error) {
 	purge, err := v.Annotation(AttributePurge)
 	if err != nil || purge.Revision == 0 {
@@ -147,24 +152,25 @@ func (v *View) PendingWipe() (PendingWipe, error) {
 	return PendingWipe{purge.Revision, wiping == revision}, err
 }
 
-// BeginWipe records that a wipe has begun.
+// BeginWipe records that a compaction has started to overwrite the bytes that the purge w left in the file.
 func (t *Tx) BeginWipe(w PendingWipe) error {
 	return t.SetSetting(settingWiping, strconv.FormatInt(w.Revision, 10))
 }
 
-// EndWipe records that the file has no byte of a purge, nor of an earlier one.
+// EndWipe records that the file contains no bytes of the data deleted by the purge w, or by any earlier purge.
 func (t *Tx) EndWipe(w PendingWipe) error {
 	return t.SetSetting(settingWiped, strconv.FormatInt(w.Revision, 10))
 }
 
-// ForgotSincePurge reports whether the last forget was no purge. Nothing then tells a replica or a bucket to wipe what it took.
+// ForgotSincePurge reports whether the latest forget was an ordinary forget and not a purge. In that case nothing
+// instructs a replica or a bucket to overwrite the data that the forget deleted.
 func (v *View) ForgotSincePurge() (bool, error) {
 	last, listed, err := v.lastForget()
 	if err != nil || !listed || last.last == 0 {
 		return !listed, err
 	}
 	forgot := true
-	err = v.journal(func(e *journalEntry) (bool, error) {
+	err = v.eachJournalEntry(func(e *journalEntry) (bool, error) {
 		c, err := decodeChanges(e.changes)
 		forgot = err != nil || !c.purge
 		return false, err

@@ -14,27 +14,29 @@ import (
 // conn is a SQLite connection with its prepared statements, used by one
 // goroutine at a time.
 type conn struct {
-	sq     *sqlite3.Conn
+	sqlite *sqlite3.Conn
 	stmts  map[string]*sqlite3.Stmt
-	packer *packer // the catalog's
-	// written has the endings of the catalog's own commits, and logged those that were read from the log.
-	written, logged *endings
-	sharers         *sharers // the catalog's
-	// damage says which page was found damaged last, or is nil.
+	codec  *recordCodec // shared with the Catalog
+	// ownEnded tracks the node versions that this catalog's own commits ended. loggedEnded tracks the ended
+	// versions that were read from the transaction log.
+	ownEnded, loggedEnded *endedVersions
+	manifestIndex         *manifestIndex // shared with the Catalog
+	// damage, if not nil, returns an error that names the page that was last found damaged.
 	damage func() error
-	// placed says whether the file is still at its path, or is nil.
-	placed func() error
-	// uncommitted is what its open Tx has added to the totals.
+	// checkAtPath, if not nil, returns an error if the database file is missing from its path.
+	checkAtPath func() error
+	// uncommitted is the change that the connection's open Tx has made to the totals.
 	uncommitted Totals
-	// known is what its last Tx has left, if that was committed and plain (cache.go). Otherwise it is nil.
-	known *counters
+	// lastCounters holds the counters of the connection's previous Tx, for the next Tx to reuse. It is nil unless
+	// the previous Tx made a log-only commit; see settingLogOnlyCommits.
+	lastCounters *counters
 }
 
-// translate is the function translate, but names the damaged page or the moved file
-// where SQLite only reports an I/O error, or a table that is not there.
+// translate classifies a SQLite error like the package-level translate. Where SQLite reports only an I/O error or a
+// missing table, it names the damaged page or the moved file instead.
 func (c *conn) translate(err error) error {
-	if (errors.Is(err, sqlite3.IOERR) || errors.Is(err, sqlite3.ERROR)) && c.placed != nil {
-		if moved := c.placed(); moved != nil {
+	if (errors.Is(err, sqlite3.IOERR) || errors.Is(err, sqlite3.ERROR)) && c.checkAtPath != nil {
+		if moved := c.checkAtPath(); moved != nil {
 			return moved
 		}
 	}
@@ -53,8 +55,8 @@ func (c *conn) stmt(query string) (*sqlite3.Stmt, error) {
 		return s, nil
 	}
 	var s *sqlite3.Stmt
-	err := whileIndexChanges(func() (err error) {
-		s, _, err = c.sq.PrepareFlags(query, sqlite3.PREPARE_PERSISTENT)
+	err := retryWhileWALIndexChanges(func() (err error) {
+		s, _, err = c.sqlite.PrepareFlags(query, sqlite3.PREPARE_PERSISTENT)
 		return err
 	})
 	if err != nil {
@@ -75,7 +77,7 @@ func (c *conn) exec(query string, args ...any) error {
 		return err
 	}
 	s.Step()
-	return c.translate(finish(s))
+	return c.translate(resetStmt(s))
 }
 
 // query runs a query and calls row for every row until it returns false or an
@@ -92,12 +94,12 @@ func (c *conn) query(query string, row func(s *sqlite3.Stmt) (bool, error), args
 		return err
 	}
 	var found bool
-	err = whileIndexChanges(func() error {
+	err = retryWhileWALIndexChanges(func() error {
 		found = s.Step()
 		if found {
 			return nil
 		}
-		return finish(s)
+		return resetStmt(s)
 	})
 	if !found {
 		return c.translate(err)
@@ -105,23 +107,24 @@ func (c *conn) query(query string, row func(s *sqlite3.Stmt) (bool, error), args
 	for ; found; found = s.Step() {
 		more, err := row(s)
 		if err != nil || !more {
-			_ = s.Reset() // the rows were read; what remains is abandoned
+			_ = s.Reset() // the caller stopped early, so the remaining rows do not matter
 			return err
 		}
 	}
-	return c.translate(finish(s))
+	return c.translate(resetStmt(s))
 }
 
-// finish resets a statement that has no more rows, and returns why it has none. Reset alone does not
-// report an interruption between two steps, which would then pass for the end of the rows.
-func finish(s *sqlite3.Stmt) error {
+// resetStmt resets a statement whose Step returned false, and returns the error that ended it, if any. Reset alone
+// does not report an interruption between two steps, which would then look like the end of the rows.
+func resetStmt(s *sqlite3.Stmt) error {
 	stepped := s.Err()
 	return cmp.Or(s.Reset(), stepped)
 }
 
-// whileIndexChanges repeats the start of a read, for about a second. SQLite refuses it to a process that
-// may only read the log's index, if it meets that index in the middle of another process's change.
-func whileIndexChanges(start func() error) error {
+// retryWhileWALIndexChanges calls start, which begins a read, and retries it for about a second while SQLite's WAL
+// index is changing. A process with read-only access to the WAL index cannot begin a read while another process is
+// updating the index.
+func retryWhileWALIndexChanges(start func() error) error {
 	for pause := time.Millisecond; ; pause *= 2 {
 		err := start()
 		changing := errors.Is(err, sqlite3.READONLY_RECOVERY) || errors.Is(err, sqlite3.READONLY_CANTINIT)
@@ -132,9 +135,8 @@ func whileIndexChanges(start func() error) error {
 	}
 }
 
-// number runs a query whose answer is one integer, and returns it; zero for none and
-// for NULL.
-func (c *conn) number(query string, args ...any) (n int64, err error) {
+// queryInt runs a query that selects one integer, and returns the integer. It returns zero for no row and for NULL.
+func (c *conn) queryInt(query string, args ...any) (n int64, err error) {
 	err = c.query(query, func(s *sqlite3.Stmt) (bool, error) {
 		n = s.ColumnInt64(0)
 		return false, nil
@@ -162,12 +164,12 @@ func bind(s *sqlite3.Stmt, args []any) error {
 	return nil
 }
 
-// emptyLog folds the log into the file, through descriptors that are open. SQLite does so
-// when its last connection closes, but not for a file that was moved, which would be left
-// without its latest commits. The file's owner finds and reports a log that stays.
-func (c *conn) emptyLog() {
-	if c.sq.BusyTimeout(0) == nil { // a reader elsewhere may keep the log for long
-		_, _, _ = c.sq.WALCheckpoint("main", sqlite3.CHECKPOINT_TRUNCATE)
+// truncateWAL checkpoints SQLite's WAL into the database file, through the descriptors that are already open.
+// SQLite does this itself when its last connection closes, but not for a file that was moved, which would then lack
+// its latest commits. Errors are ignored: the code that owns the file detects and reports a WAL that remains.
+func (c *conn) truncateWAL() {
+	if c.sqlite.BusyTimeout(0) == nil { // do not wait: a reader in another process may use the WAL for a long time
+		_, _, _ = c.sqlite.WALCheckpoint("main", sqlite3.CHECKPOINT_TRUNCATE)
 	}
 }
 
@@ -175,23 +177,24 @@ func (c *conn) close() error {
 	for _, s := range c.stmts {
 		_ = s.Close()
 	}
-	return translate(c.sq.Close())
+	return translate(c.sqlite.Close())
 }
 
 func (c *conn) execAll(statements ...string) error {
 	for _, s := range statements {
-		if err := c.sq.Exec(s); err != nil {
+		if err := c.sqlite.Exec(s); err != nil {
 			return c.translate(err)
 		}
 	}
 	return nil
 }
 
-// until calls work, whose statements fail once ctx has ended. It then returns ctx's error in place of theirs.
-// A rollback would fail too, so work must not end a transaction, or clean up in any other way.
-func (c *conn) until(ctx context.Context, work func() error) error {
-	before := c.sq.SetInterrupt(ctx)
-	defer c.sq.SetInterrupt(before)
+// interruptible calls work, and makes the connection's statements fail once ctx has ended. In that case it returns
+// ctx's error instead of work's. A rollback would fail too, so work must not end a transaction or do any other
+// cleanup.
+func (c *conn) interruptible(ctx context.Context, work func() error) error {
+	before := c.sqlite.SetInterrupt(ctx)
+	defer c.sqlite.SetInterrupt(before)
 	err := work()
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
@@ -199,30 +202,30 @@ func (c *conn) until(ctx context.Context, work func() error) error {
 	return err
 }
 
-// pool lends a bounded number of connections, which it opens on first use. It lends the one that
-// came back last, whose cache most likely has the pages that the next read needs.
+// pool lends a bounded number of connections, which it opens on first use. It lends the most recently returned
+// connection first, because that connection's page cache most likely has what the next read needs.
 type pool struct {
 	connect func() (*conn, error)
-	lent    chan struct{} // has a token for each connection in use
+	inUse   chan struct{} // holds a token for each connection in use
 
 	mu   sync.Mutex
 	idle []*conn
 }
 
 func newPool(size int, connect func() (*conn, error)) *pool {
-	return &pool{connect: connect, lent: make(chan struct{}, size)}
+	return &pool{connect: connect, inUse: make(chan struct{}, size)}
 }
 
-// borrow takes a connection, which the caller gives back.
+// borrow takes a connection, and waits if all are in use. The caller must return the connection with giveBack.
 func (p *pool) borrow(ctx context.Context) (*conn, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	select {
-	case p.lent <- struct{}{}: // the usual case, which is cheaper alone
+	case p.inUse <- struct{}{}: // fast path: a select with one case is cheaper
 	default:
 		select {
-		case p.lent <- struct{}{}:
+		case p.inUse <- struct{}{}:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -232,21 +235,22 @@ func (p *pool) borrow(ctx context.Context) (*conn, error) {
 	}
 	made, err := p.connect()
 	if err != nil {
-		<-p.lent
+		<-p.inUse
 	}
 	return made, err
 }
 
-// borrowIdle is borrow that returns nil rather than wait, or open a connection.
+// borrowIdle takes an idle connection, or returns nil if there is none. It never waits and never opens a
+// connection.
 func (p *pool) borrowIdle() *conn {
 	select {
-	case p.lent <- struct{}{}:
+	case p.inUse <- struct{}{}:
 	default:
 		return nil
 	}
 	got := p.takeIdle()
 	if got == nil {
-		<-p.lent
+		<-p.inUse
 	}
 	return got
 }
@@ -266,13 +270,13 @@ func (p *pool) giveBack(c *conn) {
 	p.mu.Lock()
 	p.idle = append(p.idle, c)
 	p.mu.Unlock()
-	<-p.lent
+	<-p.inUse
 }
 
-// drain waits until all connections are back and returns them. Nothing is lent afterwards.
+// drain waits until all connections have been given back, and returns them. The pool lends nothing afterwards.
 func (p *pool) drain() []*conn {
-	for range cap(p.lent) {
-		p.lent <- struct{}{}
+	for range cap(p.inUse) {
+		p.inUse <- struct{}{}
 	}
 	return p.idle
 }

@@ -47,10 +47,10 @@ func TestAReadWaitsForAnIndexThatItCannotWrite(t *testing.T) {
 		refusals = refusals[1:]
 	}
 	read(t, openTest(t), Live, func(v *View) error {
-		if err := v.conn.sq.CreateFunction("refuse", 1, 0, refuse); err != nil {
+		if err := v.conn.sqlite.CreateFunction("refuse", 1, 0, refuse); err != nil {
 			return err
 		}
-		got, err := v.conn.number(`SELECT refuse(?)`, int64(7))
+		got, err := v.conn.queryInt(`SELECT refuse(?)`, int64(7))
 		if got != 7 {
 			t.Errorf("got %d", got)
 		}
@@ -138,9 +138,9 @@ func TestAnInterruptedListOfChunksIsAnError(t *testing.T) {
 	})
 }
 
-// writeBeside makes a commit of ten pages each millisecond, beside two readers whose reads overlap and
+// writeConcurrently makes a commit of ten pages each millisecond, beside two readers whose reads overlap and
 // last a while. It returns the most frames that the log had, and how many commits had to wait.
-func writeBeside(t *testing.T, lasting time.Duration) (longest, waits int) {
+func writeConcurrently(t *testing.T, lasting time.Duration) (longest, waits int) {
 	t.Helper()
 	c := openTest(t)
 	var readers sync.WaitGroup
@@ -174,7 +174,7 @@ func writeBeside(t *testing.T, lasting time.Duration) (longest, waits int) {
 		if time.Since(began) > 0 {
 			waits++
 		}
-		frames, _, err := c.writer.idle[0].sq.WALCheckpoint("main", sqlite3.CHECKPOINT_NOOP)
+		frames, _, err := c.writer.idle[0].sqlite.WALCheckpoint("main", sqlite3.CHECKPOINT_NOOP)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -185,8 +185,8 @@ func writeBeside(t *testing.T, lasting time.Duration) (longest, waits int) {
 
 func TestOverlappingReadsLeaveTheLogShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		longest, waits := writeBeside(t, 30*time.Millisecond)
-		if longest > 2*usualFrames || waits > 5 {
+		longest, waits := writeConcurrently(t, 30*time.Millisecond)
+		if longest > 2*autoCheckpointFrames || waits > 5 {
 			t.Errorf("the log had %d frames, and %d commits waited", longest, waits)
 		}
 	})
@@ -194,8 +194,8 @@ func TestOverlappingReadsLeaveTheLogShort(t *testing.T) {
 
 func TestNoCommitWaitsForALongRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		longest, waits := writeBeside(t, time.Hour)
-		if longest < 4*usualFrames || waits > 0 {
+		longest, waits := writeConcurrently(t, time.Hour)
+		if longest < 4*autoCheckpointFrames || waits > 0 {
 			t.Errorf("the log had %d frames, and %d commits waited", longest, waits)
 		}
 	})

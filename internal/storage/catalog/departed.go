@@ -9,13 +9,15 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// A departed row is the copy of a chunk's row, or of a manifest's, that a commit has removed. It
-// serves the readers that have the payload open. Departed rows are settings, so no replica gets them.
+// settingDeparted is the name prefix of departed rows. A departed row is a copy of a chunk row or manifest row that
+// a commit has deleted. The copy serves the readers that still have the payload open. Departed rows are stored as
+// settings, so they are not replicated.
 const settingDeparted = "departed/"
 
 func departedChunkName(row int64) string { return fmt.Sprintf("%sc%x", settingDeparted, row) }
 
-// departedManifestPrefix is followed by a segment's start, in decimal.
+// departedManifestPrefix returns the name prefix of the saved copies of a deleted payload's manifest. The start
+// offset of a segment, in decimal, completes the name.
 func departedManifestPrefix(payload int64) string {
 	return fmt.Sprintf("%sm%x/", settingDeparted, payload)
 }
@@ -24,14 +26,15 @@ func departedSegmentName(payload, start int64) string {
 	return departedManifestPrefix(payload) + strconv.FormatInt(start, 10)
 }
 
-// Depart copies the rows of payloads and chunks that the transaction is about to remove.
+// Depart saves copies of the manifests and chunk rows that the Tx is about to delete, for readers that still have
+// the payloads open.
 func (t *Tx) Depart(payloads []Payload, chunks []Chunk) error {
-	if err := t.makeSettings(); err != nil {
+	if err := t.createSettingTable(); err != nil {
 		return err
 	}
 	for i := range payloads {
-		err := t.departManifest(&payloads[i])
-		if err != nil && !errors.Is(err, ErrCorrupt) { // nobody can read what is damaged
+		err := t.saveManifestCopy(&payloads[i])
+		if err != nil && !errors.Is(err, ErrCorrupt) { // no reader could use a damaged manifest
 			return err
 		}
 	}
@@ -43,7 +46,7 @@ func (t *Tx) Depart(payloads []Payload, chunks []Chunk) error {
 	return nil
 }
 
-func (t *Tx) departManifest(p *Payload) error {
+func (t *Tx) saveManifestCopy(p *Payload) error {
 	for at := int64(0); at < p.Size; {
 		segment, err := t.Segment(p, at)
 		if err != nil {
@@ -58,7 +61,8 @@ func (t *Tx) departManifest(p *Payload) error {
 	return nil
 }
 
-// departedChunkSize is the length of a chunk's departed row: the digest, the offset and two sizes.
+// departedChunkSize is the encoded length of the saved copy of a deleted chunk row: the digest, the offset and two
+// sizes.
 const departedChunkSize = 32 + 8 + 4 + 4
 
 func encodeDeparted(c *Chunk) string {
@@ -69,7 +73,7 @@ func encodeDeparted(c *Chunk) string {
 	return string(b)
 }
 
-// DepartedChunk returns the departed row of a chunk, and whether there is one.
+// DepartedChunk returns the saved copy of a deleted chunk's row, and whether there is one.
 func (v *View) DepartedChunk(row int64) (c Chunk, found bool, err error) {
 	value, err := v.Setting(departedChunkName(row))
 	if err != nil || value == "" {
@@ -87,7 +91,7 @@ func (v *View) DepartedChunk(row int64) (c Chunk, found bool, err error) {
 	return c, true, nil
 }
 
-// DepartedManifest returns the departed segments of a payload, in no order.
+// DepartedManifest returns the saved copies of a deleted payload's manifest segments, in no particular order.
 func (v *View) DepartedManifest(payload int64) (segments []Segment, err error) {
 	prefix := departedManifestPrefix(payload)
 	err = v.Settings(prefix, func(name, value string) error {
@@ -102,16 +106,18 @@ func (v *View) DepartedManifest(payload int64) (segments []Segment, err error) {
 	return segments, err
 }
 
-// Departed is the departed rows that some payloads need. The zero value has none.
+// Departed is a set of departed rows: saved copies of deleted rows that open payloads still need. The zero value is
+// empty.
 type Departed struct {
 	Chunks []Chunk
 	names  map[string]bool
 }
 
-// Has reports whether the departed row of a name is among them.
+// Has reports whether the set contains the departed row with the given setting name.
 func (d Departed) Has(name string) bool { return d.names[name] }
 
-// DepartedOf returns the departed rows of payloads. One that was not removed has none.
+// DepartedOf returns the saved copies of deleted rows that belong to the given payloads. A payload that has not
+// been deleted has no copies.
 func (v *View) DepartedOf(payloads []int64) (Departed, error) {
 	d := Departed{names: make(map[string]bool)}
 	chunks := make(map[int64]bool)
@@ -140,7 +146,8 @@ func (v *View) DepartedOf(payloads []int64) (Departed, error) {
 	return d, nil
 }
 
-// DepartedExcept returns the names of all other departed rows, for DropDeparted.
+// DepartedExcept returns the setting names of all departed rows that are not in needed. The names can be passed to
+// [Tx.DropDeparted].
 func (v *View) DepartedExcept(needed Departed) (names []string, err error) {
 	there, err := v.hasTable(`setting`)
 	if err != nil || !there {
@@ -156,7 +163,7 @@ func (v *View) DepartedExcept(needed Departed) (names []string, err error) {
 	return names, err
 }
 
-// DropDeparted removes departed rows.
+// DropDeparted deletes the departed rows (saved copies of deleted rows) with the given setting names.
 func (t *Tx) DropDeparted(names []string) error {
 	if len(names) == 0 {
 		return nil
@@ -169,7 +176,7 @@ func (t *Tx) DropDeparted(names []string) error {
 	return t.putSetting(settingForgot, "yes")
 }
 
-// DropDepartedExcept removes the departed rows that are not needed.
+// DropDepartedExcept deletes all departed rows (saved copies of deleted rows) that are not in needed.
 func (t *Tx) DropDepartedExcept(needed Departed) error {
 	names, err := t.DepartedExcept(needed)
 	if err != nil {

@@ -1,13 +1,12 @@
 // Package catalog keeps the database's metadata in SQLite tables.
 //
-// Its nouns:
+// The main types:
 //
 //   - A [Node] is a file or directory of the tree; a [Payload] is a published
 //     byte sequence, made of [Chunk]s.
-//   - A [Fact] says that an entity has, or no longer has, a value of an
-//     attribute; a [Transaction] is an ordered list of facts with an id and a
-//     time. Applying a transaction to the tables is one function, the same for
-//     a local commit, a replay and a replica.
+//   - A [Fact] is a log record: it gives an entity a value of an attribute, or retracts the value. A [Transaction]
+//     is an ordered list of facts with an id and a time. One function, [Tx.Apply], writes a transaction to the
+//     tables, for a local commit, a replay and a replica alike.
 //   - A [View] reads the tables in one snapshot, live or as of a revision; a
 //     [Tx] also writes them.
 //

@@ -8,102 +8,112 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// Fast commits flush once.
+// Fast commits let a small commit become durable with one flush instead of two.
 //
-// The problem: a record must be durable before the commit that names it, and the two lie in different
-// files. That takes two flushes. So a small commit leaves its records unflushed, and carries copies of them as rows.
+// The problem: a chunk's record must be durable before the commit that references it. The record is in the database
+// file and the commit is in SQLite's WAL, so that takes two flushes. A small commit therefore leaves its records
+// unflushed, and carries copies of them as rows of the carried table.
 //
 // Invariants:
 //
-//   - Each record that a row names is durable, or has a copy in the same state of the tables.
-//   - A copy is deleted only after it has been written to the record's place, and flushed. So it does not matter
-//     what a power cut or a failed flush has left there. Until then, a read that finds the record damaged uses the copy.
-//   - A commit that is not plain (cache.go) drops all copies. So none outlasts a forget, a move or an eviction.
+//   - Each record that a chunk row references is durable, or has a copy in the same state of the tables.
+//   - A copy is deleted only after it has been written to the record's offset, and flushed. So it does not matter
+//     what a power cut or a failed flush has left at that offset. Until then, a read that finds the record damaged
+//     uses the copy.
+//   - A commit that is not log-only (see settingLogOnlyCommits) writes back and deletes all copies. So no copy
+//     outlasts a forget, or the move or eviction of a chunk.
 //
-// Copies are also dropped when they are many, and when a writer opens or closes the file.
+// The copies are also written back and deleted when there are many, and when a writer opens or closes the file.
 
 const (
-	schemaCarried = `CREATE TABLE carried(
+	carriedTable = `CREATE TABLE carried(
 	chunk  INTEGER PRIMARY KEY,
 	offset INTEGER NOT NULL,
 	record BLOB NOT NULL,
 	crc    INTEGER NOT NULL
 ) STRICT;`
-	// The copies are dropped once they add up to mostCarried bytes. Each counts as its size plus copyCost.
-	mostCarried, copyCost = 256 << 10, 256
+	// The record copies are written back and deleted once they add up to maxCarriedBytes. Each copy counts as its
+	// size plus copyOverhead.
+	maxCarriedBytes, copyOverhead = 256 << 10, 256
 )
 
-// Copy is the record of a chunk, byte for byte as the file is to have it at an offset.
+// Copy is a copy of a chunk's record that a fast commit stores in the tables. Record holds exactly the bytes that
+// belong at Offset in the file.
 type Copy struct {
 	Chunk, Offset int64
 	Record        []byte
 }
 
-func (c *Copy) sum() int64 { return newRowsum('y').ints(c.Chunk, c.Offset).bytes(c.Record).sum() }
+func (c *Copy) checksum() int64 {
+	return newRowChecksum('y').ints(c.Chunk, c.Offset).bytes(c.Record).sum()
+}
 
-// Records is what a writer with fast commits needs of the file's records.
+// Records is the access to the file's chunk records that a writer with fast commits needs.
 type Records interface {
 	// Read returns the record of a chunk, verified.
 	Read(*Chunk) ([]byte, error)
-	// Carried is told that the copy of a chunk's record is durable.
+	// Carried is called once a durable commit holds a copy of the chunk's record.
 	Carried(*Chunk)
-	// Flush writes copies to their places, and makes all records durable.
+	// Flush writes each copy to its offset in the file, and makes all records durable.
 	Flush([]Copy) error
 }
 
-// HasFastCommits reports whether tables of a version have that option.
-func HasFastCommits(version int64) bool { return version >= carriedVersion }
+// HasFastCommits reports whether a schema version means that fast commits are turned on.
+func HasFastCommits(version int64) bool { return version >= fastCommitsVersion }
 
-// HasFastCommits reports whether this catalog writes with that option.
-func (c *Catalog) HasFastCommits() bool { return c.fast.Load() && !c.options.ReadOnly }
+// HasFastCommits reports whether this catalog is writable and has fast commits turned on.
+func (c *Catalog) HasFastCommits() bool { return c.fastCommitsOn.Load() && !c.options.ReadOnly }
 
-// FastCommits reports whether the tables have that option.
+// FastCommits reports whether the file has fast commits turned on.
 func (v *View) FastCommits() (bool, error) {
 	version, err := v.conn.version()
 	return HasFastCommits(version), err
 }
 
-// SetFastCommits has a Tx turn that option on or off. No process of release 0.7 or earlier may have the file open.
+// SetFastCommits turns fast commits on or off, as part of t. No process of release 0.7 or earlier may have the file
+// open.
 func (c *Catalog) SetFastCommits(t *Tx, on bool) error {
 	was, err := t.FastCommits()
 	if err != nil || was == on {
 		return err
 	}
 	t.changed.all = true
-	t.OnCommit(func() { c.fast.Store(on) })
+	t.OnCommit(func() { c.fastCommitsOn.Store(on) })
 	if on {
-		return t.raiseToCarried()
+		return t.upgradeToFastCommits()
 	}
 	if err := c.dropCopies(t); err != nil {
 		return err
 	}
-	t.tables = 0
-	return t.conn.execAll(`DROP TABLE carried`, setOwnerVersion)
+	t.schemaVersion = 0
+	return t.conn.execAll(`DROP TABLE carried`, setOwnerFormsVersion)
 }
 
-func (t *Tx) raiseToCarried() error {
+func (t *Tx) upgradeToFastCommits() error {
 	last, err := t.LastRevision()
 	if err == nil {
-		err = t.raiseToOwner()
+		err = t.upgradeToOwnerForms()
 	}
 	if err == nil {
-		err = t.raise(carriedVersion, schemaCarried+setCarriedVersion)
+		err = t.upgradeSchema(fastCommitsVersion, carriedTable+setFastCommitsVersion)
 	}
-	if err == nil && !t.keepsTotals {
+	if err == nil && !t.hasTotals {
 		err = t.recount()
 	}
 	if last == 0 {
-		t.raisedTo = 0 // nobody needs to hear of an upgrade of a new file
+		t.raisedTo = 0 // do not report the upgrade of a new file
 	}
 	return err
 }
 
-// SkipFlush lets the Tx add chunks whose records are not flushed. Its commit carries copies of them, or flushes them.
+// SkipFlush allows the Tx to add chunks whose records are not flushed yet. The commit then stores copies of those
+// records, or flushes them.
 func (t *Tx) SkipFlush() { t.unflushed = true }
 
-// makeDurable upholds the invariants. It is the last step before a commit.
+// makeDurable ensures that the records of t's new chunks survive a crash: it either stores copies of them in t, or
+// flushes all records. It is the last step before a commit.
 func (c *Catalog) makeDurable(t *Tx) error {
-	mayCarry := c.fast.Load() && !t.changed.all && c.carried < mostCarried
+	mayCarry := c.fastCommitsOn.Load() && !t.changed.all && c.carriedBytes < maxCarriedBytes
 	if !mayCarry {
 		return c.dropCopies(t)
 	}
@@ -113,23 +123,24 @@ func (c *Catalog) makeDurable(t *Tx) error {
 			return err
 		}
 		row := Copy{chunk.ID, chunk.Offset, record}
-		err = t.conn.exec(`INSERT OR REPLACE INTO carried(chunk, offset, record, crc) VALUES(?, ?, ?, ?)`, row.Chunk, row.Offset, record, row.sum())
+		err = t.conn.exec(`INSERT OR REPLACE INTO carried(chunk, offset, record, crc) VALUES(?, ?, ?, ?)`, row.Chunk, row.Offset, record, row.checksum())
 		if err != nil {
 			return err
 		}
 		t.OnCommit(func() {
-			c.carried += int64(len(record)) + copyCost
+			c.carriedBytes += int64(len(record)) + copyOverhead
 			c.options.Records.Carried(&chunk)
 		})
 	}
 	return nil
 }
 
-// DropCopies makes all records durable in their places. It writes nothing if there are no copies.
+// DropCopies writes the record copies of fast commits to their offsets in the file, flushes them, and deletes the
+// copies. It writes nothing if there are no copies.
 func (c *Catalog) DropCopies(ctx context.Context) error { return c.Write(ctx, c.dropCopies) }
 
 func (c *Catalog) dropCopies(t *Tx) (err error) {
-	if !c.fast.Load() && !t.unflushed {
+	if !c.fastCommitsOn.Load() && !t.unflushed {
 		return nil
 	}
 	copies, err := t.Copies(0, math.MaxInt64)
@@ -140,25 +151,26 @@ func (c *Catalog) dropCopies(t *Tx) (err error) {
 	if err != nil {
 		return err
 	}
-	t.OnCommit(func() { c.carried = 0 })
+	t.OnCommit(func() { c.carriedBytes = 0 })
 	return t.DiscardCopies()
 }
 
-// DiscardCopies removes the copies, and writes none to its place. A backup, whose records lie elsewhere, begins with it.
+// DiscardCopies deletes the record copies of fast commits without writing them to the file. A backup calls it
+// first, because the backup's records lie at other offsets.
 func (t *Tx) DiscardCopies() error {
 	if fast, err := t.FastCommits(); err != nil || !fast {
 		return err
 	}
-	defer t.account(t.conn.sq.TotalChanges())
-	some, err := t.conn.number(`SELECT EXISTS(SELECT 1 FROM carried)`)
-	if err != nil || some == 0 { // SQLite would write the empty table's page
+	defer t.accountChanges(t.conn.sqlite.TotalChanges())
+	some, err := t.conn.queryInt(`SELECT EXISTS(SELECT 1 FROM carried)`)
+	if err != nil || some == 0 { // a DELETE would write the table's page even if the table is empty
 		return err
 	}
 	return t.conn.exec(`DELETE FROM carried`)
 }
 
-// Copies returns the copies of the chunks with ids from first to last. It leaves out a copy that is damaged,
-// or whose chunk has moved or is gone.
+// Copies returns the record copies that fast commits have stored for the chunks with ids from first to last. It
+// omits a copy that is damaged, or whose chunk has been moved or deleted.
 func (v *View) Copies(first, last int64) (copies []Copy, err error) {
 	if fast, err := v.FastCommits(); err != nil || !fast {
 		return nil, err
@@ -166,7 +178,7 @@ func (v *View) Copies(first, last int64) (copies []Copy, err error) {
 	err = v.conn.query(`SELECT y.chunk, y.offset, y.record, y.crc FROM carried y CROSS JOIN chunk c ON c.id = y.chunk AND c.offset = y.offset
 		WHERE y.chunk BETWEEN ? AND ?`, func(s *sqlite3.Stmt) (bool, error) {
 		row := Copy{s.ColumnInt64(0), s.ColumnInt64(1), bytes.Clone(s.ColumnRawBlob(2))}
-		if row.sum() == s.ColumnInt64(3) {
+		if row.checksum() == s.ColumnInt64(3) {
 			copies = append(copies, row)
 		}
 		return true, nil

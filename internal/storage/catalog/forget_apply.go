@@ -10,10 +10,10 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// Forget carries out a Forgetting of this transaction, or a step that it has confirmed, and raises the
-// tables to compressedVersion. The remaining history reads as if nothing else had ever happened:
-// a version extends to the next kept one, and a transaction's record has the facts that
-// lead from one to the other.
+// Forget carries out f, which must have been planned in this Tx, or confirmed in it by [Steps.Confirm]. It upgrades
+// the schema to compressionVersion. The remaining history reads as if the deleted history had never happened: each
+// version extends to the next kept version, and a transaction's record has the facts that lead from one to the
+// other.
 func (t *Tx) Forget(f *Forgetting) error {
 	if f.Empty() {
 		return nil
@@ -22,8 +22,8 @@ func (t *Tx) Forget(f *Forgetting) error {
 	if err != nil {
 		return err
 	}
-	entry.resumes = f.resumes
-	c := &changes{purge: len(f.also.Entities) > 0}
+	entry.isLaterStep = f.isLaterStep
+	c := &forgetChanges{purge: len(f.extraRemovals.Entities) > 0}
 	for i := range f.Payloads {
 		c.payloads = append(c.payloads, f.Payloads[i].ID)
 	}
@@ -39,24 +39,24 @@ func (t *Tx) Forget(f *Forgetting) error {
 	return t.endForget(entry, c)
 }
 
-func (t *Tx) forget(f *Forgetting, c *changes) error {
-	if f.also.rewrites() || f.dropped == nil { // no gap tells of these
-		if err := t.removeRow(kindUnnamed, 1); err != nil {
+func (t *Tx) forget(f *Forgetting, c *forgetChanges) error {
+	if f.extraRemovals.changesKeptRevisions() || f.dropped == nil { // no range of forgotten revisions records such a forget
+		if err := t.retireRowID(kindUnlistedForget, 1); err != nil {
 			return err
 		}
 	}
 	if !f.changesHistory() {
-		return t.dropRows(f)
+		return t.dropContent(f)
 	}
 	if err := t.SetSetting(settingForgot, "yes"); err != nil {
 		return err
 	}
-	r := newRewriting(t, f)
+	r := newForgetter(t, f)
 	err := r.forgetNodes()
 	if err != nil {
 		return err
 	}
-	err = r.forgetNotes()
+	err = r.forgetAnnotations()
 	if err != nil {
 		return err
 	}
@@ -64,50 +64,51 @@ func (t *Tx) forget(f *Forgetting, c *changes) error {
 	if err != nil {
 		return err
 	}
-	err = t.dropRows(f)
+	err = t.dropContent(f)
 	if err != nil || f.dropped == nil {
 		return err
 	}
 	return t.SetGaps(f.gaps)
 }
 
-// rewriting is a Forgetting that a Tx is carrying out.
-type rewriting struct {
+// forgetter carries out a Forgetting within a Tx.
+type forgetter struct {
 	*Tx
-	f *Forgetting
-	// spans has, by entity, the part of its history that changes.
+	plan *Forgetting
+	// spans holds, for each entity, the range of revisions in which its history changes.
 	spans map[int64]span
-	// edited has, for each transaction whose facts may change, the entities concerned.
+	// edited holds, for each transaction, the entities whose facts may change.
 	edited map[int64]map[int64]bool
-	// facts has the attribute facts of the entities with many rows, by transaction.
+	// facts caches the results of attributeFacts, by entity and then by transaction. It holds only entities with
+	// many attribute rows.
 	facts map[int64]map[int64][]Fact
 }
 
-// span is the revisions from the beginning of one version to the end of the same or a later one.
+// span is a range of revisions, from the beginning of one version to the end of the same version or a later one.
 type span struct{ from, until int64 }
 
-func newRewriting(t *Tx, f *Forgetting) *rewriting {
-	r := &rewriting{Tx: t, f: f, spans: make(map[int64]span), edited: make(map[int64]map[int64]bool), facts: make(map[int64]map[int64][]Fact)}
+func newForgetter(t *Tx, f *Forgetting) *forgetter {
+	r := &forgetter{Tx: t, plan: f, spans: make(map[int64]span), edited: make(map[int64]map[int64]bool), facts: make(map[int64]map[int64][]Fact)}
 	for _, v := range f.versions {
 		r.spans[v.Entity] = span{cmp.Or(r.spans[v.Entity].from, v.Revision), cmp.Or(v.until, forever)}
-		r.edit(v.Entity, v.Revision, v.until)
+		r.markEdited(v.Entity, v.Revision, v.until)
 	}
 	return r
 }
 
-// forgetNodes removes the versions that go, with their attributes.
-func (r *rewriting) forgetNodes() (err error) {
+// forgetNodes deletes the versions that the plan lists, with their attributes.
+func (r *forgetter) forgetNodes() (err error) {
 	uncut := make(map[int64]span)
-	for _, v := range r.f.versions {
-		if !r.f.also.Cut[v.VersionID] {
+	for _, v := range r.plan.versions {
+		if !r.plan.extraRemovals.Cut[v.VersionID] {
 			uncut[v.Entity] = span{cmp.Or(uncut[v.Entity].from, v.Revision), v.until}
 		} else if err := r.cutVersion(v); err != nil {
 			return err
 		}
 	}
 	for _, entity := range slices.Sorted(maps.Keys(uncut)) {
-		if r.f.also.Entities[entity] {
-			err = r.purge(entity)
+		if r.plan.extraRemovals.Entities[entity] {
+			err = r.purgeEntity(entity)
 		} else {
 			err = r.forgetVersions(entity, uncut[entity])
 		}
@@ -118,8 +119,8 @@ func (r *rewriting) forgetNodes() (err error) {
 	return nil
 }
 
-// purge removes every row of an entity.
-func (t *Tx) purge(entity int64) error {
+// purgeEntity removes every row of an entity.
+func (t *Tx) purgeEntity(entity int64) error {
 	count := func(s *sqlite3.Stmt) (bool, error) {
 		t.conn.uncommitted.countNode(s.ColumnBool(0), -1)
 		return false, nil
@@ -132,12 +133,12 @@ func (t *Tx) purge(entity int64) error {
 }
 
 // SetGaps records which revisions were forgotten, and raises the tables to
-// compressedVersion.
+// compressionVersion.
 func (t *Tx) SetGaps(gaps Gaps) error {
-	if err := translate(t.conn.sq.Exec(schemaSince2)); err != nil {
+	if err := translate(t.conn.sqlite.Exec(forgottenTable)); err != nil {
 		return err
 	}
-	if err := t.makeCompressed(); err != nil {
+	if err := t.upgradeForCompression(); err != nil {
 		return err
 	}
 	old, err := t.Gaps()
@@ -155,7 +156,7 @@ func (t *Tx) SetGaps(gaps Gaps) error {
 	}
 	for _, g := range gaps.without(old) {
 		err := t.conn.exec(`INSERT INTO forgotten(first, last, time, crc) VALUES(?, ?, ?, ?)`,
-			g.first, g.last, g.time.UnixNano(), g.sum().sum())
+			g.first, g.last, g.time.UnixNano(), g.checksum().sum())
 		if err != nil {
 			return err
 		}
@@ -163,7 +164,7 @@ func (t *Tx) SetGaps(gaps Gaps) error {
 	return nil
 }
 
-// without returns the ranges that are not among some others, which are in order.
+// without returns the ranges of g that others does not contain exactly. others must be sorted.
 func (g Gaps) without(others Gaps) Gaps {
 	return slices.DeleteFunc(slices.Clone(g), func(one gap) bool {
 		i, found := slices.BinarySearchFunc(others, one.first, func(g gap, first int64) int { return cmp.Compare(g.first, first) })
@@ -171,10 +172,10 @@ func (g Gaps) without(others Gaps) Gaps {
 	})
 }
 
-// dropRows removes the forgotten payloads and chunks.
-func (t *Tx) dropRows(f *Forgetting) error {
-	// The largest id first: it is noted, and the others need no note then. Chunks go before
-	// payloads, or they would be handed the digests that they borrow.
+// dropContent deletes the rows of the forgotten payloads and chunks.
+func (t *Tx) dropContent(f *Forgetting) error {
+	// Delete the largest id first, so that the removed table is written only once. Delete chunks before payloads.
+	// Otherwise each payload would first copy its digest to the chunk that borrows it.
 	for _, c := range slices.Backward(f.Chunks) {
 		if err := t.DropChunk(c.ID); err != nil {
 			return err
@@ -198,7 +199,7 @@ func (v *View) versionsBefore(entity, revision int64, fn func(*Version) bool) er
 		}, entity, revision)
 }
 
-// versionBefore returns the first of those, or the zero value.
+// versionBefore returns a node's last past version that began before revision, or the zero Version.
 func (v *View) versionBefore(entity, revision int64) (last Version, err error) {
 	err = v.versionsBefore(entity, revision, func(one *Version) bool {
 		last = *one
@@ -207,10 +208,10 @@ func (v *View) versionBefore(entity, revision int64) (last Version, err error) {
 	return last, err
 }
 
-// forgetVersions removes a node's forgotten versions and extends each kept version to
-// the next, or to the node's removal. It reads the versions of a span, and the one before them.
-func (r *rewriting) forgetVersions(entity int64, within span) error {
-	var all []Version // the last one first
+// forgetVersions deletes a node's forgotten versions, and extends each kept version up to the next kept version or
+// the node's removal. It reads only the versions in the span within, and the version before them.
+func (r *forgetter) forgetVersions(entity int64, within span) error {
+	var all []Version // newest first
 	err := r.versionsBefore(entity, within.until, func(old *Version) bool {
 		all = append(all, *old)
 		return old.Revision >= within.from
@@ -222,7 +223,7 @@ func (r *rewriting) forgetVersions(entity int64, within span) error {
 		return corrupt("node %d lacks the version that ends at %d", entity, within.until)
 	}
 	end := within.until    // where the next kept version begins, or the node is removed
-	starts := []int64{end} // all of those, descending
+	starts := []int64{end} // every value that end has had, descending
 	removals := make(map[int64]bool)
 	for _, old := range all {
 		if old.Removed {
@@ -231,11 +232,11 @@ func (r *rewriting) forgetVersions(entity int64, within span) error {
 			removals[end] = true
 		}
 		switch {
-		case !r.f.removes(VersionID{entity, old.Revision}):
-			err = r.moveEnd(&old, end, removals[end])
+		case !r.plan.deletesVersion(VersionID{entity, old.Revision}):
+			err = r.setVersionEnd(&old, end, removals[end])
 			end = old.Revision
 			starts = append(starts, end)
-		case r.f.stays(entity, old.Revision, old.Until):
+		case r.plan.keepsVersion(entity, old.Revision, old.Until):
 			err = corrupt("version %d of node %d has changed since the forget was planned", old.Revision, entity)
 		default:
 			err = r.conn.exec(`DELETE FROM version WHERE entity = ? AND revision = ?`, entity, old.Revision)
@@ -248,8 +249,8 @@ func (r *rewriting) forgetVersions(entity int64, within span) error {
 	return r.forgetAttributes(entity, within, starts, removals)
 }
 
-// moveEnd changes the revision at which a version ends.
-func (t *Tx) moveEnd(v *Version, until int64, removed bool) error {
+// setVersionEnd changes the revision at which a version ends, and whether the node is removed there.
+func (t *Tx) setVersionEnd(v *Version, until int64, removed bool) error {
 	if v.Until == until && v.Removed == removed {
 		return nil
 	}
@@ -259,11 +260,11 @@ func (t *Tx) moveEnd(v *Version, until int64, removed bool) error {
 		flag = 1
 	}
 	return t.conn.exec(`UPDATE version SET until = ?, removed = ?, crc = ? WHERE entity = ? AND revision = ?`,
-		v.Until, flag, v.sum().sum(), v.Entity, v.Revision)
+		v.Until, flag, v.checksum().sum(), v.Entity, v.Revision)
 }
 
-// attributesIn returns the rows of an entity's attributes that begin, end or hold within a span, by
-// name and then by revision. It takes no longer if they have had many other values.
+// attributesIn returns the rows of an entity's attributes that overlap or touch the span within, ordered by name
+// and then by revision. The cost does not grow with the number of values outside the span.
 func (v *View) attributesIn(entity int64, within span) (all []AttributeRow, _ error) {
 	for name := ""; ; name += "\x00" {
 		found := false
@@ -275,7 +276,7 @@ func (v *View) attributesIn(entity int64, within span) (all []AttributeRow, _ er
 			return all, err
 		}
 		before := len(all)
-		err = v.conn.query(attributesOfEntity+`AND name = ? AND revision <= ? ORDER BY revision DESC`, func(s *sqlite3.Stmt) (bool, error) {
+		err = v.conn.query(selectEntityAttributes+`AND name = ? AND revision <= ? ORDER BY revision DESC`, func(s *sqlite3.Stmt) (bool, error) {
 			a, err := scanAttribute(s, entity)
 			if a.Until >= within.from {
 				all = append(all, a)
@@ -289,28 +290,28 @@ func (v *View) attributesIn(entity int64, within span) (all []AttributeRow, _ er
 	}
 }
 
-// forgetAttributes does to a node's attributes what was done to its versions: they
-// begin and end with a kept version. Starts are where these begin, or where the node is removed.
-// The last of them is the end of the span.
-func (r *rewriting) forgetAttributes(entity int64, within span, starts []int64, removals map[int64]bool) error {
+// forgetAttributes aligns a node's attribute rows with its kept versions: each row is moved to begin and end where
+// a kept version does, or is deleted. starts lists, ascending, the revisions where a kept version begins or the
+// node is removed. Its last element is the end of the span. removals holds the revisions that remove the node.
+func (r *forgetter) forgetAttributes(entity int64, within span, starts []int64, removals map[int64]bool) error {
 	all, err := r.attributesIn(entity, within)
 	if err != nil {
 		return err
 	}
-	stays := func(revision int64) int64 {
+	align := func(revision int64) int64 {
 		if revision < within.from || revision > within.until {
 			return revision
 		}
 		i, _ := slices.BinarySearch(starts, revision)
 		return starts[i]
 	}
-	for _, a := range slices.Backward(all) { // the last first, so that no two have one revision
+	for _, a := range slices.Backward(all) { // newest first, so that two rows never have the same revision
 		moved := a
-		moved.Revision, moved.Until = stays(a.Revision), stays(a.Until)
-		if removals[moved.Revision] || moved.Revision >= a.Until { // no kept version has it
+		moved.Revision, moved.Until = align(a.Revision), align(a.Until)
+		if removals[moved.Revision] || moved.Revision >= a.Until { // no kept version has this value
 			err = r.dropAttribute(entity, &a)
 		} else {
-			err = r.moveAttribute(entity, &a, &moved)
+			err = r.setAttributeRange(entity, &a, &moved)
 		}
 		if err != nil {
 			return err
@@ -319,29 +320,30 @@ func (r *rewriting) forgetAttributes(entity int64, within span, starts []int64, 
 	return nil
 }
 
-// edit notes that what some transactions say about an entity may change.
-func (r *rewriting) edit(entity int64, transactions ...int64) {
+// markEdited records that the facts about an entity may change in the given transactions.
+func (r *forgetter) markEdited(entity int64, transactions ...int64) {
 	for _, id := range transactions {
-		if id != 0 && id != forever { // the ends of what is current
-			addTo(r.edited, id, entity)
+		if id != 0 && id != forever { // 0 and forever mean "still current", and are not transactions
+			addToSet(r.edited, id, entity)
 		}
 	}
 }
 
-// rewriteLog reduces the transactions to the facts that led to a kept version. The
-// node, version and attribute rows are already in their final state.
-func (r *rewriting) rewriteLog(c *changes) error {
+// rewriteLog reduces the affected transactions to the facts that led to a kept version. The node, version and
+// attribute rows must already be in their final state.
+func (r *forgetter) rewriteLog(c *forgetChanges) error {
 	ids := slices.Collect(maps.Keys(r.edited))
-	for _, g := range r.f.dropped {
+	for _, g := range r.plan.dropped {
 		if r.edited[g.first] != nil {
 			continue
 		}
-		// Its facts stay, and may be very many. Only a record without any goes.
+		// The facts of this transaction do not change, and there may be very many. Its record is deleted only if it
+		// has no facts, so a long record need not be read.
 		size, err := r.recordSize(g.first)
 		if err != nil {
 			return err
 		}
-		if size < longRecord {
+		if size < longRecordBytes {
 			ids = append(ids, g.first)
 		}
 	}
@@ -352,7 +354,7 @@ func (r *rewriting) rewriteLog(c *changes) error {
 			return false
 		})
 		if err == nil && found != nil {
-			err = r.rewrite(found, c)
+			err = r.rewriteTransaction(found, c)
 		}
 		if err != nil {
 			return err
@@ -387,14 +389,14 @@ func (t *Tx) eachTransaction(fn func(*Transaction) error) error {
 	return nil
 }
 
-// rewrite reduces a transaction to the facts that led to kept versions.
-func (r *rewriting) rewrite(tr *Transaction, c *changes) error {
+// rewriteTransaction reduces a transaction to the facts that led to kept versions, and records the change in c.
+func (r *forgetter) rewriteTransaction(tr *Transaction, c *forgetChanges) error {
 	var facts []Fact
 	var edited []int64
 	for group := range ByEntity(tr.Facts) {
 		entity := group[0].Entity
 		if r.edited[tr.ID][entity] {
-			left, err := r.factsLeft(group, tr.ID)
+			left, err := r.remainingFacts(group, tr.ID)
 			if err != nil {
 				return err
 			}
@@ -404,7 +406,7 @@ func (r *rewriting) rewrite(tr *Transaction, c *changes) error {
 		}
 		facts = append(facts, group...)
 	}
-	gone := len(facts) == 0 && r.f.gaps.Has(tr.ID)
+	gone := len(facts) == 0 && r.plan.gaps.Has(tr.ID)
 	if !gone && edited == nil {
 		return nil
 	}
@@ -414,23 +416,24 @@ func (r *rewriting) rewrite(tr *Transaction, c *changes) error {
 
 func sameFact(a, b Fact) bool { return a.Attribute == b.Attribute && a.Value.Equal(&b.Value) }
 
-// replaceRecord writes a transaction's record again, or removes it.
+// replaceRecord overwrites a transaction's record in the transaction log, or deletes the record if gone is set.
 func (t *Tx) replaceRecord(tr *Transaction, gone bool) error {
 	if gone {
 		return t.conn.exec(`DELETE FROM log WHERE id = ?`, tr.ID)
 	}
-	record, err := t.keepRecord(AppendRecord(nil, tr))
+	record, err := t.storedRecord(AppendRecord(nil, tr))
 	if err != nil {
 		return err
 	}
-	return t.conn.exec(`UPDATE log SET record = ?, crc = ? WHERE id = ?`, record, logSum(tr.ID, record).sum(), tr.ID)
+	return t.conn.exec(`UPDATE log SET record = ?, crc = ? WHERE id = ?`, record, logChecksum(tr.ID, record).sum(), tr.ID)
 }
 
-// factsLeft returns what is left of a transaction's facts about one entity, according to the remaining rows.
-func (r *rewriting) factsLeft(group []Fact, transaction int64) ([]Fact, error) {
+// remainingFacts returns what remains of a transaction's facts about one entity, according to the rows after the
+// forget.
+func (r *forgetter) remainingFacts(group []Fact, transaction int64) ([]Fact, error) {
 	entity := group[0].Entity
 	if entity == Root {
-		return r.noteFacts(group, transaction)
+		return r.remainingAnnotationFacts(group, transaction)
 	}
 	facts, name, err := r.nodeFacts(entity, transaction)
 	if err != nil || name == "" {
@@ -444,11 +447,12 @@ func (r *rewriting) factsLeft(group []Fact, transaction int64) ([]Fact, error) {
 	return facts, err
 }
 
-// fewRows is how many attribute rows are cheaper to read again than to keep.
-const fewRows = 8
+// maxUncachedRows is the largest number of attribute rows that is cheaper to read again than to cache.
+const maxUncachedRows = 8
 
-// attributeFacts returns what each transaction of an entity's span did to its attributes.
-func (r *rewriting) attributeFacts(entity int64) (map[int64][]Fact, error) {
+// attributeFacts returns, by transaction, the facts that produce an entity's attribute rows within the span that
+// the forget changes.
+func (r *forgetter) attributeFacts(entity int64) (map[int64][]Fact, error) {
 	known, ok := r.facts[entity]
 	if ok {
 		return known, nil
@@ -461,17 +465,16 @@ func (r *rewriting) attributeFacts(entity int64) (map[int64][]Fact, error) {
 			facts[a.Until] = append(facts[a.Until], Retract(entity, a.Name))
 		}
 	}
-	if len(all) > fewRows {
+	if len(all) > maxUncachedRows {
 		r.facts[entity] = facts
 	}
 	return facts, err
 }
 
-// nodeFacts returns the facts that make a node what it is from a transaction
-// on, or end it, and the node's name, which is empty when nothing began or
-// ended then.
+// nodeFacts returns the facts with which a transaction creates, changes or removes a node, according to the stored
+// versions. It also returns the node's name, which is empty if no version begins or ends at that transaction.
 func (t *Tx) nodeFacts(entity, transaction int64) (facts []Fact, name string, err error) {
-	var before, now Version // the last one that began earlier, and the one that begins
+	var before, now Version // the last version that began earlier, and the version that the transaction begins
 	err = t.versionsBefore(entity, transaction+1, func(v *Version) bool {
 		if v.Revision == transaction {
 			now = *v
@@ -503,12 +506,12 @@ func (t *Tx) nodeFacts(entity, transaction int64) (facts []Fact, name string, er
 	return nil, "", nil
 }
 
-// cutVersion takes a version out of a file's history, and lets no other take its revisions. The file is
-// then removed where that version began, and made where it ended.
-func (r *rewriting) cutVersion(v goneVersion) error {
+// cutVersion deletes a version from a file's history, without extending another version over its revisions. The
+// history then shows the file as removed where the version began, and as created where the version ended.
+func (r *forgetter) cutVersion(v deletedVersion) error {
 	before, err := r.versionBefore(v.Entity, v.Revision)
 	if err == nil && before.Until == v.Revision {
-		err = r.moveEnd(&before, v.Revision, true)
+		err = r.setVersionEnd(&before, v.Revision, true)
 	}
 	if err != nil {
 		return err
@@ -525,8 +528,9 @@ func (r *rewriting) cutVersion(v goneVersion) error {
 	return r.cutAttributes(v.Entity, span{v.Revision, cmp.Or(v.until, forever)})
 }
 
-// cutAttributes leaves of an entity's attributes what lies before and after a span.
-func (r *rewriting) cutAttributes(entity int64, cut span) error {
+// cutAttributes removes the span cut from an entity's attribute rows. The parts of the rows before and after the
+// span are kept.
+func (r *forgetter) cutAttributes(entity int64, cut span) error {
 	all, err := r.attributesIn(entity, cut)
 	if err != nil {
 		return err

@@ -10,149 +10,153 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Forgetting takes from the tables what no kept revision shows. It must cost what goes, not what
-// stays, and must free nothing on the word of a damaged row.
+// A forget deletes from the tables everything that no kept revision contains. Its cost must depend on how much is
+// deleted, not on how much is kept. It must never free anything on the evidence of a damaged row.
 //
 // Invariants:
 //
-//   - Every kept revision reads as it did, except for what Also names.
-//   - A payload stays while a node or a kept version references it, and a chunk while a payload has it.
+//   - Every kept revision reads the same afterwards, except for the extra removals in [Also].
+//   - A payload is kept while a node or a kept version references it. A chunk is kept while a payload contains it.
 //
 // Steps:
 //
-//  1. Extend the gaps over the revisions that go (findGaps).
-//  2. Find the versions that no kept revision shows (findVersions). Each was ended by a
-//     transaction between a revision that goes and the next kept one, so only those are read.
-//  3. Find their payloads and chunks that nothing else uses (forget_plan.go).
-//  4. Find the notes that go or get a new end (forget_plan.go).
-//  5. Remove the rows (forget_apply.go), and rewrite the transactions that wrote them (forget_apply.go).
+//  1. Extend the gaps over the dropped revisions (findGaps).
+//  2. Find the versions that no kept revision contains (findVersions). Each was ended by a transaction between a
+//     dropped revision and the next kept revision, so only those transactions are read.
+//  3. Find the payloads and chunks that only those versions use (findUnusedContent).
+//  4. Find the annotation values to delete or to extend (findAnnotationChanges).
+//  5. Delete the rows, and rewrite the transactions that wrote them (Tx.Forget).
 //
-// The first four only read. So a forget can be planned on a snapshot, and made in short commits
-// (forget_steps.go). No step reads more than the rows around those that go, except to find unnamed content.
-// So a page that is out of date could mislead them: the caller makes sure that the tables are sound.
+// The first four steps only read. So a forget can be planned on a snapshot, and carried out in short commits; see
+// [Steps]. Each step reads only the rows near the deleted rows, except for the search for unreferenced content. A
+// stale page could therefore mislead the plan, so the caller must first check that the tables are intact.
 
-// Forgetting lists what is removed when all revisions but some are forgotten: the
-// versions that no kept revision shows, the payloads that only these versions
-// referenced, and the chunks that only these payloads had.
+// Forgetting is the plan of a forget. It lists the versions that no kept revision contains, the payloads that only
+// those versions reference, and the chunks that only those payloads contain.
 type Forgetting struct {
-	Versions     int64 // of nodes
+	Versions     int64 // the number of node versions to delete
 	Payloads     []Payload
 	PayloadBytes int64
 	Chunks       []Chunk
 	ChunkBytes   int64
-	Shared       int64   // payloads of purged files that other files keep
-	Exempt       []int64 // rows of the payloads that stay only for Exceptions.Keep
-	// Keepers has the payloads that stay and have chunks of purged files, by row, with those chunks.
+	Shared       int64   // the number of payloads of purged files that other files still reference
+	Exempt       []int64 // row ids of the payloads that are kept only because of Exceptions.Keep
+	// Keepers maps the row id of each kept payload that contains chunks of purged files to the set of those chunks.
 	Keepers map[int64]map[int64]bool
 
-	keep     []int64 // the revisions that stay, ascending
-	dropped  Gaps    // one for each revision that goes, up to the next readable one; ascending
-	gaps     Gaps    // as they will be
-	also     Also
-	versions []goneVersion // ascending
-	notes    []noteEnd
-	noted    map[string]span // the first and last transaction that wrote a note, of those that findVersions read
-	ofPurged map[int64]bool  // the payloads of purged files
-	resumes  bool            // it is a step after the first
-	leaves   content         // what a step was to remove, or a later one, but stays
+	keep          []int64 // the kept revisions, ascending
+	dropped       Gaps    // one range per dropped revision, up to the next readable revision; ascending
+	gaps          Gaps    // all forgotten ranges after the forget
+	extraRemovals Also
+	versions      []deletedVersion // the versions to delete, ascending
+	annotations   []annotationChange
+	// By annotation name, the first and last transaction that wrote it, among those that findVersions read.
+	annotationSpans map[string]span
+	purgedPayloads  map[int64]bool // row ids of the payloads of purged files
+	isLaterStep     bool           // this is a step of a forget, and not the first step
+	retained        contentSet     // content that this step or a later step was to delete, but that must be kept
 }
 
-// goneVersion is a version that goes.
-type goneVersion struct {
+// deletedVersion is a node version that a forget deletes.
+type deletedVersion struct {
 	VersionID
-	until   int64 // zero if it is current
+	until   int64 // zero if the version is current
 	payload int64 // zero for a directory
 }
 
-// Exceptions change what a forget does with payloads that no kept version references.
+// Exceptions adjusts which unreferenced content a forget deletes.
 type Exceptions struct {
-	Unnamed bool    // those that no file ever referenced go
-	Loose   bool    // so do the chunks that no payload has, as of unfinished uploads and pushes
-	Release []int64 // these rows go too
-	// Spare, if not nil, selects rows that stay all the same, unless a purged file had them.
+	Unnamed bool    // also delete the payloads that no file ever referenced
+	Loose   bool    // also delete the chunks that belong to no payload, as left by unfinished uploads and pushes
+	Release []int64 // row ids of further payloads to delete, unless a file references them
+	// Keep, if not nil, selects payloads by row id that are kept although nothing references them. It does not
+	// protect the payloads of purged files.
 	Keep func(payload int64) bool
 }
 
-// AttributePurge is written to the root directory by the commit of a purge, which changes the
-// tree without a fact about it.
+// AttributePurge is the annotation that identifies the commit of a purge. A purge changes the tree without any fact
+// that describes the change.
 const AttributePurge = "stardust/purge"
 
-// AttributePurged is the note in which each purge records its paths. A forget keeps its last
-// keptPurges values, although no kept revision may show them.
+// AttributePurged is the annotation in which each purge records its paths. A forget keeps the annotation's last
+// keptPurges values, even if no kept revision contains them.
 const (
 	AttributePurged = "stardust/purged"
 	keptPurges      = 1024
 )
 
-// Also is what goes although kept revisions show it.
+// Also lists what a forget deletes or changes even in the revisions that it keeps.
 type Also struct {
-	// Entities go from all revisions, the latest included. No version that stays may lie in one.
-	// They make the forget a purge, even if no node has them.
+	// Entities are the nodes to delete from all revisions, including the latest. No kept version may have one of
+	// them as its parent. If the set is not empty, the forget is a purge, even if no node has these entities.
 	Entities map[int64]bool
-	// Cut are versions of files that a purge takes besides. Their revisions then lack those files.
+	// Cut lists further file versions that a purge deletes. The file is then absent from the revisions that such a
+	// version covered.
 	Cut map[VersionID]bool
-	// Versions are earlier ones of files. The version before each, if any, has the same place.
+	// Versions lists past file versions to delete. The preceding version, if there is one, takes over their
+	// revisions, and must have the same parent and name.
 	Versions map[VersionID]bool
-	// Notes get other values.
+	// Notes maps stored annotation values to the values that replace them.
 	Notes map[AnnotationID][]byte
 }
 
-// VersionID names a version of a node.
+// VersionID identifies a version of a node, by the node's entity and the revision at which the version begins.
 type VersionID struct{ Entity, Revision int64 }
 
-// rewrites reports whether kept revisions change.
-func (a *Also) rewrites() bool { return len(a.Entities)+len(a.Versions)+len(a.Notes) > 0 }
+// changesKeptRevisions reports whether the forget changes revisions that it keeps.
+func (a *Also) changesKeptRevisions() bool { return len(a.Entities)+len(a.Versions)+len(a.Notes) > 0 }
 
-// Purges reports whether a purge takes a version.
+// Purges reports whether the purge deletes the version id.
 func (a *Also) Purges(id VersionID) bool { return a.Entities[id.Entity] || a.Cut[id] }
 
-// stays reports whether an entity's version for the range [from, until) is kept.
-func (f *Forgetting) stays(entity, from, until int64) bool {
+// keepsVersion reports whether the forget keeps the version of an entity that covers the revisions [from, until).
+func (f *Forgetting) keepsVersion(entity, from, until int64) bool {
 	id := VersionID{entity, from}
-	return !f.also.Purges(id) && !f.also.Versions[id] && f.keeps(from, until)
+	return !f.extraRemovals.Purges(id) && !f.extraRemovals.Versions[id] && f.keepsRevisionIn(from, until)
 }
 
-// removes reports whether a version is among those that go.
-func (f *Forgetting) removes(id VersionID) bool {
-	_, found := slices.BinarySearchFunc(f.versions, id, func(a goneVersion, b VersionID) int {
+// deletesVersion reports whether the forget deletes the version id.
+func (f *Forgetting) deletesVersion(id VersionID) bool {
+	_, found := slices.BinarySearchFunc(f.versions, id, func(a deletedVersion, b VersionID) int {
 		return cmp.Or(cmp.Compare(a.Entity, b.Entity), cmp.Compare(a.Revision, b.Revision))
 	})
 	return found
 }
 
-// keeps reports whether a kept revision is in the range [from, until). from is a transaction's id.
-func (f *Forgetting) keeps(from, until int64) bool { return f.gaps.KeptFrom(from) < until }
+// keepsRevisionIn reports whether the range [from, until) contains a kept revision. from must be a transaction's
+// id.
+func (f *Forgetting) keepsRevisionIn(from, until int64) bool { return f.gaps.KeptFrom(from) < until }
 
-// changesHistory reports whether more goes than content.
+// changesHistory reports whether the forget changes anything besides payloads and chunks.
 func (f *Forgetting) changesHistory() bool {
-	return len(f.dropped)+len(f.versions)+len(f.notes) > 0 || f.also.rewrites()
+	return len(f.dropped)+len(f.versions)+len(f.annotations) > 0 || f.extraRemovals.changesKeptRevisions()
 }
 
-// Empty reports whether nothing goes.
+// Empty reports whether the forget changes nothing.
 func (f *Forgetting) Empty() bool { return !f.changesHistory() && len(f.Payloads)+len(f.Chunks) == 0 }
 
-// Forgetting computes what would be removed if only some revisions were kept, and all after the
-// last of them. They ascend, and each is a transaction's and readable. Without any, all stay.
-// It fails while rows that say what is in use are damaged.
+// Forgetting plans a forget that keeps the revisions in keep, and all revisions after the last of them. keep must
+// ascend, and each element must be the id of a readable transaction. If keep is empty, all revisions are kept. It
+// fails if a row that determines what is in use is damaged.
 func (v *View) Forgetting(keep []int64, except Exceptions, also Also) (*Forgetting, error) {
-	f := &Forgetting{keep: keep, also: also, noted: make(map[string]span), ofPurged: make(map[int64]bool)}
+	f := &Forgetting{keep: keep, extraRemovals: also, annotationSpans: make(map[string]span), purgedPayloads: make(map[int64]bool)}
 	if err := v.findGaps(f); err != nil {
 		return nil, err
 	}
-	candidates := make(map[int64]bool) // payloads
+	candidates := make(map[int64]bool) // row ids of the payloads that may become unreferenced
 	if err := v.findVersions(f, candidates); err != nil {
 		return nil, err
 	}
-	if err := v.findContent(f, candidates, except); err != nil {
+	if err := v.findUnusedContent(f, candidates, except); err != nil {
 		return nil, err
 	}
-	return f, v.findNotes(f)
+	return f, v.findAnnotationChanges(f)
 }
 
-// ExpiringFiles calls fn with the last version of each removed file, if that goes when only some revisions are kept.
-// They are as for [View.Forgetting], and it too costs only what goes.
+// ExpiringFiles calls fn with the last version of each removed file, if a forget would delete that version. keep
+// lists the kept revisions, as for [View.Forgetting]. The cost depends only on the dropped revisions.
 func (v *View) ExpiringFiles(keep []int64, fn func(*Version) error) error {
-	f := &Forgetting{keep: keep, noted: make(map[string]span)}
+	f := &Forgetting{keep: keep, annotationSpans: make(map[string]span)}
 	if err := v.findGaps(f); err != nil {
 		return err
 	}
@@ -162,7 +166,7 @@ func (v *View) ExpiringFiles(keep []int64, fn func(*Version) error) error {
 	}
 	for entity := range entities {
 		last, err := v.versionBefore(entity, Live)
-		if err == nil && last.File && last.Removed && !f.keeps(last.Revision, last.Until) {
+		if err == nil && last.File && last.Removed && !f.keepsRevisionIn(last.Revision, last.Until) {
 			err = fn(&last)
 		}
 		if err != nil {
@@ -172,7 +176,8 @@ func (v *View) ExpiringFiles(keep []int64, fn func(*Version) error) error {
 	return nil
 }
 
-// findGaps joins the existing gaps with the transactions that are not kept.
+// findGaps sets f.dropped to the readable revisions that are not kept, and f.gaps to their union with the existing
+// gaps.
 func (v *View) findGaps(f *Forgetting) error {
 	old, err := v.Gaps()
 	if err != nil || len(f.keep) == 0 {
@@ -183,7 +188,7 @@ func (v *View) findGaps(f *Forgetting) error {
 	if old.After(last) {
 		return corrupt("revision %d is later than the last one", old[len(old)-1].first)
 	}
-	next := last // the readable revision after the one at hand
+	next := last // the readable revision that follows the one being visited
 	seen := false
 	err = v.At(last).readableHeads(old, func(h *recordHead) {
 		_, kept := slices.BinarySearch(f.keep, h.id)
@@ -199,11 +204,11 @@ func (v *View) findGaps(f *Forgetting) error {
 		return corrupt("revision %d is to be kept, but is not in the log", last)
 	}
 	slices.Reverse(f.dropped)
-	f.gaps = old.with(f.dropped)
+	f.gaps = old.union(f.dropped)
 	return nil
 }
 
-// findVersions finds the versions to remove, and the payloads they reference.
+// findVersions lists the versions to delete in f, and adds the payloads that they reference to payloads.
 func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 	last, err := v.LastRevision()
 	if err != nil {
@@ -213,15 +218,15 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 	if err != nil {
 		return err
 	}
-	maps.Copy(entities, f.also.Entities)
-	for id := range f.also.Versions {
+	maps.Copy(entities, f.extraRemovals.Entities)
+	for id := range f.extraRemovals.Versions {
 		entities[id.Entity] = true
 	}
-	for id := range f.also.Cut {
+	for id := range f.extraRemovals.Cut {
 		entities[id.Entity] = true
 	}
-	through := Live // all later versions stay
-	if len(f.keep) > 0 && len(f.also.Entities)+len(f.also.Versions) == 0 {
+	through := Live // all versions after this revision are kept
+	if len(f.keep) > 0 && len(f.extraRemovals.Entities)+len(f.extraRemovals.Versions) == 0 {
 		through = f.keep[len(f.keep)-1]
 	}
 	for _, entity := range slices.Sorted(maps.Keys(entities)) {
@@ -230,15 +235,15 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 			return err
 		}
 		for _, one := range all {
-			if f.stays(entity, one.Revision, cmp.Or(one.Until, Live)) {
+			if f.keepsVersion(entity, one.Revision, cmp.Or(one.Until, Live)) {
 				continue
 			}
-			f.versions = append(f.versions, goneVersion{VersionID{entity, one.Revision}, one.Until, one.Payload})
+			f.versions = append(f.versions, deletedVersion{VersionID{entity, one.Revision}, one.Until, one.Payload})
 			if one.File {
 				payloads[one.Payload] = true
 			}
-			if one.File && f.also.Purges(VersionID{entity, one.Revision}) {
-				f.ofPurged[one.Payload] = true
+			if one.File && f.extraRemovals.Purges(VersionID{entity, one.Revision}) {
+				f.purgedPayloads[one.Payload] = true
 			}
 		}
 	}
@@ -246,11 +251,11 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 	return nil
 }
 
-// changedAfterDropped returns the nodes that were changed or removed between a revision that goes
-// and the next kept one. It sets noted.
+// changedAfterDropped returns the nodes that were changed or removed between a dropped revision and the next kept
+// revision. It also fills f.annotationSpans.
 func (v *View) changedAfterDropped(f *Forgetting) (map[int64]bool, error) {
 	entities := make(map[int64]bool)
-	read := int64(0) // the last transaction that was
+	read := int64(0) // the last transaction that was read
 	for _, g := range f.dropped {
 		dropped := g.first
 		if dropped < read {
@@ -262,8 +267,8 @@ func (v *View) changedAfterDropped(f *Forgetting) (map[int64]bool, error) {
 			for i := range t.Facts {
 				entity, name := t.Facts[i].Entity, t.Facts[i].Attribute
 				if entity == Root {
-					f.noted[name] = span{cmp.Or(f.noted[name].from, t.ID), t.ID}
-				} else if entity < read { // a higher id was new in this transaction, which so ended no version of it
+					f.annotationSpans[name] = span{cmp.Or(f.annotationSpans[name].from, t.ID), t.ID}
+				} else if entity < read { // a higher entity was created by this transaction, so it had no version to end
 					entities[entity] = true
 				}
 			}
@@ -277,8 +282,9 @@ func (v *View) changedAfterDropped(f *Forgetting) (map[int64]bool, error) {
 	return entities, nil
 }
 
-// historyThrough returns the versions of a node, the oldest first, up to the first one after a revision. It refuses
-// versions that do not follow each other, or reach beyond the last revision, as a page that is out of date leaves them.
+// historyThrough returns the versions of a node, the oldest first, up to the first version after the revision
+// through. It reports corruption if the versions are not contiguous, or extend beyond the revision last. A stale
+// page can cause either.
 func (v *View) historyThrough(entity, through, last int64) (all []Version, err error) {
 	err = v.History(entity, func(one *Version) bool {
 		all = append(all, *one)
@@ -300,44 +306,44 @@ func (v *View) historyThrough(entity, through, last int64) (all []Version, err e
 	return all, nil
 }
 
-// findContent lists those of some payloads that nothing references any more, and those of their
-// chunks that no other payload has.
-func (v *View) findContent(f *Forgetting, going map[int64]bool, except Exceptions) error {
+// findUnusedContent lists in f the candidate payloads that nothing references after the forget, and the chunks that
+// only those payloads contain. It removes the payloads that are kept from deleted, the set of candidates.
+func (v *View) findUnusedContent(f *Forgetting, deleted map[int64]bool, except Exceptions) error {
 	for _, id := range except.Release {
-		going[id] = true
+		deleted[id] = true
 	}
 	if except.Unnamed {
-		if err := v.findUnnamed(going); err != nil {
+		if err := v.findUnreferenced(deleted); err != nil {
 			return err
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(going)) {
-		named, err := v.namedStill(f, id)
+	for _, id := range slices.Sorted(maps.Keys(deleted)) {
+		named, err := v.isStillReferenced(f, id)
 		if err != nil {
 			return err
 		}
 		switch {
-		case named && f.ofPurged[id]:
+		case named && f.purgedPayloads[id]:
 			f.Shared++
-			delete(going, id)
+			delete(deleted, id)
 		case named:
-			delete(going, id)
-		case !f.ofPurged[id] && except.Keep != nil && except.Keep(id):
+			delete(deleted, id)
+		case !f.purgedPayloads[id] && except.Keep != nil && except.Keep(id):
 			f.Exempt = append(f.Exempt, id)
-			delete(going, id)
+			delete(deleted, id)
 		}
 	}
-	if err := v.findPayloads(f, going); err != nil {
+	if err := v.findPayloads(f, deleted); err != nil {
 		return err
 	}
-	if err := v.findChunks(f, going, except.Loose); err != nil {
+	if err := v.findChunks(f, deleted, except.Loose); err != nil {
 		return err
 	}
-	return v.findKeepers(f, going)
+	return v.findPurgedChunkUsers(f, deleted)
 }
 
-// findUnnamed adds the payloads that neither a node nor a version references.
-func (v *View) findUnnamed(payloads map[int64]bool) error {
+// findUnreferenced adds to payloads the row id of every payload that no node and no past version references.
+func (v *View) findUnreferenced(payloads map[int64]bool) error {
 	return v.conn.query(`SELECT id FROM payload
 		EXCEPT SELECT payload FROM node NOT INDEXED EXCEPT SELECT payload FROM version NOT INDEXED`,
 		func(s *sqlite3.Stmt) (bool, error) {
@@ -346,13 +352,14 @@ func (v *View) findUnnamed(payloads map[int64]bool) error {
 		})
 }
 
-// Unnamed returns the payloads that nothing references, after all that a file got up to a revision. Each is
-// true unless it is temporary.
+// Unnamed returns the digests of the payloads that no file references. It omits the payloads that are older than
+// the newest payload that a file got up to revision. A digest maps to false if its payload is temporary, and to
+// true otherwise.
 func (v *View) Unnamed(revision int64) (map[digest.Digest]bool, error) {
 	rows := make(map[int64]bool)
-	last, err := v.conn.number(`SELECT max(payload) FROM
+	last, err := v.conn.queryInt(`SELECT max(payload) FROM
 		(SELECT payload, revision FROM node UNION ALL SELECT payload, revision FROM version) WHERE revision <= ?`, revision)
-	if err := cmp.Or(err, v.findUnnamed(rows)); err != nil {
+	if err := cmp.Or(err, v.findUnreferenced(rows)); err != nil {
 		return nil, err
 	}
 	maps.DeleteFunc(rows, func(row int64, _ bool) bool { return row <= last })
@@ -368,25 +375,25 @@ func (v *View) Unnamed(revision int64) (map[digest.Digest]bool, error) {
 	return unnamed, nil
 }
 
-// namedStill reports whether a node or a kept version references a payload.
-func (v *View) namedStill(f *Forgetting, payload int64) (named bool, err error) {
+// isStillReferenced reports whether a node or a version that f keeps references a payload.
+func (v *View) isStillReferenced(f *Forgetting, payload int64) (named bool, err error) {
 	err = v.conn.query(`SELECT entity, revision FROM node WHERE payload = ?`, func(s *sqlite3.Stmt) (bool, error) {
-		named = !f.also.Purges(VersionID{s.ColumnInt64(0), s.ColumnInt64(1)})
+		named = !f.extraRemovals.Purges(VersionID{s.ColumnInt64(0), s.ColumnInt64(1)})
 		return !named, nil
 	}, payload)
 	if err != nil || named {
 		return named, err
 	}
 	err = v.conn.query(`SELECT entity, revision, until FROM version WHERE payload = ?`, func(s *sqlite3.Stmt) (bool, error) {
-		named = f.stays(s.ColumnInt64(0), s.ColumnInt64(1), s.ColumnInt64(2))
+		named = f.keepsVersion(s.ColumnInt64(0), s.ColumnInt64(1), s.ColumnInt64(2))
 		return !named, nil
 	}, payload)
 	return named, err
 }
 
-// findPayloads lists the rows of the payloads that go.
-func (v *View) findPayloads(f *Forgetting, going map[int64]bool) error {
-	for _, id := range slices.Sorted(maps.Keys(going)) {
+// findPayloads loads the rows of the payloads in deleted into f.Payloads.
+func (v *View) findPayloads(f *Forgetting, deleted map[int64]bool) error {
+	for _, id := range slices.Sorted(maps.Keys(deleted)) {
 		p, found, err := v.FindPayload(id)
 		if err != nil || !found {
 			return cmp.Or(err, corrupt("payload row %d is missing", id))
@@ -397,12 +404,12 @@ func (v *View) findPayloads(f *Forgetting, going map[int64]bool) error {
 	return nil
 }
 
-// findChunks lists the chunks that only the payloads that go have. With loose, the chunks that no
-// payload has go too.
-func (v *View) findChunks(f *Forgetting, going map[int64]bool, loose bool) error {
+// findChunks lists in f the chunks that only the payloads in deleted contain. If loose is set, it also lists the
+// chunks that belong to no payload.
+func (v *View) findChunks(f *Forgetting, deleted map[int64]bool, loose bool) error {
 	chunks := make(map[int64]bool)
 	if loose {
-		// Most chunks are a payload's only one.
+		// Most chunks are the only chunk of a payload, so rule those out first.
 		err := v.conn.query(`SELECT id FROM chunk EXCEPT SELECT chunk FROM payload`, func(s *sqlite3.Stmt) (bool, error) {
 			chunks[s.ColumnInt64(0)] = true
 			return true, nil
@@ -411,18 +418,18 @@ func (v *View) findChunks(f *Forgetting, going map[int64]bool, loose bool) error
 			return err
 		}
 	}
-	// Two payloads that are the same one chunk would be one payload. So the chunk of a small
-	// file can be shared only with a manifest.
+	// Two payloads that consist of the same single chunk would be one payload. So the chunk of a single-chunk
+	// payload can be shared only with payloads that have a manifest.
 	withSingles := false
 	for i := range f.Payloads {
 		p := &f.Payloads[i]
 		withSingles = withSingles || p.Chunk == 0 && p.Size > 0
-		if err := v.eachEntry(p, func(chunk int64) { chunks[chunk] = true }); err != nil {
+		if err := v.eachChunkOf(p, func(chunk int64) { chunks[chunk] = true }); err != nil {
 			return err
 		}
 	}
-	err := v.eachUse(chunks, withSingles, func(payload, chunk int64) {
-		if !going[payload] {
+	err := v.eachChunkUse(chunks, withSingles, func(payload, chunk int64) {
+		if !deleted[payload] {
 			delete(chunks, chunk)
 		}
 	})
@@ -440,7 +447,7 @@ func (v *View) findChunks(f *Forgetting, going map[int64]bool, loose bool) error
 	return nil
 }
 
-// LooseBytes returns the size of the chunks that no payload has.
+// LooseBytes returns the total size of the chunks that belong to no payload.
 func (v *View) LooseBytes() (size int64, _ error) {
 	var f Forgetting
 	err := v.findChunks(&f, nil, true)
@@ -450,41 +457,42 @@ func (v *View) LooseBytes() (size int64, _ error) {
 	return size, err
 }
 
-// findKeepers finds the payloads that stay and have chunks of purged files.
-func (v *View) findKeepers(f *Forgetting, going map[int64]bool) error {
+// findPurgedChunkUsers finds the kept payloads that contain chunks of purged files, and records them in f.
+func (v *View) findPurgedChunkUsers(f *Forgetting, deleted map[int64]bool) error {
 	chunks := make(map[int64]bool)
-	for id := range f.ofPurged {
+	for id := range f.purgedPayloads {
 		p, found, err := v.FindPayload(id)
 		if err != nil || !found {
 			return cmp.Or(err, corrupt("payload row %d is missing", id))
 		}
-		if err := v.eachEntry(&p, func(chunk int64) { chunks[chunk] = true }); err != nil {
+		if err := v.eachChunkOf(&p, func(chunk int64) { chunks[chunk] = true }); err != nil {
 			return err
 		}
 	}
 	f.Keepers = make(map[int64]map[int64]bool)
-	return v.eachUse(chunks, true, func(payload, chunk int64) {
-		if !going[payload] {
-			addTo(f.Keepers, payload, chunk)
+	return v.eachChunkUse(chunks, true, func(payload, chunk int64) {
+		if !deleted[payload] {
+			addToSet(f.Keepers, payload, chunk)
 		}
 	})
 }
 
-// addTo adds a member to one of several sets.
-func addTo(sets map[int64]map[int64]bool, key, member int64) {
+// addToSet adds member to the set sets[cacheKey], which it creates if needed.
+func addToSet(sets map[int64]map[int64]bool, key, member int64) {
 	if sets[key] == nil {
 		sets[key] = make(map[int64]bool)
 	}
 	sets[key][member] = true
 }
 
-// eachUse calls fn with each of some chunks and each manifest's payload that has it. With singles
-// it also finds the payloads that are just that chunk. fn may delete from chunks.
-func (v *View) eachUse(chunks map[int64]bool, singles bool, fn func(payload, chunk int64)) error {
+// eachChunkUse calls fn for each pair of a chunk in chunks and a payload whose manifest contains that chunk. If
+// singles is set, it also reports the payloads that consist of just that chunk, which have no manifest. fn may
+// delete from chunks.
+func (v *View) eachChunkUse(chunks map[int64]bool, singles bool, fn func(payload, chunk int64)) error {
 	if len(chunks) == 0 {
 		return nil
 	}
-	err := v.eachSharer(chunks, fn)
+	err := v.eachManifestUse(chunks, fn)
 	if err != nil || !singles {
 		return err
 	}
@@ -493,8 +501,8 @@ func (v *View) eachUse(chunks map[int64]bool, singles bool, fn func(payload, chu
 		if err != nil {
 			return err
 		}
-		// Such a payload has its chunk's digest.
-		err = v.conn.query(`SELECT id FROM payload `+byDigest+` AND chunk = ?2`, func(s *sqlite3.Stmt) (bool, error) {
+		// A single-chunk payload has the same digest as its chunk.
+		err = v.conn.query(`SELECT id FROM payload `+whereDigest+` AND chunk = ?2`, func(s *sqlite3.Stmt) (bool, error) {
 			fn(s.ColumnInt64(0), id)
 			return true, nil
 		}, c.Digest[:], id)
@@ -505,8 +513,8 @@ func (v *View) eachUse(chunks map[int64]bool, singles bool, fn func(payload, chu
 	return nil
 }
 
-// eachEntry calls fn with the row of every chunk of a payload.
-func (v *View) eachEntry(p *Payload, fn func(chunk int64)) error {
+// eachChunkOf calls fn with the row id of every chunk of a payload.
+func (v *View) eachChunkOf(p *Payload, fn func(chunk int64)) error {
 	for at := int64(0); at < p.Size; {
 		segment, err := v.Segment(p, at)
 		if err != nil {
@@ -520,39 +528,40 @@ func (v *View) eachEntry(p *Payload, fn func(chunk int64)) error {
 	return nil
 }
 
-// KeptFrom is [View.KeptFrom] after the forgetting.
+// KeptFrom returns the first revision, at or after the given one, that will be readable after the forget.
 func (f *Forgetting) KeptFrom(revision int64) int64 { return f.gaps.KeptFrom(revision) }
 
-// Namer returns a version that references a payload and that a forgetting keeps, and whether there
-// is one. It prefers a present file.
+// Namer returns a file version that references a payload and that the forget f keeps, and whether there is one. It
+// prefers the current version of a file.
 func (v *View) Namer(f *Forgetting, payload int64) (id VersionID, found bool, err error) {
 	err = v.conn.query(`SELECT entity, revision, ?2 FROM node WHERE payload = ?1
 		UNION ALL SELECT entity, revision, until FROM version WHERE payload = ?1`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			id = VersionID{s.ColumnInt64(0), s.ColumnInt64(1)}
-			found = f.stays(id.Entity, id.Revision, s.ColumnInt64(2))
+			found = f.keepsVersion(id.Entity, id.Revision, s.ColumnInt64(2))
 			return !found, nil
 		}, payload, Live)
 	return id, found, err
 }
 
-// noteEnd is a note that goes, or that extends to its next kept value.
-type noteEnd struct {
+// annotationChange is an annotation value that a forget either deletes, or extends up to the next kept value.
+type annotationChange struct {
 	AnnotationID
-	until int64 // where it ends, or will end
-	goes  bool
+	until     int64 // where a deleted value ends, or where an extended value will end
+	isDeleted bool
 }
 
-// findNotes finds the notes that no kept revision shows. Each kept note extends to the next kept
-// one, if no other value came in between. Notes about versions that go are left to forgetNotes.
-// The transaction that ended such a note, or began that next one, is among those of noted.
-func (v *View) findNotes(f *Forgetting) error {
-	for _, name := range slices.Sorted(maps.Keys(f.noted)) {
+// findAnnotationChanges lists in f the annotation values that no kept revision contains. Each kept value is
+// extended up to the next kept value, if no kept revision lies between them. Annotations about deleted versions are
+// left to forgetVersionAnnotations. Only the annotations in f.annotationSpans are examined: the transaction that
+// ended a deleted value, or began the next kept value, is among those that findVersions read.
+func (v *View) findAnnotationChanges(f *Forgetting) error {
+	for _, name := range slices.Sorted(maps.Keys(f.annotationSpans)) {
 		version, ofVersion := VersionOfAnnotation(name)
-		if ofVersion && f.removes(version) {
+		if ofVersion && f.deletesVersion(version) {
 			continue
 		}
-		err := v.findEndsOfNote(f, name, f.noted[name])
+		err := v.findChangesOfAnnotation(f, name, f.annotationSpans[name])
 		if err != nil {
 			return err
 		}
@@ -560,15 +569,16 @@ func (v *View) findNotes(f *Forgetting) error {
 	return nil
 }
 
-// findEndsOfNote is findNotes for the values of one note that begin within a span, and those before it up to a kept one.
-func (v *View) findEndsOfNote(f *Forgetting, name string, within span) error {
+// findChangesOfAnnotation does the work of findAnnotationChanges for one annotation. It examines the values that
+// begin in the span within, and earlier values back to the first one that is kept.
+func (v *View) findChangesOfAnnotation(f *Forgetting, name string, within span) error {
 	version, err := v.conn.version()
 	if err != nil {
 		return err
 	}
 	next := int64(0) // the revision of the next kept value
 	purges := 0
-	return v.conn.query(attributesOfEntity+`AND name = ? AND revision <= ? ORDER BY revision DESC`, func(s *sqlite3.Stmt) (bool, error) {
+	return v.conn.query(selectEntityAttributes+`AND name = ? AND revision <= ? ORDER BY revision DESC`, func(s *sqlite3.Stmt) (bool, error) {
 		a, err := scanAttribute(s, Root)
 		if err != nil {
 			return false, err
@@ -579,59 +589,60 @@ func (v *View) findEndsOfNote(f *Forgetting, name string, within span) error {
 			next = a.Revision
 			return true, nil
 		}
-		if !f.keeps(a.Revision, a.Until) {
-			f.notes = append(f.notes, noteEnd{id, a.Until, true})
+		if !f.keepsRevisionIn(a.Revision, a.Until) {
+			f.annotations = append(f.annotations, annotationChange{id, a.Until, true})
 			return true, nil
 		}
-		if next != 0 && a.Until != next && !f.keeps(a.Until, next) {
-			f.notes = append(f.notes, noteEnd{id, next, false})
+		if next != 0 && a.Until != next && !f.keepsRevisionIn(a.Until, next) {
+			f.annotations = append(f.annotations, annotationChange{id, next, false})
 		}
 		next = a.Revision
 		return a.Revision >= within.from, nil
 	}, Root, []byte(shortName(name, version)), within.until)
 }
 
-// forgetNotes gives notes their new values and ends, and removes those that go.
-func (r *rewriting) forgetNotes() error {
-	for id, value := range r.f.also.Notes {
-		err := r.replaceNote(id, value)
+// forgetAnnotations replaces, extends and deletes annotation values as the plan specifies.
+func (r *forgetter) forgetAnnotations() error {
+	for id, value := range r.plan.extraRemovals.Notes {
+		err := r.replaceAnnotationValue(id, value)
 		if err != nil {
 			return err
 		}
 	}
-	for _, end := range r.f.notes {
-		err := r.endNote(end)
+	for _, end := range r.plan.annotations {
+		err := r.applyAnnotationChange(end)
 		if err != nil {
 			return err
 		}
 	}
-	return r.forgetVersionNotes()
+	return r.forgetVersionAnnotations()
 }
 
-// noteAt returns the last row of a note that begins at or before a revision, or the zero row.
-func (t *Tx) noteAt(name string, revision int64) (AttributeRow, error) {
-	stored, err := t.keptAttribute(AttributeRow{Name: name})
+// annotationAt returns the last row of an annotation that begins at or before revision, or the zero row.
+func (t *Tx) annotationAt(name string, revision int64) (AttributeRow, error) {
+	stored, err := t.storedAttribute(AttributeRow{Name: name})
 	if err != nil {
 		return AttributeRow{}, err
 	}
-	return t.lastNote(stored.Name, revision)
+	return t.lastAnnotationRow(stored.Name, revision)
 }
 
-// plannedNote returns the row of a note that the plan has seen.
-func (r *rewriting) plannedNote(id AnnotationID) (AttributeRow, error) {
-	row, err := r.noteAt(id.Name, id.Revision)
+// requireAnnotation returns the row of an annotation value that the forget's plan lists. A missing row is reported
+// as corruption.
+func (r *forgetter) requireAnnotation(id AnnotationID) (AttributeRow, error) {
+	row, err := r.annotationAt(id.Name, id.Revision)
 	if err == nil && row.Revision != id.Revision {
 		err = corrupt("the note %q of revision %d is missing", id.Name, id.Revision)
 	}
 	return row, err
 }
 
-func (r *rewriting) replaceNote(id AnnotationID, value []byte) error {
-	row, err := r.plannedNote(id)
+func (r *forgetter) replaceAnnotationValue(id AnnotationID, value []byte) error {
+	row, err := r.requireAnnotation(id)
 	if err != nil {
 		return err
 	}
-	r.edit(Root, row.Revision)
+	r.markEdited(Root, row.Revision)
 	err = r.dropAttribute(Root, &row)
 	if err != nil {
 		return err
@@ -640,29 +651,30 @@ func (r *rewriting) replaceNote(id AnnotationID, value []byte) error {
 	return r.putAttribute(Root, &row)
 }
 
-func (r *rewriting) endNote(end noteEnd) error {
-	row, err := r.plannedNote(end.AnnotationID)
+func (r *forgetter) applyAnnotationChange(end annotationChange) error {
+	row, err := r.requireAnnotation(end.AnnotationID)
 	if err != nil {
 		return err
 	}
-	if end.goes {
-		return r.dropNote(&row)
+	if end.isDeleted {
+		return r.dropAnnotation(&row)
 	}
-	r.edit(Root, row.Until, end.until)
+	r.markEdited(Root, row.Until, end.until)
 	extended := row
 	extended.Until = end.until
-	return r.moveAttribute(Root, &row, &extended)
+	return r.setAttributeRange(Root, &row, &extended)
 }
 
-func (r *rewriting) dropNote(row *AttributeRow) error {
-	r.edit(Root, row.Revision, row.Until)
+func (r *forgetter) dropAnnotation(row *AttributeRow) error {
+	r.markEdited(Root, row.Revision, row.Until)
 	return r.dropAttribute(Root, row)
 }
 
-// forgetVersionNotes removes the notes about the versions that go. They may be younger than the plan.
-func (r *rewriting) forgetVersionNotes() error {
+// forgetVersionAnnotations deletes the annotations about the versions that the forget deletes. It searches for them
+// now, because they may have been written after the plan was made.
+func (r *forgetter) forgetVersionAnnotations() error {
 	some := false
-	err := r.AttributeRows(Root, versionNotes, func(*AttributeRow) bool {
+	err := r.AttributeRows(Root, versionAnnotationPrefix, func(*AttributeRow) bool {
 		some = true
 		return false
 	})
@@ -670,7 +682,7 @@ func (r *rewriting) forgetVersionNotes() error {
 		return err
 	}
 	var rows []AttributeRow
-	for _, version := range r.f.versions {
+	for _, version := range r.plan.versions {
 		err := r.AttributeRows(Root, version.AnnotationName(""), func(a *AttributeRow) bool {
 			rows = append(rows, *a)
 			return true
@@ -680,7 +692,7 @@ func (r *rewriting) forgetVersionNotes() error {
 		}
 	}
 	for i := range rows {
-		err := r.dropNote(&rows[i])
+		err := r.dropAnnotation(&rows[i])
 		if err != nil {
 			return err
 		}
@@ -688,15 +700,17 @@ func (r *rewriting) forgetVersionNotes() error {
 	return nil
 }
 
-// noteFacts is factsLeft for the notes. A forget gives no transaction a note that it did not speak of.
-func (r *rewriting) noteFacts(group []Fact, transaction int64) (facts []Fact, _ error) {
+// remainingAnnotationFacts returns what remains of a transaction's annotation facts, according to the annotation
+// rows after the forget. It considers only the names in group, since a forget never adds an annotation to a
+// transaction that did not write it.
+func (r *forgetter) remainingAnnotationFacts(group []Fact, transaction int64) (facts []Fact, _ error) {
 	var names []string
 	for i := range group {
 		names = append(names, group[i].Attribute)
 	}
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		row, err := r.noteAt(name, transaction)
+		row, err := r.annotationAt(name, transaction)
 		switch {
 		case err != nil:
 			return nil, err

@@ -9,65 +9,67 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// A forget of many revisions must not hold up other writes. So it is planned on a snapshot, and
-// carried out in steps. Each step is one short commit, and others commit in between.
+// A forget of many revisions must not block other writes. So it is planned on a snapshot, and carried out in steps.
+// Each step is one short commit, and other writers commit between the steps.
 //
 // Invariants:
 //
-//   - Each step is a whole forget of some revisions, the oldest first. A forget that stops after
-//     any step leaves a valid history, and no content that a later forget would overlook.
-//   - A step removes only what the plan lists.
-//   - Of that, it leaves the content that has been used since the plan. Both the log and the
-//     indexes are asked, so one stale page cannot hide a use.
-//   - No step follows a forget that is not its own.
+//   - Each step is a complete forget of some revisions, the oldest first. A forget that stops after any step leaves
+//     a valid history, and no content that a later forget would overlook.
+//   - A step deletes only what the plan lists.
+//   - A step keeps planned content that has been used since the plan was made. Both the transaction log and the
+//     indexes are consulted, so one stale page cannot hide a use.
+//   - No step runs after a different forget has committed.
 //
 // Steps:
 //
-//  1. Give each row to the step in which the last revision that shows it goes (Plan).
-//  2. Between two commits, read what others have added since the last look (Steps.CatchUp).
-//  3. In the commit, read the rest of that, and take out what is in use (Steps.Confirm).
-//  4. Make the step (Tx.Forget), and note that it is done (Steps.Done).
+//  1. Assign each row to the step that drops the last revision that contains the row (View.Plan).
+//  2. Between two commits, read what other writers have added since the previous read (Steps.CatchUp).
+//  3. Inside the commit, read the remaining additions, and exclude the content that is in use (Steps.Confirm).
+//  4. Carry out the step (Tx.Forget), and record that it is done (Steps.Done).
 
-// A step writes again the log's record of each commit that began or ended one of its rows. The record
-// of an import is long. If no later step meets it, it counts as rows. Otherwise the step takes more rows,
-// so that all steps together cost only a few times as much as one forget would.
+// A step rewrites the record of each transaction that began or ended one of the step's rows, and the record of an
+// import is long. If no later step rewrites a long record, its size counts toward the step's rows. Otherwise the
+// step takes more rows, so that all steps together cost only a few times as much as a single forget would.
 const (
-	longRecord    = 16 << 10 // bytes
-	recordInRow   = 1 << 10  // bytes that cost as much as a row
-	repeatedInRow = 4 << 10  // bytes that are met again, for each row that a step may have
+	longRecordBytes     = 16 << 10 // the size from which a transaction record counts as long
+	recordBytesPerRow   = 1 << 10  // rewriting this many bytes costs as much as deleting one row
+	repeatedBytesPerRow = 4 << 10  // a step may have one row per this many bytes that a later step rewrites again
 )
 
-// ErrOutdated says that a plan cannot be carried on. A new one may be made.
+// ErrOutdated is returned when the plan of a forget is no longer valid. The caller may make a new plan.
 var ErrOutdated = errors.New("the database has changed since the forget was planned")
 
-// ForgetGeneration changes with every forget. It may be compared.
+// ForgetGeneration is a value that changes with every forget. It is comparable with ==.
 type ForgetGeneration struct {
 	Count int64
 	ID    ForgetID
 }
 
-// ForgetGeneration returns the present one.
+// ForgetGeneration returns the current forget generation, which changes with every forget.
 func (v *View) ForgetGeneration() (ForgetGeneration, error) {
 	last, _, err := v.lastForget()
 	return ForgetGeneration{last.last, last.id}, err
 }
 
-// Steps is what is left to do of a forget. One goroutine at a time may use it.
+// Steps holds the remaining steps of a forget that is carried out in several commits. It is not safe for concurrent
+// use.
 type Steps struct {
-	left    []*Forgetting
-	dropped Gaps             // of all these
-	mark    ForgetGeneration // after the last step
-	content content          // of the plan
-	since   uses             // of that content
+	remaining  []*Forgetting
+	dropped    Gaps             // the revisions that the remaining steps drop
+	generation ForgetGeneration // the forget generation after the last committed step
+	content    contentSet       // the content that the plan deletes
+	usedSince  contentUses      // the planned content that has been used since the plan was made
 }
 
-// Plan divides a Forgetting of this view into steps of about so many rows. A step may have more,
-// because one revision and one payload are never divided. Nor does a step begin with a revision that
-// is joined to the one before. There is always a first step, which has all of Also.
+// Plan divides f, which was planned on this view, into steps of about rows rows each. A step may have more, because
+// a revision or a payload is never split. A step also never begins with a revision for which joined returns true,
+// which ties the revision to its predecessor. There is always a first step, and it includes all extra removals in
+// [Also].
 func (v *View) Plan(f *Forgetting, rows int, joined func(revision int64) bool) (*Steps, error) {
 	s := &Steps{dropped: f.dropped, content: contentOf(f)}
 	var err error
-	s.mark, err = v.ForgetGeneration()
+	s.generation, err = v.ForgetGeneration()
 	if err != nil {
 		return nil, err
 	}
@@ -75,48 +77,53 @@ func (v *View) Plan(f *Forgetting, rows int, joined func(revision int64) bool) (
 	if err != nil {
 		return nil, err
 	}
-	s.since = newUses(at.Transaction, at.Payload)
-	d, err := v.findDue(f)
+	s.usedSince = newContentUses(at.Transaction, at.Payload)
+	d, err := v.buildSchedule(f)
 	if err != nil {
 		return nil, err
 	}
-	s.left = d.divide(rows, joined)
+	s.remaining = d.divide(rows, joined)
 	return s, nil
 }
 
 // Left returns the number of steps that are not done.
-func (s *Steps) Left() int { return len(s.left) }
+func (s *Steps) Left() int { return len(s.remaining) }
 
-// Drops reports whether a revision that is still to go is in a range, or is the one that its first id stands for.
+// Drops reports whether a remaining step drops a revision between first and last. If first is not a transaction's
+// id, the revision that first resolves to counts as well.
 func (s *Steps) Drops(first, last int64) bool {
 	i, _ := slices.BinarySearchFunc(s.dropped, first, func(g gap, id int64) int { return cmp.Compare(g.last, id) })
 	return i < len(s.dropped) && s.dropped[i].first <= last
 }
 
-// Done notes that the step which Confirm has returned is committed, with the mark that it left.
-func (s *Steps) Done(step *Forgetting, mark ForgetGeneration) {
-	s.since.add(step.leaves)
-	s.left, s.dropped, s.mark = s.left[1:], s.dropped[len(step.dropped):], mark
+// Done records that the step returned by Confirm has been committed. generation is the forget generation after that
+// commit.
+func (s *Steps) Done(step *Forgetting, generation ForgetGeneration) {
+	s.usedSince.add(step.retained)
+	s.remaining, s.dropped, s.generation = s.remaining[1:], s.dropped[len(step.dropped):], generation
 }
 
-// due says for each row of a Forgetting in which slot it goes. The first slots are the revisions
-// that go. Each payload and chunk that belongs to no revision has a slot of its own after them.
-type due struct {
-	f                *Forgetting
-	payloads, chunks map[int64]int // by row
-	weights          []int         // in rows, by slot
-	// long has the sizes of the long records that a slot changes and a later one does too, by their transactions.
-	long map[int]map[int64]int
+// schedule assigns each row that a Forgetting deletes to a slot. Consecutive slots are later grouped into steps.
+// The first slots correspond to the dropped revisions. After them, each payload and chunk that belongs to no
+// revision has its own slot.
+type schedule struct {
+	plan             *Forgetting
+	payloads, chunks map[int64]int // the slot of each row id
+	weights          []int         // the cost of each slot, in rows
+	// longRecords holds, for each slot, the long transaction records that both this slot and a later slot rewrite.
+	// The inner map gives each record's size by transaction id.
+	longRecords map[int]map[int64]int
 }
 
-// of returns the slot of a row that ends at a revision: that of the last revision to go before it.
-func (d *due) of(until int64) int {
-	n, _ := slices.BinarySearchFunc(d.f.dropped, until, func(g gap, id int64) int { return cmp.Compare(g.first, id) })
+// slotFor returns the slot of a row that ends at revision until. It is the slot of the last dropped revision before
+// until.
+func (d *schedule) slotFor(until int64) int {
+	n, _ := slices.BinarySearchFunc(d.plan.dropped, until, func(g gap, id int64) int { return cmp.Compare(g.first, id) })
 	return max(n-1, 0)
 }
 
-// add counts a row of content in its slot, which is a new one unless it has one.
-func (d *due) add(slots map[int64]int, row int64) {
+// addContent adds a payload or chunk row to the weight of its slot. A row that has no slot yet gets a new slot.
+func (d *schedule) addContent(slots map[int64]int, row int64) {
 	_, has := slots[row]
 	if !has {
 		slots[row] = len(d.weights)
@@ -125,97 +132,99 @@ func (d *due) add(slots map[int64]int, row int64) {
 	d.weights[slots[row]]++
 }
 
-func (v *View) findDue(f *Forgetting) (*due, error) {
-	d := &due{f: f, payloads: make(map[int64]int), chunks: make(map[int64]int), weights: make([]int, max(len(f.dropped), 1))}
+func (v *View) buildSchedule(f *Forgetting) (*schedule, error) {
+	d := &schedule{plan: f, payloads: make(map[int64]int), chunks: make(map[int64]int), weights: make([]int, max(len(f.dropped), 1))}
 	passed := 0
 	for i, g := range f.dropped {
-		// A step reads the kept versions between those that go, which costs less than removing them.
-		const keptInRow = 8
+		// A step also reads the kept versions between the deleted versions. Reading a version costs less than
+		// deleting one.
+		const keptVersionsPerRow = 8
 		kept, _ := slices.BinarySearch(f.keep, g.first)
-		d.weights[i] = 1 + (kept-passed)/keptInRow
+		d.weights[i] = 1 + (kept-passed)/keptVersionsPerRow
 		passed = kept
 	}
 	for _, version := range f.versions {
-		slot := d.of(version.until)
+		slot := d.slotFor(version.until)
 		d.weights[slot]++
 		d.payloads[version.payload] = max(d.payloads[version.payload], slot)
 	}
-	for _, note := range f.notes {
-		d.weights[d.of(note.until)]++
+	for _, annotation := range f.annotations {
+		d.weights[d.slotFor(annotation.until)]++
 	}
 	for i := range f.Payloads {
 		p := &f.Payloads[i]
-		d.add(d.payloads, p.ID)
-		err := v.eachEntry(p, func(chunk int64) { d.chunks[chunk] = max(d.chunks[chunk], d.payloads[p.ID]) })
+		d.addContent(d.payloads, p.ID)
+		err := v.eachChunkOf(p, func(chunk int64) { d.chunks[chunk] = max(d.chunks[chunk], d.payloads[p.ID]) })
 		if err != nil {
 			return nil, err
 		}
 	}
 	for i := range f.Chunks {
-		d.add(d.chunks, f.Chunks[i].ID)
+		d.addContent(d.chunks, f.Chunks[i].ID)
 	}
-	return d, d.findLong(v)
+	return d, d.addLongRecords(v)
 }
 
-// findLong sets long, and adds to weights.
-func (d *due) findLong(v *View) error {
-	slots := make(map[int64][]int) // that meet each record
+// addLongRecords fills d.longRecords, and adds the cost of each long record to the weight of the last slot that
+// rewrites it.
+func (d *schedule) addLongRecords(v *View) error {
+	slots := make(map[int64][]int) // by transaction, the slots that rewrite its record
 	meet := func(revision, until int64) {
-		slots[revision] = append(slots[revision], d.of(until))
-		slots[until] = append(slots[until], d.of(until))
+		slots[revision] = append(slots[revision], d.slotFor(until))
+		slots[until] = append(slots[until], d.slotFor(until))
 	}
-	for _, version := range d.f.versions {
+	for _, version := range d.plan.versions {
 		meet(version.Revision, version.until)
 	}
-	for _, note := range d.f.notes {
-		meet(note.Revision, note.until)
+	for _, annotation := range d.plan.annotations {
+		meet(annotation.Revision, annotation.until)
 	}
-	d.long = make(map[int]map[int64]int)
+	d.longRecords = make(map[int]map[int64]int)
 	for id, all := range slots {
 		size, err := v.recordSize(id)
 		if err != nil {
 			return err
 		}
-		if size < longRecord {
+		if size < longRecordBytes {
 			continue
 		}
 		last := slices.Max(all)
-		d.weights[last] += size / recordInRow
+		d.weights[last] += size / recordBytesPerRow
 		for _, slot := range all {
 			if slot == last {
 				continue
 			}
-			if d.long[slot] == nil {
-				d.long[slot] = make(map[int64]int)
+			if d.longRecords[slot] == nil {
+				d.longRecords[slot] = make(map[int64]int)
 			}
-			d.long[slot][id] = size
+			d.longRecords[slot][id] = size
 		}
 	}
 	return nil
 }
 
-// recordSize returns the stored bytes of a transaction's record, or zero if there is none.
+// recordSize returns the stored size in bytes of a transaction's record, or zero if there is no such record.
 func (v *View) recordSize(id int64) (int, error) {
-	size, err := v.conn.number(`SELECT length(record) FROM log WHERE id = ?`, id)
+	size, err := v.conn.queryInt(`SELECT length(record) FROM log WHERE id = ?`, id)
 	return int(size), err
 }
 
-// divide joins the slots into steps.
-func (d *due) divide(rows int, joined func(revision int64) bool) []*Forgetting {
-	f := d.f
-	steps := []*Forgetting{{also: f.also}}
+// divide groups consecutive slots into steps of about rows rows each.
+func (d *schedule) divide(rows int, joined func(revision int64) bool) []*Forgetting {
+	f := d.plan
+	steps := []*Forgetting{{extraRemovals: f.extraRemovals}}
 	stepOf := make([]*Forgetting, len(d.weights))
 	weight, longBytes := 0, 0
-	met := make(map[int64]bool) // the long records of the last step
+	met := make(map[int64]bool) // the long records that the current step rewrites
 	for slot, more := range d.weights {
 		isRevision := slot < len(f.dropped)
-		full := weight > 0 && more > max(rows, longBytes/repeatedInRow)-weight
+		full := weight > 0 && more > max(rows, longBytes/repeatedBytesPerRow)-weight
 		if full && !(isRevision && joined(f.dropped[slot].first)) {
-			steps = append(steps, &Forgetting{resumes: true})
+			steps = append(steps, &Forgetting{isLaterStep: true})
 			weight, longBytes = 0, 0
 			clear(met)
 		}
-		for id, size := range d.long[slot] {
+		for id, size := range d.longRecords[slot] {
 			if !met[id] {
 				met[id] = true
 				longBytes += size
@@ -229,12 +238,12 @@ func (d *due) divide(rows int, joined func(revision int64) bool) []*Forgetting {
 		}
 	}
 	for _, version := range f.versions {
-		step := stepOf[d.of(version.until)]
+		step := stepOf[d.slotFor(version.until)]
 		step.versions = append(step.versions, version)
 	}
-	for _, note := range f.notes {
-		step := stepOf[d.of(note.until)]
-		step.notes = append(step.notes, note)
+	for _, annotation := range f.annotations {
+		step := stepOf[d.slotFor(annotation.until)]
+		step.annotations = append(step.annotations, annotation)
 	}
 	for _, p := range f.Payloads {
 		step := stepOf[d.payloads[p.ID]]
@@ -247,16 +256,18 @@ func (d *due) divide(rows int, joined func(revision int64) bool) []*Forgetting {
 	return steps
 }
 
-// content is some payloads, and some chunks by their rows.
-type content struct {
+// contentSet is a set of payloads, by digest, and of chunks, by row id.
+type contentSet struct {
 	payloads map[digest.Digest]bool
 	chunks   map[int64]bool
 }
 
-func newContent() content { return content{make(map[digest.Digest]bool), make(map[int64]bool)} }
+func newContentSet() contentSet {
+	return contentSet{make(map[digest.Digest]bool), make(map[int64]bool)}
+}
 
-func contentOf(f *Forgetting) content {
-	c := newContent()
+func contentOf(f *Forgetting) contentSet {
+	c := newContentSet()
 	for i := range f.Payloads {
 		c.payloads[f.Payloads[i].Digest] = true
 	}
@@ -266,89 +277,93 @@ func contentOf(f *Forgetting) content {
 	return c
 }
 
-func (c content) add(other content) {
+func (c contentSet) add(other contentSet) {
 	maps.Copy(c.payloads, other.payloads)
 	maps.Copy(c.chunks, other.chunks)
 }
 
-// uses is the content of a plan that later transactions name, and later payloads have.
-type uses struct {
-	content
-	transaction, payload int64 // the last ones that were read
+// contentUses collects the content that a forget planned to delete, but that later transactions reference or later
+// payloads contain.
+type contentUses struct {
+	contentSet
+	lastTransaction, lastPayload int64 // the ids of the last transaction and the last payload that were read
 }
 
-func newUses(transaction, payload int64) uses { return uses{newContent(), transaction, payload} }
+func newContentUses(transaction, payload int64) contentUses {
+	return contentUses{newContentSet(), transaction, payload}
+}
 
-// read adds the uses of some content by the rows that it has not read yet.
-func (u *uses) read(v *View, of content) error {
-	err := v.Transactions(u.transaction+1, func(t *Transaction) bool {
+// read scans the transactions and payloads that u has not read yet, and records which content in planned they use.
+func (u *contentUses) read(v *View, planned contentSet) error {
+	err := v.Transactions(u.lastTransaction+1, func(t *Transaction) bool {
 		for i := range t.Facts {
 			f := &t.Facts[i]
-			if f.Attribute == AttributeDigest && of.payloads[f.Value.Digest] {
+			if f.Attribute == AttributeDigest && planned.payloads[f.Value.Digest] {
 				u.payloads[f.Value.Digest] = true
 			}
 		}
-		u.transaction = t.ID
+		u.lastTransaction = t.ID
 		return true
 	})
 	if err != nil {
 		return err
 	}
 	var failed error
-	err = v.Payloads(u.payload, func(p *Payload) bool {
-		failed = v.eachEntry(p, func(chunk int64) {
-			if of.chunks[chunk] {
+	err = v.Payloads(u.lastPayload, func(p *Payload) bool {
+		failed = v.eachChunkOf(p, func(chunk int64) {
+			if planned.chunks[chunk] {
 				u.chunks[chunk] = true
 			}
 		})
-		u.payload = p.ID
+		u.lastPayload = p.ID
 		return failed == nil
 	})
 	return cmp.Or(err, failed)
 }
 
-// CatchUp reads what has been committed since the last look, so that Confirm has little left to read.
-// It reports whether there was a transaction. Its error is ErrOutdated after another forget.
+// CatchUp reads what has been committed since its previous call, so that Confirm has little left to read. It
+// reports whether it found a new transaction. It returns ErrOutdated if a different forget has committed.
 func (s *Steps) CatchUp(v *View) (busy bool, _ error) {
-	err := s.checkMark(v)
+	err := s.checkGeneration(v)
 	if err != nil {
 		return false, err
 	}
-	before := s.since.transaction
-	err = s.since.read(v, s.content)
-	return s.since.transaction > before, err
+	before := s.usedSince.lastTransaction
+	err = s.usedSince.read(v, s.content)
+	return s.usedSince.lastTransaction > before, err
 }
 
-func (s *Steps) checkMark(v *View) error {
-	mark, err := v.ForgetGeneration()
-	if err == nil && mark != s.mark {
+func (s *Steps) checkGeneration(v *View) error {
+	generation, err := v.ForgetGeneration()
+	if err == nil && generation != s.generation {
 		return ErrOutdated
 	}
 	return err
 }
 
 // Next returns the payloads that the next step is to remove.
-func (s *Steps) Next() []Payload { return s.left[0].Payloads }
+func (s *Steps) Next() []Payload { return s.remaining[0].Payloads }
 
-// KeepsFrom returns the first revision, at least 1, from which the next step drops none.
+// KeepsFrom returns the first revision after all revisions that the next step drops. It returns 1 if the step drops
+// none.
 func (s *Steps) KeepsFrom() int64 {
-	dropped := s.left[0].dropped
+	dropped := s.remaining[0].dropped
 	if len(dropped) == 0 {
 		return 1
 	}
 	return dropped[len(dropped)-1].last + 1
 }
 
-// Confirm returns the next step, for Tx.Forget in the same transaction. It leaves out the content that is in
-// use, and the payloads that spare selects. It changes nothing, so it may be called again if the transaction
-// fails. Its error is ErrOutdated after another forget.
-func (s *Steps) Confirm(t *Tx, spare func(payload int64) bool) (*Forgetting, error) {
-	err := s.checkMark(&t.View)
+// Confirm returns the next step, to be passed to [Tx.Forget] in the same transaction. The step omits the content
+// that is in use, and the payloads for which isExempt returns true. Confirm changes nothing, so it may be called
+// again if the transaction fails. It returns ErrOutdated if a different forget has committed.
+func (s *Steps) Confirm(t *Tx, isExempt func(payload int64) bool) (*Forgetting, error) {
+	err := s.checkGeneration(&t.View)
 	if err != nil {
 		return nil, err
 	}
-	// The transaction's own rows may yet be rolled back, and their ids used again.
-	recent := newUses(s.since.transaction, s.since.payload)
+	// Collect these uses separately: the Tx's own rows may still be rolled back, and their ids reused.
+	recent := newContentUses(s.usedSince.lastTransaction, s.usedSince.lastPayload)
 	err = recent.read(&t.View, s.content)
 	if err != nil {
 		return nil, err
@@ -357,18 +372,18 @@ func (s *Steps) Confirm(t *Tx, spare func(payload int64) bool) (*Forgetting, err
 	if err != nil {
 		return nil, err
 	}
-	planned := s.left[0]
+	planned := s.remaining[0]
 	step := &Forgetting{
-		Versions: int64(len(planned.versions)), dropped: planned.dropped, gaps: old.with(planned.dropped),
-		also: planned.also, versions: planned.versions, notes: planned.notes, resumes: planned.resumes, leaves: newContent(),
+		Versions: int64(len(planned.versions)), dropped: planned.dropped, gaps: old.union(planned.dropped),
+		extraRemovals: planned.extraRemovals, versions: planned.versions, annotations: planned.annotations, isLaterStep: planned.isLaterStep, retained: newContentSet(),
 	}
 	for _, p := range planned.Payloads {
-		named, err := t.namedStill(step, p.ID)
+		named, err := t.isStillReferenced(step, p.ID)
 		if err != nil {
 			return nil, err
 		}
-		named = named || s.since.payloads[p.Digest] || recent.payloads[p.Digest]
-		if !named && !spare(p.ID) {
+		named = named || s.usedSince.payloads[p.Digest] || recent.payloads[p.Digest]
+		if !named && !isExempt(p.ID) {
 			step.Payloads = append(step.Payloads, p)
 			step.PayloadBytes += p.Size
 			continue
@@ -376,17 +391,17 @@ func (s *Steps) Confirm(t *Tx, spare func(payload int64) bool) (*Forgetting, err
 		if !named {
 			step.Exempt = append(step.Exempt, p.ID)
 		}
-		err = t.eachEntry(&p, func(chunk int64) { step.leaves.chunks[chunk] = true })
+		err = t.eachChunkOf(&p, func(chunk int64) { step.retained.chunks[chunk] = true })
 		if err != nil {
 			return nil, err
 		}
 	}
 	for _, c := range planned.Chunks {
-		if s.since.chunks[c.ID] || recent.chunks[c.ID] || step.leaves.chunks[c.ID] {
+		if s.usedSince.chunks[c.ID] || recent.chunks[c.ID] || step.retained.chunks[c.ID] {
 			continue
 		}
 		c, err = t.Chunk(c.ID)
-		if err != nil { // its record may have moved
+		if err != nil { // the row is read again because the chunk's record may have moved
 			return nil, err
 		}
 		step.Chunks = append(step.Chunks, c)

@@ -23,11 +23,11 @@ import (
 // past writes random histories: nodes are created, changed, moved and removed, as are
 // their attributes and the database's.
 type past struct {
-	random *rand.Rand
-	next   int64
-	nodes  map[int64]map[string]bool // live, with their attributes
-	notes  map[string]bool
-	ids    []int64 // of transactions
+	random      *rand.Rand
+	next        int64
+	nodes       map[int64]map[string]bool // live, with their attributes
+	annotations map[string]bool
+	ids         []int64 // of transactions
 }
 
 func (p *past) step(t *testing.T, c *Catalog, digests []digest.Digest) {
@@ -66,12 +66,12 @@ func (p *past) step(t *testing.T, c *Catalog, digests []digest.Digest) {
 		}
 	default:
 		name := []string{"stardust/message", "stardust/tag/a"}[p.random.IntN(2)]
-		if p.notes[name] && p.random.IntN(2) == 0 {
+		if p.annotations[name] && p.random.IntN(2) == 0 {
 			facts = []Fact{Retract(Root, name)}
-			delete(p.notes, name)
+			delete(p.annotations, name)
 		} else {
 			facts = []Fact{Raw(Root, name, fmt.Append(nil, p.random.IntN(9)))}
-			p.notes[name] = true
+			p.annotations[name] = true
 		}
 	}
 	apply(t, c, p.next, facts...)
@@ -138,10 +138,10 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 	need.SlowUnderWine(t)
 	for seed := range uint64(15) {
 		c := openTest(t)
-		made, forgets := int64(ownerVersion), int64(ownerVersion)
+		made, forgets := int64(ownerFormsVersion), int64(ownerFormsVersion)
 		if seed%2 == 1 {
 			write(t, c, older)
-			made, forgets = removedVersion, compressedVersion
+			made, forgets = removedTableVersion, compressionVersion
 		}
 		p := &past{rand.New(rand.NewPCG(seed, 7)), 1, map[int64]map[string]bool{}, map[string]bool{}, nil}
 		var digests []digest.Digest
@@ -185,7 +185,7 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 				t.Fatalf("tables that forgot have version %d", got)
 			}
 			checkPast(t, c, p, want, fmt.Sprintf("seed %d, round %d", seed, round))
-			read(t, c, Live, func(v *View) error { checkNotes(t, v, fmt.Sprint("seed ", seed)); return nil })
+			read(t, c, Live, func(v *View) error { checkAnnotationRanges(t, v, fmt.Sprint("seed ", seed)); return nil })
 		}
 		read(t, c, Live, func(v *View) error {
 			if _, found, err := v.Payload(unnamed); !found {
@@ -197,8 +197,8 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 	}
 }
 
-// checkNotes reads all notes: each must be in a kept revision, and reach the next unless one lies between them.
-func checkNotes(t *testing.T, v *View, where string) {
+// checkAnnotationRanges reads all notes: each must be in a kept revision, and reach the next unless one lies between them.
+func checkAnnotationRanges(t *testing.T, v *View, where string) {
 	t.Helper()
 	gaps, err := v.Gaps()
 	if err != nil {
@@ -264,7 +264,7 @@ func replayed(t *testing.T, c *Catalog, where string) {
 	to := openTest(t)
 	var version int64
 	read(t, c, Live, func(v *View) (err error) { version, err = v.conn.version(); return err })
-	if version < shortVersion {
+	if version < shortFormsVersion {
 		write(t, to, older)
 	}
 	var log []*Transaction
@@ -299,7 +299,7 @@ func TestAForgetFindsEveryNoteThatGoes(t *testing.T) {
 		for round := range int64(6) {
 			write(t, c, func(tx *Tx) (err error) {
 				for id := 20*round + 1; id <= 20*round+20 && err == nil; id++ {
-					name := []string{"a", "b", commonName}[random.IntN(3)]
+					name := []string{"a", "b", fileAttributeName}[random.IntN(3)]
 					fact := Raw(Root, name, fmt.Append(nil, id))
 					set[name] = !set[name] || random.IntN(2) == 0
 					if !set[name] {
@@ -315,7 +315,7 @@ func TestAForgetFindsEveryNoteThatGoes(t *testing.T) {
 				if err == nil {
 					err = tx.Forget(f)
 				}
-				checkNotes(t, &tx.View, fmt.Sprint("seed ", seed))
+				checkAnnotationRanges(t, &tx.View, fmt.Sprint("seed ", seed))
 				return err
 			})
 		}
@@ -383,18 +383,18 @@ func TestStepsEndWhereOneForgetDoes(t *testing.T) {
 
 func (w *twin) step(t *testing.T, steps *Steps) {
 	var step *Forgetting
-	var mark ForgetGeneration
+	var generation ForgetGeneration
 	write(t, w.Catalog, func(tx *Tx) (err error) {
 		step, err = steps.Confirm(tx, func(int64) bool { return false })
 		if err == nil {
 			err = tx.Forget(step)
 		}
 		if err == nil {
-			mark, err = tx.ForgetGeneration()
+			generation, err = tx.ForgetGeneration()
 		}
 		return err
 	})
-	steps.Done(step, mark)
+	steps.Done(step, generation)
 	maps.DeleteFunc(w.states, func(id int64, _ string) bool { return step.dropped.Has(id) })
 }
 
@@ -458,7 +458,7 @@ func FuzzRemoval(f *testing.F) {
 }
 
 func FuzzJournal(f *testing.F) {
-	f.Add((&changes{records: []changedRecord{{2, 99, []int64{0, 1}}}, payloads: []int64{3}, purge: true}).encode())
+	f.Add((&forgetChanges{records: []changedRecord{{2, 99, []int64{0, 1}}}, payloads: []int64{3}, purge: true}).encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if c, err := decodeChanges(data); err == nil {
 			if again, err := decodeChanges(c.encode()); err != nil || !reflect.DeepEqual(again, c) {
@@ -482,7 +482,7 @@ func TestTheJournalIsBoundedAndNoticesOtherSoftware(t *testing.T) {
 		return r != nil
 	}
 	err = c.Write(t.Context(), func(tx *Tx) error {
-		large := &changes{chunks: make([]int64, journalBytes/3)}
+		large := &forgetChanges{chunks: make([]int64, maxJournalBytes/3)}
 		for i := range large.chunks {
 			large.chunks[i] = int64(i)
 		}

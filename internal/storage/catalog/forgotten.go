@@ -9,11 +9,11 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// ForgottenError is the error of a view of a revision that was forgotten.
+// ForgottenError is returned for an attempt to read a revision that was forgotten.
 type ForgottenError struct {
 	Revision int64
-	// Before and After are the kept revisions around it; Before is zero when none
-	// before it is kept.
+	// Before and After are the nearest kept revisions before and after Revision. Before is zero if no earlier
+	// revision is kept.
 	Before, After int64
 }
 
@@ -25,15 +25,16 @@ func (e *ForgottenError) Error() string {
 	return fmt.Sprintf("revision %d was forgotten; the nearest remaining are %d and %d", e.Revision, e.Before, e.After)
 }
 
-// gap is a range of revisions that were forgotten. The revisions between or next to
-// gaps are kept. Entity ids just after a kept revision resolve to it, and belong to no
-// gap.
+// gap is a range of forgotten revisions, from first to last inclusive. The revisions outside all gaps are kept. The
+// entity ids that directly follow a kept revision resolve to that revision, and belong to no gap.
 type gap struct {
 	first, last int64
-	time        time.Time // of the first
+	time        time.Time // the commit time of the first revision
 }
 
-func (g *gap) sum() *rowsum { return newRowsum('f').ints(g.first, g.last, g.time.UnixNano()) }
+func (g *gap) checksum() *rowChecksum {
+	return newRowChecksum('f').ints(g.first, g.last, g.time.UnixNano())
+}
 
 // readable returns a *ForgottenError when the view's revision was forgotten.
 func (v *View) readable() error {
@@ -57,16 +58,16 @@ func (v *View) Readable(revision int64) error {
 	return past.readable()
 }
 
-// whole reports whether the row's checksum is right.
-func (g *gap) whole(crc int64) bool {
-	return g.sum().sum() == crc && 0 < g.first && g.first <= g.last
+// isValid reports whether the gap's row has the checksum crc and a well-formed range.
+func (g *gap) isValid(crc int64) bool {
+	return g.checksum().sum() == crc && 0 < g.first && g.first <= g.last
 }
 
 const gapColumns = `first, last, time, crc`
 
 func scanGap(s *sqlite3.Stmt, g *gap) error {
 	*g = gap{s.ColumnInt64(0), s.ColumnInt64(1), time.Unix(0, s.ColumnInt64(2)).UTC()}
-	if !g.whole(s.ColumnInt64(3)) {
+	if !g.isValid(s.ColumnInt64(3)) {
 		return corrupt("forgotten revisions from %d: row checksum differs", g.first)
 	}
 	return nil
@@ -89,7 +90,7 @@ func (v *View) gapAt(revision int64) (g gap, found bool, err error) {
 // Gaps are ranges of forgotten revisions.
 type Gaps []gap
 
-// Gaps returns all gaps, in order.
+// Gaps returns all ranges of forgotten revisions, in order.
 func (v *View) Gaps() (all Gaps, err error) {
 	if there, err := v.hasTable(`forgotten`); err != nil || !there {
 		return nil, err
@@ -111,15 +112,15 @@ func (v *View) HasForgotten() (bool, error) {
 	if there, err := v.hasTable(`removed`); err != nil || !there {
 		return false, err
 	}
-	last, err := v.removedRow(kindUnnamed)
+	last, err := v.maxRemovedID(kindUnlistedForget)
 	return last != 0, err
 }
 
-// KeptBefore returns the last revision before an id that can be read; zero, the empty
-// tree, when there is none. Revisions between two gaps are readable.
+// KeptBefore returns the last readable revision before id. If there is none, it returns zero, which is the revision
+// of the empty tree. Revisions between two gaps are readable.
 func (v *View) KeptBefore(id int64) (int64, error) {
 	for {
-		kept, err := v.conn.number(`SELECT id FROM log WHERE id < ? ORDER BY id DESC LIMIT 1`, id)
+		kept, err := v.conn.queryInt(`SELECT id FROM log WHERE id < ? ORDER BY id DESC LIMIT 1`, id)
 		if err != nil || kept == 0 {
 			return 0, err
 		}
@@ -131,8 +132,8 @@ func (v *View) KeptBefore(id int64) (int64, error) {
 	}
 }
 
-// KeptFrom returns the first revision, beginning with the given one, that can be
-// read. A version of a node from its revision on is there as it was then.
+// KeptFrom returns the first readable revision at or after the given one. A kept version that began at the given
+// revision can be read, unchanged, at the returned revision.
 func (v *View) KeptFrom(revision int64) (int64, error) {
 	g, found, err := v.gapAt(revision)
 	if found {
@@ -141,8 +142,8 @@ func (v *View) KeptFrom(revision int64) (int64, error) {
 	return revision, err
 }
 
-// readableHeads calls fn with the heads of the transactions outside of the gaps, the last one
-// first. It does not read the others.
+// readableHeads calls fn with the record heads of the transactions outside the gaps, the newest first. It does not
+// read the transactions inside the gaps.
 func (v *View) readableHeads(gaps Gaps, fn func(*recordHead)) error {
 	yield := func(h *recordHead) bool {
 		fn(h)
@@ -158,10 +159,11 @@ func (v *View) readableHeads(gaps Gaps, fn func(*recordHead)) error {
 	return v.headsBetween(0, last, yield)
 }
 
-// Has reports whether a revision was forgotten. The ranges are in order.
+// Has reports whether a revision lies in one of the forgotten ranges. g must be sorted.
 func (g Gaps) Has(revision int64) bool { return g.KeptFrom(revision) != revision }
 
-// KeptFrom is [View.KeptFrom] for sorted ranges.
+// KeptFrom returns the first revision, at or after the given one, that lies in no forgotten range. g must be
+// sorted.
 func (g Gaps) KeptFrom(revision int64) int64 {
 	i, _ := slices.BinarySearchFunc(g, revision, func(g gap, r int64) int { return cmp.Compare(g.last, r) })
 	if i < len(g) && g[i].first <= revision {
@@ -170,8 +172,8 @@ func (g Gaps) KeptFrom(revision int64) int64 {
 	return revision
 }
 
-// with returns the ranges in order, joined with others.
-func (g Gaps) with(others Gaps) (joined Gaps) {
+// union returns the ranges of g and others, sorted, with overlapping and adjacent ranges merged.
+func (g Gaps) union(others Gaps) (joined Gaps) {
 	all := slices.Concat(g, others)
 	slices.SortFunc(all, func(a, b gap) int { return cmp.Compare(a.first, b.first) })
 	for _, one := range all {
@@ -185,11 +187,11 @@ func (g Gaps) with(others Gaps) (joined Gaps) {
 	return joined
 }
 
-// After reports whether a revision later than an id was forgotten.
+// After reports whether any revision later than id was forgotten. g must be sorted.
 func (g Gaps) After(id int64) bool { return len(g) > 0 && g[len(g)-1].last > id }
 
-// Fit returns the ranges in order, each ending at one of the existing
-// transactions, whose ids ascend. Ranges after the last one are left out.
+// Fit extends each range so that it ends just before an existing transaction, and returns the ranges sorted and
+// merged. transactions lists the existing ids, ascending. A range that no transaction follows is dropped.
 func (g Gaps) Fit(transactions []int64) Gaps {
 	var fit Gaps
 	for _, one := range g {
@@ -199,12 +201,12 @@ func (g Gaps) Fit(transactions []int64) Gaps {
 			fit = append(fit, one)
 		}
 	}
-	return fit.with(nil)
+	return fit.union(nil)
 }
 
-// RevisionAt returns the revision with the latest time that is not after a given one, by the
-// writers' clocks, and whether there is one. Of several with that time it returns the last. The
-// error is a *ForgottenError when that revision was forgotten.
+// RevisionAt returns the revision with the latest commit time that is not after when, and whether there is one.
+// Commit times come from the writers' clocks. If several revisions have that time, it returns the last. The error
+// is a *ForgottenError if that revision was forgotten.
 func (v *View) RevisionAt(when time.Time) (revision int64, found bool, err error) {
 	gaps, err := v.Gaps()
 	if err != nil {
@@ -217,7 +219,7 @@ func (v *View) RevisionAt(when time.Time) (revision int64, found bool, err error
 		}
 		return true
 	}
-	for _, g := range gaps { // their first transactions may no longer be in the log
+	for _, g := range gaps { // the first transaction of a gap may have been deleted from the transaction log
 		consider(g.first, g.time)
 	}
 	if err := v.Times(consider); err != nil || revision == 0 {

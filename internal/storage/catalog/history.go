@@ -20,7 +20,7 @@ func (v *View) LastRevision() (int64, error) {
 	if v.at != Live {
 		return v.at, nil
 	}
-	return v.conn.number(`SELECT id FROM log ORDER BY id DESC LIMIT 1`)
+	return v.conn.queryInt(`SELECT id FROM log ORDER BY id DESC LIMIT 1`)
 }
 
 // History calls fn with the versions of a node, the oldest first, until fn
@@ -53,8 +53,8 @@ func (v *View) History(entity int64, fn func(*Version) bool) error {
 		}, entity, v.at)
 }
 
-// RemovedFiles calls fn with the versions that ended after a revision, of the files that no longer
-// exist, until fn returns false or an error.
+// RemovedFiles calls fn with the past versions of removed files, until fn returns false or an error. It visits only
+// versions that ended after the revision after.
 func (v *View) RemovedFiles(after int64, fn func(*Version) (bool, error)) error {
 	return v.conn.query(`SELECT `+versionColumns+versionJoin+
 		`WHERE n.until > ? AND n.payload IS NOT NULL AND n.entity NOT IN (SELECT entity FROM node)`,
@@ -105,39 +105,39 @@ func (v *View) Transactions(from int64, fn func(*Transaction) bool) error {
 		}, from, v.at)
 }
 
-// Attributes calls fn with an entity's attributes beyond the tree's own, in name order,
-// until fn returns false. The value is compact JSON, and belongs to the caller.
+// Attributes calls fn with an entity's attributes other than its parent, name and digest, in name order, until fn
+// returns false. The value is compact JSON, and fn may retain it.
 func (v *View) Attributes(entity int64, fn func(name string, value []byte) bool) error {
-	var common []byte // its short name sorts first, so it waits for its turn
+	var fileMetadata []byte // the file metadata is stored under an empty name, so it is held back until its real name is due
 	more := true
-	yieldCommon := func() {
-		if common != nil && more {
-			more, common = fn(commonName, common), nil
+	yieldFileMetadata := func() {
+		if fileMetadata != nil && more {
+			more, fileMetadata = fn(fileAttributeName, fileMetadata), nil
 		}
 	}
-	err := v.shownAttributes(entity,
+	err := v.visibleAttributes(entity,
 		func(s *sqlite3.Stmt) (bool, error) {
 			a, err := scanAttribute(s, entity)
 			switch {
 			case err != nil:
 				return false, err
-			case a.Name == commonName:
-				common = a.Value
+			case a.Name == fileAttributeName:
+				fileMetadata = a.Value
 				return true, nil
-			case a.Name > commonName:
-				yieldCommon()
+			case a.Name > fileAttributeName:
+				yieldFileMetadata()
 			}
 			more = more && fn(a.Name, a.Value)
 			return more, nil
 		})
 	if err == nil {
-		yieldCommon()
+		yieldFileMetadata()
 	}
 	return err
 }
 
-// Attribute returns the value of one of an entity's attributes beyond the tree's own;
-// nil when it has none of that name.
+// Attribute returns the value of an entity's attribute, or nil if the attribute is not set. It does not find the
+// parent, name and digest, which are part of the Node.
 func (v *View) Attribute(entity int64, name string) (value []byte, err error) {
 	err = v.Attributes(entity, func(n string, text []byte) bool {
 		if n == name {
@@ -150,31 +150,32 @@ func (v *View) Attribute(entity int64, name string) (value []byte, err error) {
 
 const logColumns = `id, record, crc`
 
-// scanLog reads a row of the log. The record is as it was written, and may share
-// memory with the row.
+// scanLog reads a row of the transaction log. The returned record is uncompressed, and may share memory with the
+// row.
 func (c *conn) scanLog(s *sqlite3.Stmt) (id int64, record []byte, err error) {
-	id, kept := s.ColumnInt64(0), s.ColumnRawBlob(1)
-	if logSum(id, kept).sum() != s.ColumnInt64(2) {
+	id, stored := s.ColumnInt64(0), s.ColumnRawBlob(1)
+	if logChecksum(id, stored).sum() != s.ColumnInt64(2) {
 		return id, nil, corrupt("transaction %d: row checksum differs", id)
 	}
-	if record, err = c.packer.record(kept); err != nil {
+	if record, err = c.codec.decompress(stored); err != nil {
 		err = fmt.Errorf("transaction %d: %w", id, err)
 	}
 	return id, record, err
 }
 
-func logSum(id int64, record []byte) *rowsum { return newRowsum('l').ints(id).bytes(record) }
+func logChecksum(id int64, record []byte) *rowChecksum {
+	return newRowChecksum('l').ints(id).bytes(record)
+}
 
-// RecordDigest returns the SHA-256 of the beginning of a transaction's record,
-// its id and time, and whether there is such a transaction. It distinguishes
-// histories that diverged after a copy. The facts are left out, since some may
-// be forgotten.
+// RecordDigest returns the SHA-256 of the id and time at the beginning of a transaction's record, and whether the
+// transaction exists. The digest distinguishes histories that diverged after a database was copied. It omits the
+// facts, because a forget may change them.
 func (v *View) RecordDigest(id int64) (d digest.Digest, found bool, err error) {
 	err = v.conn.query(`SELECT record FROM log WHERE id = ?1 AND id <= ?2`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			found = true
 			head, _ := splitRecord(s.ColumnRawBlob(0))
-			d = sha256.Sum256(head[min(1, len(head)):]) // without the version
+			d = sha256.Sum256(head[min(1, len(head)):]) // skip the format version byte
 			return false, nil
 		}, id, v.at)
 	return d, found, err
@@ -182,11 +183,10 @@ func (v *View) RecordDigest(id int64) (d digest.Digest, found bool, err error) {
 
 // TransactionsAfter returns how many transactions are later than a revision.
 func (v *View) TransactionsAfter(revision int64) (int64, error) {
-	return v.conn.number(`SELECT count(*) FROM log WHERE id > ?1 AND id <= ?2`, revision, v.at)
+	return v.conn.queryInt(`SELECT count(*) FROM log WHERE id > ?1 AND id <= ?2`, revision, v.at)
 }
 
-// Times calls fn with the transactions' ids and times, the last one first, until
-// fn returns false.
+// Times calls fn with the id and commit time of each transaction, the newest first, until fn returns false.
 func (v *View) Times(fn func(id int64, at time.Time) bool) error {
 	return v.heads(func(h *recordHead) bool { return fn(h.id, h.at) })
 }
@@ -201,45 +201,46 @@ func (v *View) Time(id int64) (at time.Time, found bool, err error) {
 	return at, found, err
 }
 
-// recordHead is what the beginning of a transaction's record says.
+// recordHead holds the fields decoded from the beginning of a transaction's record.
 type recordHead struct {
 	id int64
 	at time.Time
-	// about is false if the first fact is known to be about a node.
-	about bool
+	// mayOnlyAnnotate is false if the transaction's first fact is known to be about a node.
+	mayOnlyAnnotate bool
 }
 
-// heads calls fn with the heads of the log's records, the last one first, until fn
-// returns false.
+// heads calls fn with the head of each record in the transaction log, the newest first, until fn returns false.
 func (v *View) heads(fn func(*recordHead) bool) error { return v.headsBetween(0, v.at, fn) }
 
-// headsBetween is heads for the transactions from first to last.
+// headsBetween calls fn with the record heads of the transactions from first to last, the newest first, until fn
+// returns false.
 func (v *View) headsBetween(first, last int64, fn func(*recordHead) bool) error {
 	return v.conn.query(`SELECT id, iif(length(record) < ?1, substr(record, 1, ?2), NULL) FROM log WHERE id BETWEEN ?3 AND ?4 ORDER BY id DESC`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			d := recordDecoder{b: append([]byte(nil), s.ColumnRawBlob(1)...)}
 			if s.ColumnType(1) == sqlite3.NULL {
 				var err error
-				if d.b, err = v.conn.headOfLong(s.ColumnInt64(0)); err != nil {
+				if d.b, err = v.conn.readRecordHead(s.ColumnInt64(0)); err != nil {
 					return false, err
 				}
 			}
 			version, id := d.byte(), int64(d.uvarint())
 			at := d.varint()
-			if d.bad || version != recordVersion && !isPacked(version) || id != s.ColumnInt64(0) {
+			if d.failed || version != recordVersion && !isCompressedFormat(version) || id != s.ColumnInt64(0) {
 				return false, corrupt("transaction %d: its record is malformed", s.ColumnInt64(0))
 			}
-			about := isPacked(version) || d.uvarint() == 0 || d.uvarint() == uint64(Root)
-			return fn(&recordHead{id, time.Unix(0, at), about}), nil
-		}, int64(leastPacked), int64(headSize), first, last)
+			mayOnlyAnnotate := isCompressedFormat(version) || d.uvarint() == 0 || d.uvarint() == uint64(Root)
+			return fn(&recordHead{id, time.Unix(0, at), mayOnlyAnnotate}), nil
+		}, int64(minCompressedSize), int64(headSize), first, last)
 }
 
-// headSize is more than what comes before the first fact's attribute in a record, in bytes.
+// headSize is an upper bound, in bytes, on the part of a record that precedes the first fact's attribute.
 const headSize = 48
 
-// headOfLong returns the beginning of a record that overflows its page. A query would read all of it.
-func (c *conn) headOfLong(id int64) ([]byte, error) {
-	blob, err := c.sq.OpenBlob("main", "log", "record", id, false)
+// readRecordHead returns the first headSize bytes of a record that overflows its page. It uses blob I/O, because a
+// query would read the whole record.
+func (c *conn) readRecordHead(id int64) ([]byte, error) {
+	blob, err := c.sqlite.OpenBlob("main", "log", "record", id, false)
 	if err != nil {
 		return nil, c.translate(err)
 	}
@@ -248,22 +249,21 @@ func (c *conn) headOfLong(id int64) ([]byte, error) {
 	return head, c.translate(errors.Join(err, blob.Close()))
 }
 
-// TouchedAfter reports whether a transaction after a revision is about a node,
-// not only about the database. A forgotten one may have been.
+// TouchedAfter reports whether any transaction after revision changed a node, as opposed to only annotations. It
+// also reports true if that revision or a later one was forgotten.
 func (v *View) TouchedAfter(revision int64) (touched bool, err error) {
 	if gaps, err := v.Gaps(); err != nil || gaps.After(revision-1) {
 		return true, err
 	}
 	err = v.Transactions(revision+1, func(t *Transaction) bool {
-		touched = t.ofNodes()
+		touched = t.changesNodes()
 		return !touched
 	})
 	return touched, err
 }
 
-// ofNodes reports whether a transaction is about a node, not only about the
-// database.
-func (t *Transaction) ofNodes() bool {
+// changesNodes reports whether the transaction changes any node, as opposed to only annotations.
+func (t *Transaction) changesNodes() bool {
 	return slices.ContainsFunc(t.Facts, func(f Fact) bool { return f.Entity != Root || f.Attribute == AttributePurge })
 }
 
@@ -271,39 +271,38 @@ func (t *Transaction) ofNodes() bool {
 type Revision struct {
 	ID   int64
 	Time time.Time
-	// Before is the readable revision before this one, or zero.
+	// Before is the previous readable revision, or zero.
 	Before int64
-	// Same says that the tree is as in that revision: the
-	// transactions since only said something about the database, such as a name of a
-	// revision. It is false for the oldest.
+	// Same is true if the tree is the same as in the revision Before, because the transactions since then only
+	// wrote annotations, such as a tag. It is false for the oldest revision.
 	Same bool
-	// Emptied says that besides, nothing is left of what the transaction did, as after a purge.
+	// Emptied is true if Same is true and nothing remains of what the transaction did, as after a purge.
 	Emptied bool
 }
 
-// Skim lets [View.Revisions] leave out those between two revisions whose times are in [From, Until], and
-// at most Step apart. It leaves out none before the last forgotten one, or before a listed one that is older
-// than From. The zero value leaves out nothing.
+// Skim lets [View.Revisions] thin out its list. The revisions between two listed revisions may be omitted if the
+// times of those two lie in [From, Until] and are at most Step apart. Nothing is omitted before the last forgotten
+// revision, or before a listed revision that is older than From. The zero value omits nothing.
 type Skim struct {
 	From, Until time.Time
 	Step        time.Duration
-	// Newest is how many of the last revisions are listed in any case.
+	// Newest is how many of the latest revisions are always listed.
 	Newest int
 }
 
-// passes reports whether the revisions between two may be left out.
-func (s *Skim) passes(earlier, later time.Time) bool {
+// canSkipBetween reports whether the revisions between two revisions with the given commit times may be omitted.
+func (s *Skim) canSkipBetween(earlier, later time.Time) bool {
 	return s.Step > 0 && !earlier.Before(s.From) && !later.After(s.Until) && later.Sub(earlier).Abs() <= s.Step
 }
 
-// Revisions returns the transactions whose trees can be read, the last one first. It leaves out what skim
-// allows, but none of the wanted ones, which ascend.
+// Revisions returns the readable revisions, the newest first. It omits the revisions that skim allows it to, but
+// never a revision in wanted. wanted must ascend.
 func (v *View) Revisions(skim Skim, wanted []int64) ([]Revision, error) {
 	gaps, err := v.Gaps()
 	if err != nil {
 		return nil, err
 	}
-	list, err := v.skimmed(&skim, gaps, wanted)
+	list, err := v.skimRevisions(&skim, gaps, wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -313,22 +312,23 @@ func (v *View) Revisions(skim Skim, wanted []int64) ([]Revision, error) {
 	}
 	err = rest.readableHeads(gaps, func(h *recordHead) { list = appendHead(list, h) })
 	for i := 0; i < len(list) && err == nil; i++ {
-		err = v.findSame(&list[i])
+		err = v.resolveSame(&list[i])
 	}
 	return list, err
 }
 
-// appendHead adds the revision before the others. Its Same only says that its first fact does not rule that out.
+// appendHead appends the revision with head h to list, which is ordered newest first. The new element's Same is
+// provisional: it only means that the first fact is not known to change a node.
 func appendHead(list []Revision, h *recordHead) []Revision {
 	if len(list) > 0 && list[len(list)-1].Before == 0 {
 		list[len(list)-1].Before = h.id
 	}
-	return append(list, Revision{ID: h.id, Time: h.at, Same: h.about})
+	return append(list, Revision{ID: h.id, Time: h.at, Same: h.mayOnlyAnnotate})
 }
 
-// skimmed begins the list of Revisions with those after the last gap. It doubles its stride while the skim
-// passes, and halves it where it does not.
-func (v *View) skimmed(skim *Skim, gaps Gaps, wanted []int64) (list []Revision, err error) {
+// skimRevisions returns the first part of the result of Revisions, which covers revisions after the last gap. It
+// doubles its stride while skim allows skipping, and halves the stride where skim does not.
+func (v *View) skimRevisions(skim *Skim, gaps Gaps, wanted []int64) (list []Revision, err error) {
 	floor := int64(0)
 	if len(gaps) > 0 {
 		floor = gaps[len(gaps)-1].last + 1
@@ -348,7 +348,7 @@ func (v *View) skimmed(skim *Skim, gaps Gaps, wanted []int64) (list []Revision, 
 		}
 		if target < next {
 			last := &list[len(list)-1]
-			if head == nil || !skim.passes(head.at, last.Time) {
+			if head == nil || !skim.canSkipBetween(head.at, last.Time) {
 				stride /= 2
 				continue
 			}
@@ -361,29 +361,30 @@ func (v *View) skimmed(skim *Skim, gaps Gaps, wanted []int64) (list []Revision, 
 		if head.at.Before(skim.From) {
 			break
 		}
-		if len(list) >= skim.Newest && skim.passes(head.at, head.at) {
+		if len(list) >= skim.Newest && skim.canSkipBetween(head.at, head.at) {
 			stride = min(2*stride+1, next)
 		}
 	}
 	return list, nil
 }
 
-// findSame settles a revision's Same and Emptied.
-func (v *View) findSame(r *Revision) error {
+// resolveSame computes the final values of r.Same and r.Emptied.
+func (v *View) resolveSame(r *Revision) error {
 	r.Same = r.Same && r.Before != 0
 	if !r.Same {
 		return nil
 	}
-	// A transaction takes its id after those of its new nodes. That spares reading the records of an import.
+	// A transaction takes its id right after the ids of its new nodes. Checking for such a node avoids reading the
+	// long record of an import.
 	made, _, err := v.At(r.ID).Node(r.ID - 1)
 	if err != nil || made.Revision == r.ID {
 		r.Same = false
 		return err
 	}
-	// Its own facts do not tell: a forget may have left none, while forgotten
-	// transactions before it hold the changes that only this revision shows.
+	// The revision's own facts are not enough. A forget may have left it none, while the forgotten transactions
+	// before it hold changes that first become visible in this revision.
 	return v.Transactions(r.Before+1, func(t *Transaction) bool {
-		r.Same = !t.ofNodes()
+		r.Same = !t.changesNodes()
 		r.Emptied = !slices.ContainsFunc(t.Facts, func(f Fact) bool {
 			return f.Entity != Root || f.Attribute != AttributeAuthor && f.Attribute != readset.NodesAnnotation && f.Attribute != readset.Annotation
 		})

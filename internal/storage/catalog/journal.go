@@ -9,14 +9,14 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// The journal counts a file's forgets, and lists which rows the latest of them changed. From it
-// a push makes the [Removal] that a replica needs. It holds numbers, and neither names nor content.
+// The journal counts a file's forgets, and lists the rows that the most recent forgets changed. A push uses the
+// journal to build the [Removal] that a replica needs. The journal holds only numbers, and no names or content.
 
-// ForgetID tells a forget from those of the same number in other files.
+// ForgetID is a random id that distinguishes a forget from forgets with the same sequence number in other files.
 type ForgetID [8]byte
 
-// journalBytes bounds the journal, whose newest entry always stays.
-const journalBytes = 1 << 20
+// maxJournalBytes bounds the size of the journal of forgets. The newest entry is kept regardless.
+const maxJournalBytes = 1 << 20
 
 const journalTable = `
 CREATE TABLE IF NOT EXISTS journal(
@@ -30,64 +30,65 @@ CREATE TABLE IF NOT EXISTS journal(
 ) STRICT;
 `
 
-// journalEntry takes the count of forgets from first to last. If the two are equal, what the
-// forgets changed is not known.
+// journalEntry is a row of the journal. It describes the forgets that raised the forget count from first to last.
+// If first equals last, what the forgets changed is unknown.
 type journalEntry struct {
-	first, last int64
-	id          ForgetID
-	gaps        int64 // see gapsSum
-	through     int64 // the changes to later transactions are not listed
-	changes     []byte
-	resumes     bool // it is of a forget's later step; this is not stored
+	first, last  int64
+	id           ForgetID
+	gapsChecksum int64 // the result of gapsChecksum after the forgets
+	through      int64 // changes to transactions after this id are not listed
+	changes      []byte
+	isLaterStep  bool // the entry is for a step of a forget other than the first; not stored
 }
 
-func (e *journalEntry) sum() *rowsum {
-	return newRowsum('j').ints(e.first, e.last, e.gaps, e.through).bytes(e.id[:]).bytes(e.changes)
+func (e *journalEntry) checksum() *rowChecksum {
+	return newRowChecksum('j').ints(e.first, e.last, e.gapsChecksum, e.through).bytes(e.id[:]).bytes(e.changes)
 }
 
-// changes are the rows that a forget changed or removed.
-type changes struct {
+// forgetChanges lists the rows that a forget changed or deleted.
+type forgetChanges struct {
 	records          []changedRecord // ascending
 	payloads, chunks []int64
 	purge            bool
 }
 
-// changedRecord is a transaction that was removed, or whose facts about some entities changed.
+// changedRecord describes a transaction that a forget deleted, or whose facts about some entities it changed.
 type changedRecord struct {
 	id       int64
-	was      uint64 // see ShortSum
+	oldSum   uint64 // the ShortSum of the record before the forget
 	entities []int64
 }
 
-// ShortSum returns the beginning of a record's SHA-256.
+// ShortSum returns the first eight bytes of a record's SHA-256, as an integer.
 func ShortSum(sum [sha256.Size]byte) uint64 { return binary.LittleEndian.Uint64(sum[:]) }
 
-func (c *changes) encode() []byte {
+func (c *forgetChanges) encode() []byte {
 	out := []byte{0}
 	if c.purge {
 		out[0] = 1
 	}
 	out = binary.AppendUvarint(AppendIDs(AppendIDs(out, c.payloads), c.chunks), uint64(len(c.records)))
 	for _, r := range c.records {
-		out = binary.LittleEndian.AppendUint64(binary.AppendUvarint(out, uint64(r.id)), r.was)
+		out = binary.LittleEndian.AppendUint64(binary.AppendUvarint(out, uint64(r.id)), r.oldSum)
 		out = AppendIDs(out, r.entities)
 	}
 	return out
 }
 
-func decodeChanges(b []byte) (*changes, error) {
+func decodeChanges(b []byte) (*forgetChanges, error) {
 	d := recordDecoder{b: b}
-	c := &changes{purge: d.byte() == 1, payloads: d.ids(), chunks: d.ids()}
-	for n := d.uvarint(); n > 0 && !d.bad; n-- {
+	c := &forgetChanges{purge: d.byte() == 1, payloads: d.ids(), chunks: d.ids()}
+	for n := d.uvarint(); n > 0 && !d.failed; n-- {
 		c.records = append(c.records, changedRecord{d.id(), d.uint64(), d.ids()})
 	}
-	if d.bad || len(d.b) > 0 {
+	if d.failed || len(d.b) > 0 {
 		return nil, corrupt("malformed entry of the journal of forgets")
 	}
 	return c, nil
 }
 
-// AppendIDs appends a count and the differences of ids, which ascend.
+// AppendIDs appends a delta encoding of ids: their count, then the differences between them, as varints. ids must
+// ascend.
 func AppendIDs(out []byte, ids []int64) []byte {
 	out = binary.AppendUvarint(out, uint64(len(ids)))
 	next := int64(0)
@@ -97,11 +98,11 @@ func AppendIDs(out []byte, ids []int64) []byte {
 	return out
 }
 
-// ids is the reverse of AppendIDs.
+// ids decodes a list that AppendIDs has encoded.
 func (d *recordDecoder) ids() (ids []int64) {
-	for n, next := d.uvarint(), int64(0); n > 0 && !d.bad; n-- {
+	for n, next := d.uvarint(), int64(0); n > 0 && !d.failed; n-- {
 		step := d.uvarint()
-		if d.bad = d.bad || step >= uint64(forever-next); !d.bad {
+		if d.failed = d.failed || step >= uint64(forever-next); !d.failed {
 			ids, next = append(ids, next+int64(step)), next+int64(step)+1
 		}
 	}
@@ -115,38 +116,39 @@ func (d *recordDecoder) uint64() uint64 {
 	return 0
 }
 
-// journal calls fn with the entries, the newest first, until fn returns false. Their changes are
-// valid within the call.
-func (v *View) journal(fn func(*journalEntry) (bool, error)) error {
+// eachJournalEntry calls fn with the journal's entries, the newest first, until fn returns false. An entry's
+// changes field is valid only during the call.
+func (v *View) eachJournalEntry(fn func(*journalEntry) (bool, error)) error {
 	if there, err := v.hasTable(`journal`); err != nil || !there {
 		return err
 	}
 	return v.conn.query(`SELECT first, last, id, gaps, through, changes, crc FROM journal ORDER BY last DESC`, func(s *sqlite3.Stmt) (bool, error) {
-		e := journalEntry{first: s.ColumnInt64(0), last: s.ColumnInt64(1), gaps: s.ColumnInt64(3), through: s.ColumnInt64(4)}
+		e := journalEntry{first: s.ColumnInt64(0), last: s.ColumnInt64(1), gapsChecksum: s.ColumnInt64(3), through: s.ColumnInt64(4)}
 		copy(e.id[:], s.ColumnRawBlob(2))
-		if e.changes = s.ColumnRawBlob(5); e.sum().sum() != s.ColumnInt64(6) {
+		if e.changes = s.ColumnRawBlob(5); e.checksum().sum() != s.ColumnInt64(6) {
 			return false, corrupt("forget %d in the journal: row checksum differs", e.last)
 		}
 		return fn(&e)
 	})
 }
 
-// gapsSum returns a number that changes with the gaps, and is zero without any.
-func (v *View) gapsSum() (int64, error) {
+// gapsChecksum returns a checksum of all ranges of forgotten revisions. It is zero if there are none.
+func (v *View) gapsChecksum() (int64, error) {
 	if there, err := v.hasTable(`forgotten`); err != nil || !there {
 		return 0, err
 	}
-	return v.conn.number(`SELECT sum(crc + 1) FROM forgotten`)
+	return v.conn.queryInt(`SELECT sum(crc + 1) FROM forgotten`)
 }
 
-// lastForget returns the newest entry, without its changes. All that was forgotten without an
-// entry, as by software that keeps no journal, counts as one more forget, which is not listed.
+// lastForget returns the newest journal entry, without its changes. Anything that was forgotten without an entry,
+// as by a release that keeps no journal, counts as one more forget. For that forget it returns a synthetic entry,
+// and listed is false.
 func (v *View) lastForget() (last journalEntry, listed bool, err error) {
 	if there, err := v.hasTable(`journal`); err != nil {
 		return last, false, err
 	} else if there {
 		err = v.conn.query(`SELECT last, id, gaps FROM journal ORDER BY last DESC LIMIT 1`, func(s *sqlite3.Stmt) (bool, error) {
-			last.last, last.gaps, listed = s.ColumnInt64(0), s.ColumnInt64(2), true
+			last.last, last.gapsChecksum, listed = s.ColumnInt64(0), s.ColumnInt64(2), true
 			copy(last.id[:], s.ColumnRawBlob(1))
 			return false, nil
 		})
@@ -154,18 +156,18 @@ func (v *View) lastForget() (last journalEntry, listed bool, err error) {
 			return last, false, err
 		}
 	}
-	gaps, err := v.gapsSum()
-	if err != nil || listed && gaps == last.gaps {
+	gaps, err := v.gapsChecksum()
+	if err != nil || listed && gaps == last.gapsChecksum {
 		return last, listed, err
 	}
 	if forgotten, err := v.HasForgotten(); err != nil || !forgotten && !listed {
 		return last, true, err
 	}
 	id := sha256.Sum256(binary.LittleEndian.AppendUint64(last.id[:], uint64(gaps)))
-	return journalEntry{first: last.last + 1, last: last.last + 1, id: ForgetID(id[:]), gaps: gaps}, false, nil
+	return journalEntry{first: last.last + 1, last: last.last + 1, id: ForgetID(id[:]), gapsChecksum: gaps}, false, nil
 }
 
-// ForgetID returns the id of the forget that brought the count to n; zero if that is not known.
+// ForgetID returns the id of the forget that raised the file's forget count to n, or zero if that id is unknown.
 func (v *View) ForgetID(n int64) (id ForgetID, err error) {
 	last, _, err := v.lastForget()
 	if err != nil || n == 0 || n > last.last {
@@ -174,7 +176,7 @@ func (v *View) ForgetID(n int64) (id ForgetID, err error) {
 	if n == last.last {
 		return last.id, nil
 	}
-	err = v.journal(func(e *journalEntry) (bool, error) {
+	err = v.eachJournalEntry(func(e *journalEntry) (bool, error) {
 		if e.last == n {
 			id = e.id
 		}
@@ -183,8 +185,8 @@ func (v *View) ForgetID(n int64) (id ForgetID, err error) {
 	return id, err
 }
 
-// HadRecord reports whether a transaction's record has that ShortSum, or had it before a forget
-// that the journal lists.
+// HadRecord reports whether the record of transaction id has the ShortSum sum, or had that sum before a forget that
+// the journal lists.
 func (v *View) HadRecord(id int64, sum uint64) (had bool, err error) {
 	err = v.Records(id, func(found int64, record []byte) bool {
 		had = found == id && ShortSum(sha256.Sum256(record)) == sum
@@ -193,43 +195,45 @@ func (v *View) HadRecord(id int64, sum uint64) (had bool, err error) {
 	if err != nil || had {
 		return had, err
 	}
-	err = v.journal(func(e *journalEntry) (bool, error) {
+	err = v.eachJournalEntry(func(e *journalEntry) (bool, error) {
 		c, err := decodeChanges(e.changes)
-		had = err == nil && slices.ContainsFunc(c.records, func(r changedRecord) bool { return r.id == id && r.was == sum })
+		had = err == nil && slices.ContainsFunc(c.records, func(r changedRecord) bool { return r.id == id && r.oldSum == sum })
 		return !had, err
 	})
 	return had, err
 }
 
-// beginForget returns the entry for a forget that is about to change the tables.
+// beginForget returns a new journal entry for a forget that is about to change the tables.
 func (t *Tx) beginForget() (*journalEntry, error) {
 	last, listed, err := t.lastForget()
 	if err == nil && !listed {
-		last.changes = new(changes).encode()
+		last.changes = new(forgetChanges).encode()
 		err = t.putJournal(&last)
 	}
 	e := &journalEntry{first: last.last, last: last.last + 1, through: forever}
-	_, _ = rand.Read(e.id[:]) // it never fails
+	_, _ = rand.Read(e.id[:]) // rand.Read never fails
 	return e, err
 }
 
-// endForget adds the entry. It drops the oldest ones, but none of the steps of a forget that is under way.
-func (t *Tx) endForget(e *journalEntry, c *changes) (err error) {
-	if e.gaps, err = t.gapsSum(); err != nil {
+// endForget writes the entry e with the changes c to the journal, and drops the oldest entries if the journal is
+// too large. It drops nothing during the later steps of a forget, so that the entries of the earlier steps are
+// kept.
+func (t *Tx) endForget(e *journalEntry, c *forgetChanges) (err error) {
+	if e.gapsChecksum, err = t.gapsChecksum(); err != nil {
 		return err
 	}
 	e.changes = c.encode()
 	if err := t.putJournal(e); err != nil {
 		return err
 	}
-	err = t.noteJournaled()
-	if err != nil || e.resumes {
+	err = t.setJournaledFlag()
+	if err != nil || e.isLaterStep {
 		return err
 	}
 	const rowBytes = 64
 	return t.conn.exec(`DELETE FROM journal WHERE last < ?1 AND last <= (SELECT last FROM
 		(SELECT last, sum(length(changes) + ?2) OVER (ORDER BY last DESC) AS total FROM journal)
-		WHERE total > ?3 ORDER BY last DESC LIMIT 1)`, e.last, int64(rowBytes), int64(journalBytes))
+		WHERE total > ?3 ORDER BY last DESC LIMIT 1)`, e.last, int64(rowBytes), int64(maxJournalBytes))
 }
 
 func (t *Tx) putJournal(e *journalEntry) error {
@@ -237,34 +241,34 @@ func (t *Tx) putJournal(e *journalEntry) error {
 		return err
 	}
 	return t.conn.exec(`INSERT OR REPLACE INTO journal(last, first, id, gaps, through, changes, crc) VALUES(?, ?, ?, ?, ?, ?, ?)`,
-		e.last, e.first, e.id[:], e.gaps, e.through, e.changes, e.sum().sum())
+		e.last, e.first, e.id[:], e.gapsChecksum, e.through, e.changes, e.checksum().sum())
 }
 
-// settingJournaled is not empty if the journal has an entry from a time when software that keeps none
-// could no longer open the tables.
+// settingJournaled names a setting that is set once a forget is journaled in tables that releases without a journal
+// cannot open. From then on, the forgotten ranges must match the newest journal entry.
 const settingJournaled = "journaled"
 
-func (t *Tx) noteJournaled() error {
+func (t *Tx) setJournaledFlag() error {
 	version, err := t.conn.version()
-	if err != nil || version < ownerVersion {
+	if err != nil || version < ownerFormsVersion {
 		return err
 	}
 	return t.SetSetting(settingJournaled, "yes")
 }
 
-// journal checks the rows' checksums, and that the gaps are as the last forget left them. With a stale
-// page of gaps, forgotten revisions would count as runs, and push out kept ones. Software without a
-// journal may have made other gaps, but never earlier ones.
-func (c *checker) journal() error {
+// checkJournal verifies the journal's checksums, and checks that the forgotten ranges are as the last forget left
+// them. With a stale page of ranges, retention would count forgotten revisions as runs, and drop kept revisions in
+// their favor. A release without a journal may have changed the ranges, but never back to an earlier state.
+func (c *checker) checkJournal() error {
 	var sums []int64
-	err := c.view.journal(func(e *journalEntry) (bool, error) {
-		sums = append(sums, e.gaps)
+	err := c.view.eachJournalEntry(func(e *journalEntry) (bool, error) {
+		sums = append(sums, e.gapsChecksum)
 		return true, nil
 	})
 	if err != nil || sums == nil {
 		return err
 	}
-	sum, err := c.view.gapsSum()
+	sum, err := c.view.gapsChecksum()
 	if err != nil || sum == sums[0] {
 		return err
 	}

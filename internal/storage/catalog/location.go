@@ -8,14 +8,14 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// A file may hold only some of its chunks; the others are stored in packs in the bucket
-// that it replicates. To find them, it records the location of every chunk in the
-// bucket.
+// A partial file holds only some of its chunks. The other chunks are stored in packs, in the bucket that the file
+// replicates. To find them, the file records the location of every chunk in the bucket. The table of locations is
+// named "place".
 
-// SettingKeep is the setting of how much of the content a partial file keeps.
+// SettingKeep names the setting that controls how much content a partial file retains locally.
 const SettingKeep = "keep"
 
-// PackEntry says where in a pack a chunk's bytes are stored.
+// PackEntry is the location of a chunk's bytes within a pack.
 type PackEntry struct {
 	Chunk  int64 // row id
 	Offset int64 // in the pack
@@ -25,12 +25,12 @@ type PackEntry struct {
 
 // PackLocations are the locations of some chunks in one pack.
 type PackLocations struct {
-	Pack   [16]byte    // its name
-	Size   int64       // of the pack
-	Chunks []PackEntry // ascending by row
+	Pack   [16]byte    // the pack's name
+	Size   int64       // the pack's size in bytes
+	Chunks []PackEntry // ascending by chunk row id
 }
 
-// Find returns the place of a chunk, and whether it is among them.
+// Find returns the location of the chunk with the given row id, and whether p lists that chunk.
 func (p *PackLocations) Find(chunk int64) (at PackEntry, found bool) {
 	i, found := slices.BinarySearchFunc(p.Chunks, chunk, func(at PackEntry, row int64) int { return cmp.Compare(at.Chunk, row) })
 	if found {
@@ -39,10 +39,10 @@ func (p *PackLocations) Find(chunk int64) (at PackEntry, found bool) {
 	return at, found
 }
 
-// placesTogether is how many places one row has at most.
-const placesTogether = 1024
+// maxLocationsPerRow is the most chunk locations that one row of the location table holds.
+const maxLocationsPerRow = 1024
 
-const placeTable = `
+const locationTable = `
 CREATE TABLE IF NOT EXISTS place(
 	first  INTEGER PRIMARY KEY,
 	pack   BLOB NOT NULL,
@@ -52,13 +52,13 @@ CREATE TABLE IF NOT EXISTS place(
 ) STRICT;
 `
 
-func placeSum(first, size int64, pack, chunks []byte) *rowsum {
-	return newRowsum('k').ints(first, size).bytes(pack).bytes(chunks)
+func locationChecksum(first, size int64, pack, chunks []byte) *rowChecksum {
+	return newRowChecksum('k').ints(first, size).bytes(pack).bytes(chunks)
 }
 
-func encodePlaces(places []PackEntry) (b []byte) {
-	last := places[0].Chunk
-	for _, p := range places {
+func encodeLocations(locations []PackEntry) (b []byte) {
+	last := locations[0].Chunk
+	for _, p := range locations {
 		b = binary.AppendUvarint(b, uint64(p.Chunk-last))
 		b = binary.AppendUvarint(b, uint64(p.Offset))
 		b = binary.AppendUvarint(b, uint64(p.Stored))
@@ -68,41 +68,42 @@ func encodePlaces(places []PackEntry) (b []byte) {
 	return b
 }
 
-// decodePlaces decodes the column chunks of a row. Each place lies within the pack.
-func decodePlaces(b []byte, first, size int64) ([]PackEntry, error) {
-	places := make([]PackEntry, 0, min(placesTogether, len(b)/4))
+// decodeLocations decodes the chunks column of a location row. It checks that each location lies within the pack,
+// which has size bytes.
+func decodeLocations(b []byte, first, size int64) ([]PackEntry, error) {
+	locations := make([]PackEntry, 0, min(maxLocationsPerRow, len(b)/4))
 	d := recordDecoder{b: b}
 	for last := first; len(d.b) > 0; {
 		step, offset, stored, codec := d.uvarint(), d.uvarint(), d.uvarint(), d.byte()
-		if d.bad || len(places) == placesTogether || (step == 0) != (len(places) == 0) || step >= uint64(forever-last) ||
+		if d.failed || len(locations) == maxLocationsPerRow || (step == 0) != (len(locations) == 0) || step >= uint64(forever-last) ||
 			stored == 0 || stored > uint64(size) || offset > uint64(size)-stored {
 			return nil, corrupt("malformed place of a chunk")
 		}
 		last += int64(step)
-		places = append(places, PackEntry{last, int64(offset), int64(stored), codec})
+		locations = append(locations, PackEntry{last, int64(offset), int64(stored), codec})
 	}
-	if len(places) == 0 {
+	if len(locations) == 0 {
 		return nil, corrupt("empty list of chunk places")
 	}
-	return places, nil
+	return locations, nil
 }
 
-// MakePartial turns the tables into those of a file that may lack chunks, and
-// sets how many it keeps. Earlier software refuses it from then on.
+// MakePartial turns the file into a partial file, which may lack chunks. It stores keep as the value of
+// SettingKeep. Older releases refuse the file afterwards.
 func (t *Tx) MakePartial(keep string) error {
-	if err := t.shorten(); err != nil {
+	if err := t.upgradeToShortForms(); err != nil {
 		return err
 	}
-	if err := translate(t.conn.sq.Exec(placeTable)); err != nil {
+	if err := translate(t.conn.sqlite.Exec(locationTable)); err != nil {
 		return err
 	}
 	if err := t.SetSetting(SettingKeep, keep); err != nil {
 		return err
 	}
-	return t.raise(partialVersion, setPartialVersion)
+	return t.upgradeSchema(partialFileVersion, setPartialFileVersion)
 }
 
-// MakeWhole is the reverse of MakePartial, for a file that lacks none.
+// MakeWhole turns a partial file back into an ordinary file. It fails if the file lacks any chunk.
 func (t *Tx) MakeWhole() error {
 	if partial, err := t.IsPartial(); err != nil || !partial {
 		return err
@@ -120,26 +121,26 @@ func (t *Tx) MakeWhole() error {
 	if err := cmp.Or(t.conn.execAll(`DROP TABLE place`), t.endLive()); err != nil {
 		return err
 	}
-	if version, err := t.version(); err != nil || version != partialVersion {
+	if version, err := t.version(); err != nil || version != partialFileVersion {
 		return err
 	}
-	t.tables = 0
-	return t.conn.execAll(setShortVersion)
+	t.schemaVersion = 0
+	return t.conn.execAll(setShortFormsVersion)
 }
 
 // IsPartial reports whether the file may lack chunks.
 func (v *View) IsPartial() (bool, error) { return v.hasTable(`place`) }
 
-// PutLocations records the locations of chunks in a pack, instead of those known so far. The
+// PutLocations records the locations of chunks in a pack, replacing any locations recorded for them earlier. The
 // file must be partial.
 func (t *Tx) PutLocations(p *PackLocations) error {
-	for run := range slices.Chunk(p.Chunks, placesTogether) {
-		first, chunks := run[0].Chunk, encodePlaces(run)
+	for run := range slices.Chunk(p.Chunks, maxLocationsPerRow) {
+		first, chunks := run[0].Chunk, encodeLocations(run)
 		if err := t.conn.exec(`DELETE FROM place WHERE first BETWEEN ? AND ?`, first, run[len(run)-1].Chunk); err != nil {
 			return err
 		}
 		err := t.conn.exec(`INSERT INTO place(first, pack, size, chunks, crc) VALUES(?, ?, ?, ?, ?)`,
-			first, p.Pack[:], p.Size, chunks, placeSum(first, p.Size, p.Pack[:], chunks).sum())
+			first, p.Pack[:], p.Size, chunks, locationChecksum(first, p.Size, p.Pack[:], chunks).sum())
 		if err != nil {
 			return err
 		}
@@ -147,27 +148,27 @@ func (t *Tx) PutLocations(p *PackLocations) error {
 	return nil
 }
 
-const placeColumns = `first, size, pack, chunks, crc`
+const locationColumns = `first, size, pack, chunks, crc`
 
-func scanPlaces(s *sqlite3.Stmt) (*PackLocations, error) {
+func scanLocations(s *sqlite3.Stmt) (*PackLocations, error) {
 	first, size := s.ColumnInt64(0), s.ColumnInt64(1)
 	pack, chunks := s.ColumnRawBlob(2), s.ColumnRawBlob(3)
 	p := &PackLocations{Size: size}
-	if len(pack) != len(p.Pack) || size < 0 || placeSum(first, size, pack, chunks).sum() != s.ColumnInt64(4) {
+	if len(pack) != len(p.Pack) || size < 0 || locationChecksum(first, size, pack, chunks).sum() != s.ColumnInt64(4) {
 		return nil, corrupt("places of chunks from row %d on: row checksum differs", first)
 	}
 	copy(p.Pack[:], pack)
 	var err error
-	p.Chunks, err = decodePlaces(chunks, first, size)
+	p.Chunks, err = decodeLocations(chunks, first, size)
 	return p, err
 }
 
-// LocationsOf returns the location of a chunk, along with others in the same pack, or nil
-// if it is unknown. The file must be partial.
+// LocationsOf returns the location of a chunk, along with the locations of other chunks in the same pack. It
+// returns nil if the chunk's location is unknown. The file must be partial.
 func (v *View) LocationsOf(chunk int64) (p *PackLocations, err error) {
-	err = v.conn.query(`SELECT `+placeColumns+` FROM place WHERE first <= ? ORDER BY first DESC LIMIT 1`,
+	err = v.conn.query(`SELECT `+locationColumns+` FROM place WHERE first <= ? ORDER BY first DESC LIMIT 1`,
 		func(s *sqlite3.Stmt) (bool, error) {
-			p, err = scanPlaces(s)
+			p, err = scanLocations(s)
 			return false, err
 		}, chunk)
 	if err != nil || p == nil {
@@ -179,12 +180,12 @@ func (v *View) LocationsOf(chunk int64) (p *PackLocations, err error) {
 	return p, nil
 }
 
-// LastLocated returns the last chunk whose place is known, or 0. The file must be
+// LastLocated returns the largest row id of a chunk whose location in the bucket is known, or 0. The file must be
 // partial.
 func (v *View) LastLocated() (chunk int64, err error) {
-	err = v.conn.query(`SELECT `+placeColumns+` FROM place ORDER BY first DESC LIMIT 1`,
+	err = v.conn.query(`SELECT `+locationColumns+` FROM place ORDER BY first DESC LIMIT 1`,
 		func(s *sqlite3.Stmt) (bool, error) {
-			p, err := scanPlaces(s)
+			p, err := scanLocations(s)
 			if err == nil {
 				chunk = p.Chunks[len(p.Chunks)-1].Chunk
 			}
@@ -193,17 +194,17 @@ func (v *View) LastLocated() (chunk int64, err error) {
 	return chunk, err
 }
 
-// LocalChunks is Chunks restricted to the chunks that the file has.
+// LocalChunks is like [View.Chunks], but visits only the chunks that are stored in the file.
 func (v *View) LocalChunks(after int64, fn func(*Chunk) bool) error {
-	return v.someChunks(selectChunks+`WHERE id > ? AND offset > 0 ORDER BY id`, after, fn)
+	return v.queryChunks(selectChunks+`WHERE id > ? AND offset > 0 ORDER BY id`, after, fn)
 }
 
-// MissingChunks is Chunks restricted to the chunks that the file lacks.
+// MissingChunks is like [View.Chunks], but visits only the chunks that the file lacks.
 func (v *View) MissingChunks(after int64, fn func(*Chunk) bool) error {
-	return v.someChunks(selectChunks+`WHERE id > ? AND offset = 0 ORDER BY id`, after, fn)
+	return v.queryChunks(selectChunks+`WHERE id > ? AND offset = 0 ORDER BY id`, after, fn)
 }
 
-func (v *View) someChunks(query string, after int64, fn func(*Chunk) bool) error {
+func (v *View) queryChunks(query string, after int64, fn func(*Chunk) bool) error {
 	var c Chunk
 	return v.conn.query(query, func(s *sqlite3.Stmt) (bool, error) {
 		if err := scanChunk(s, &c); err != nil {
@@ -213,28 +214,28 @@ func (v *View) someChunks(query string, after int64, fn func(*Chunk) bool) error
 	}, after)
 }
 
-// Evict notes that the file no longer has a chunk, if its record is still the
-// one at an offset and its place is known, and reports whether it did.
+// Evict marks a chunk as missing from the file, and reports whether it did. It does so only if the chunk's record
+// is still at offset, and the chunk's location in the bucket is known.
 func (t *Tx) Evict(id, offset int64) (bool, error) {
 	c, found, err := t.FindChunk(id)
 	if err != nil || !found || c.Offset != offset {
 		return false, err
 	}
-	places, err := t.LocationsOf(id)
-	if err != nil || places == nil {
+	locations, err := t.LocationsOf(id)
+	if err != nil || locations == nil {
 		return false, err
 	}
 	return true, t.MoveChunk(id, 0, c.Size)
 }
 
-// places checks the rows of places, and that everything that the file lacks has one.
-func (c *checker) places() error {
+// checkLocations verifies the location rows, and checks that every chunk that the file lacks has a location.
+func (c *checker) checkLocations() error {
 	if partial, err := c.view.IsPartial(); err != nil || !partial {
 		return err
 	}
-	err := c.view.conn.query(`SELECT `+placeColumns+` FROM place`, func(s *sqlite3.Stmt) (bool, error) {
-		_, err := scanPlaces(s)
-		return c.note(err)
+	err := c.view.conn.query(`SELECT `+locationColumns+` FROM place`, func(s *sqlite3.Stmt) (bool, error) {
+		_, err := scanLocations(s)
+		return c.reportAndContinue(err)
 	})
 	if err != nil {
 		return err
@@ -250,7 +251,7 @@ func (c *checker) places() error {
 		}
 		if known == nil {
 			known = new(PackLocations)
-			c.problem(corrupt("chunk %v is neither in the file nor known to be in a bucket", chunk.Digest))
+			c.reportProblem(corrupt("chunk %v is neither in the file nor known to be in a bucket", chunk.Digest))
 		}
 		return true
 	})
@@ -260,23 +261,23 @@ func (c *checker) places() error {
 	return err
 }
 
-// Location is where a bucket has a chunk.
+// Location identifies the pack that holds a chunk in a bucket, and the chunk's position in that pack.
 type Location struct {
 	Pack [16]byte
-	Size int64 // of the pack
+	Size int64 // the pack's size in bytes
 	PackEntry
 }
 
-// Relocate writes the places of a partial file's chunks anew: what find returns, or else what
-// was known. Places of chunks that are gone are dropped. find may be nil. A file that is not
-// partial stays as it is.
+// Relocate rewrites the location table of a partial file. Each chunk gets the location that find returns, or else
+// keeps its old location. The locations of deleted chunks are dropped. find may be nil. Relocate does nothing in a
+// file that is not partial.
 func (t *Tx) Relocate(find func(*Chunk) (Location, bool)) error {
 	if partial, err := t.IsPartial(); err != nil || !partial {
 		return err
 	}
 	var old, runs []*PackLocations
-	err := t.conn.query(`SELECT `+placeColumns+` FROM place ORDER BY first`, func(s *sqlite3.Stmt) (bool, error) {
-		p, err := scanPlaces(s)
+	err := t.conn.query(`SELECT `+locationColumns+` FROM place ORDER BY first`, func(s *sqlite3.Stmt) (bool, error) {
+		p, err := scanLocations(s)
 		old = append(old, p)
 		return true, err
 	})

@@ -13,13 +13,13 @@ import (
 // TestOnlyWhatHasAPlaceLeavesAFile also checks that older tables have a distinct version
 // until the file has all its content again.
 func TestOnlyWhatHasAPlaceLeavesAFile(t *testing.T) {
-	onlyWhatHasAPlaceLeaves(t, openTest(t), ownerVersion, ownerVersion)
+	checkOnlyLocatedChunksAreEvicted(t, openTest(t), ownerFormsVersion, ownerFormsVersion)
 	c := openTest(t)
 	write(t, c, older)
-	onlyWhatHasAPlaceLeaves(t, c, partialVersion, shortVersion)
+	checkOnlyLocatedChunksAreEvicted(t, c, partialFileVersion, shortFormsVersion)
 }
 
-func onlyWhatHasAPlaceLeaves(t *testing.T, c *Catalog, whilePartial, afterward int64) {
+func checkOnlyLocatedChunksAreEvicted(t *testing.T, c *Catalog, whilePartial, afterward int64) {
 	write := func(fn func(*Tx) error) {
 		t.Helper()
 		if err := c.Write(context.Background(), fn); err != nil {
@@ -51,8 +51,8 @@ func onlyWhatHasAPlaceLeaves(t *testing.T, c *Catalog, whilePartial, afterward i
 		t.Errorf("a partial file has tables of version %d", version())
 	}
 	write(func(tx *Tx) error {
-		places := PackLocations{Size: 100, Chunks: []PackEntry{{chunks[0].ID, 4, 10, 0}, {chunks[2].ID, 14, 8, 1}}}
-		if err := tx.PutLocations(&places); err != nil {
+		locations := PackLocations{Size: 100, Chunks: []PackEntry{{chunks[0].ID, 4, 10, 0}, {chunks[2].ID, 14, 8, 1}}}
+		if err := tx.PutLocations(&locations); err != nil {
 			return err
 		}
 		for i, want := range []bool{true, false, true} {
@@ -82,7 +82,7 @@ func onlyWhatHasAPlaceLeaves(t *testing.T, c *Catalog, whilePartial, afterward i
 	if err := c.Write(context.Background(), (*Tx).MakeWhole); err == nil {
 		t.Error("a file that lacks chunks became a whole one")
 	}
-	write(func(tx *Tx) error { return tx.conn.sq.Exec(`DELETE FROM place`) })
+	write(func(tx *Tx) error { return tx.conn.sqlite.Exec(`DELETE FROM place`) })
 	err = c.Read(t.Context(), Live, func(v *View) error {
 		if problems := problemsOf(t, v); len(problems) != 2 || !strings.Contains(problems[0].Error(), "neither in the file") {
 			t.Errorf("of chunks that are nowhere: %v", problems)
@@ -115,15 +115,15 @@ func problemsOf(t *testing.T, v *View) (problems []error) {
 
 // TestPlacesHaveOneEncoding checks the encoding described in docs/design/formats-catalog.md.
 func TestPlacesHaveOneEncoding(t *testing.T) {
-	places := []PackEntry{{300, 4, 1000, 1}, {301, 1004, 1 << 20, 0}, {900, 1049580, 1, 0}}
-	got := encodePlaces(places)
+	locations := []PackEntry{{300, 4, 1000, 1}, {301, 1004, 1 << 20, 0}, {900, 1049580, 1, 0}}
+	got := encodeLocations(locations)
 	if text := hex.EncodeToString(got); text != "0004e80701"+"01ec0780804000"+"d704ec87400100" {
 		t.Errorf("the bytes are %s", text)
 	}
-	if back, err := decodePlaces(got, 300, 1049581); err != nil || !reflect.DeepEqual(back, places) {
+	if back, err := decodeLocations(got, 300, 1049581); err != nil || !reflect.DeepEqual(back, locations) {
 		t.Errorf("%v, %v", back, err)
 	}
-	if _, err := decodePlaces(got, 300, 1049580); err == nil {
+	if _, err := decodeLocations(got, 300, 1049580); err == nil {
 		t.Error("a chunk that reaches beyond its pack was accepted")
 	}
 }
@@ -131,23 +131,23 @@ func TestPlacesHaveOneEncoding(t *testing.T) {
 // FuzzDecodePlaces checks that any input that decodes is the canonical encoding of
 // places within their pack.
 func FuzzDecodePlaces(f *testing.F) {
-	f.Add(encodePlaces([]PackEntry{{5, 4, 100, 1}, {6, 104, 20, 0}}), int64(5), int64(1000))
+	f.Add(encodeLocations([]PackEntry{{5, 4, 100, 1}, {6, 104, 20, 0}}), int64(5), int64(1000))
 	f.Add([]byte{}, int64(1), int64(0))
 	f.Fuzz(func(t *testing.T, data []byte, first, size int64) {
 		if first < 1 || first >= forever || size < 0 {
 			return
 		}
-		places, err := decodePlaces(data, first, size)
+		locations, err := decodeLocations(data, first, size)
 		if err != nil {
 			return
 		}
-		for i, p := range places {
-			if p.Offset < 0 || p.Stored <= 0 || p.Offset+p.Stored > size || i > 0 && p.Chunk <= places[i-1].Chunk {
+		for i, p := range locations {
+			if p.Offset < 0 || p.Stored <= 0 || p.Offset+p.Stored > size || i > 0 && p.Chunk <= locations[i-1].Chunk {
 				t.Errorf("place %d: %+v in a pack of %d bytes", i, p, size)
 			}
 		}
-		if !bytes.Equal(encodePlaces(places), data) {
-			t.Errorf("%x is not what %v encodes to", data, places)
+		if !bytes.Equal(encodeLocations(locations), data) {
+			t.Errorf("%x is not what %v encodes to", data, locations)
 		}
 	})
 }

@@ -19,9 +19,9 @@ const Root int64 = 0
 type Node struct {
 	Entity   int64
 	Parent   int64
-	Revision int64 // the transaction that last changed it
+	Revision int64 // the transaction that last changed the node
 	Name     string
-	// File says whether the node is a file; Payload, Size and Digest are then set.
+	// File is true for a file. Payload, Size and Digest are set only for a file.
 	File    bool
 	Payload int64 // row id of the payload
 	Size    int64
@@ -31,25 +31,26 @@ type Node struct {
 // Version is a node as it was from its Revision until, but not including, Until.
 type Version struct {
 	Node
-	Until   int64 // zero when it is the present one
-	Removed bool  // Until removed the node, rather than changed it
+	Until   int64 // zero for the current version
+	Removed bool  // the transaction Until removed the node, rather than changed it
 }
 
-func (n *Node) sum() *rowsum {
-	return newRowsum('n').ints(n.Entity, n.Parent, n.Revision, payloadColumn(n)).text(n.Name)
+func (n *Node) checksum() *rowChecksum {
+	return newRowChecksum('n').ints(n.Entity, n.Parent, n.Revision, payloadForChecksum(n)).text(n.Name)
 }
 
-func (v *Version) sum() *rowsum {
+func (v *Version) checksum() *rowChecksum {
 	removed := int64(0)
 	if v.Removed {
 		removed = 1
 	}
-	return newRowsum('v').ints(v.Entity, v.Parent, v.Revision, payloadColumn(&v.Node), v.Until, removed).
+	return newRowChecksum('v').ints(v.Entity, v.Parent, v.Revision, payloadForChecksum(&v.Node), v.Until, removed).
 		text(v.Name)
 }
 
-// payloadColumn is -1 for a directory, whose column is NULL.
-func payloadColumn(n *Node) int64 {
+// payloadForChecksum returns the value of a node's payload column that the row checksum covers. It is -1 for a
+// directory, whose column is NULL.
+func payloadForChecksum(n *Node) int64 {
 	if !n.File {
 		return -1
 	}
@@ -63,16 +64,16 @@ func payloadArg(n *Node) any {
 	return n.Payload
 }
 
-// nodeColumns are the columns that scanNode reads, from tables n and p.
+// nodeColumns are the columns that scanNode reads, from the node table (n) and the payload table (p).
 const nodeColumns = `n.entity, n.parent, n.revision, n.name, n.payload, n.crc,
 	p.digest, p.size, p.chunks, p.chunk, p.crc`
 
 const nodeJoin = ` FROM node n LEFT JOIN payload p ON p.id = n.payload `
 
-// scanNode reads a row of nodeColumns and checks both rows' checksums.
+// scanNode reads a row of nodeColumns, and verifies the checksums of the node's row and its payload's row.
 func scanNode(s *sqlite3.Stmt, n *Node) error {
 	crc := scanNodeRow(s, n)
-	if n.sum().sum() != crc {
+	if n.checksum().sum() != crc {
 		return corrupt("node %d: row checksum differs", n.Entity)
 	}
 	return scanNodePayload(s, n, 6)
@@ -110,19 +111,19 @@ const versionColumns = `n.entity, n.parent, n.revision, n.name, n.payload, n.crc
 
 const versionJoin = ` FROM version n LEFT JOIN payload p ON p.id = n.payload `
 
-// scanVersion reads a row of versionColumns and checks both rows' checksums.
+// scanVersion reads a row of versionColumns, and verifies the checksums of the version's row and its payload's row.
 func scanVersion(s *sqlite3.Stmt, v *Version) error {
 	crc := scanNodeRow(s, &v.Node)
 	v.Until = s.ColumnInt64(11)
 	v.Removed = s.ColumnInt64(12) != 0
-	if v.sum().sum() != crc {
+	if v.checksum().sum() != crc {
 		return corrupt("version %d of node %d: row checksum differs", v.Revision, v.Entity)
 	}
 	return scanNodePayload(s, &v.Node, 6)
 }
 
-// scanNodeOrVersion reads a row of a union of both tables, in which a node has NULL for
-// the columns that it lacks.
+// scanNodeOrVersion reads a row from a union of the node and version tables. A row from the node table has NULL for
+// until and removed.
 func scanNodeOrVersion(s *sqlite3.Stmt, v *Version) error {
 	if s.ColumnType(11) == sqlite3.NULL {
 		return scanNode(s, &v.Node)
@@ -130,18 +131,22 @@ func scanNodeOrVersion(s *sqlite3.Stmt, v *Version) error {
 	return scanVersion(s, v)
 }
 
-// A directory's children at a revision are the present nodes that are no newer, and the versions that
-// were current then. No index finds those versions among all that the directory has had.
+// The children of a directory at a past revision are the current nodes that have not changed since, plus the past
+// versions that were valid at that revision. No index finds those past versions among all versions that the
+// directory has had.
 //
-// But each of them was ended by a later transaction. The writer remembers what its own have ended, and
-// other processes learn that from the log (node.go). A view then merges those versions into the present
-// nodes. It scans the directory's versions if they are fewer than the records that it would have to read.
+// But each of those versions was ended by a later transaction. The writer remembers which versions its own commits
+// end, and other processes learn this from the transaction log; see endedVersions. A view merges those versions
+// with the current nodes. It scans the directory's versions instead, if they are fewer than the log records that it
+// would have to read.
 
 const (
-	// fewVersions is how many versions take about as long to scan as a short log to read.
+	// fewVersions is the number of versions that take about as long to scan as a short transaction log takes to
+	// read.
 	fewVersions = 16
-	// mostRecords bounds the records that one listing reads at a time. The next listing goes on from there.
-	mostRecords = 1024
+	// maxRecordsPerListing bounds how many transaction records a listing reads at a time. The next listing
+	// continues where the previous one stopped.
+	maxRecordsPerListing = 1024
 )
 
 // Children calls fn with the children of a directory whose names sort after
@@ -150,8 +155,8 @@ func (v *View) Children(parent int64, after string, fn func(*Node) bool) error {
 	if v.at == Live {
 		return v.mergeChildren(parent, after, nil, fn)
 	}
-	for versions := int64(fewVersions); versions <= mostRecords; versions *= 4 {
-		has, err := v.conn.number(`SELECT 1 FROM version WHERE parent = ? AND name > ? LIMIT 1 OFFSET ?`, parent, []byte(after), versions)
+	for versions := int64(fewVersions); versions <= maxRecordsPerListing; versions *= 4 {
+		has, err := v.conn.queryInt(`SELECT 1 FROM version WHERE parent = ? AND name > ? LIMIT 1 OFFSET ?`, parent, []byte(after), versions)
 		if err != nil {
 			return err
 		}
@@ -182,7 +187,8 @@ func (v *View) HasChildren(parent int64) (bool, error) {
 	return found, err
 }
 
-// mergeChildren is Children, given the children whose versions have ended since, in name order.
+// mergeChildren implements Children by merging the unchanged current nodes with ended. ended lists, in name order,
+// the children at the view's revision that have since been changed or removed.
 func (v *View) mergeChildren(parent int64, after string, ended []Node, fn func(*Node) bool) error {
 	var n Node
 	more := true
@@ -207,9 +213,10 @@ func (v *View) mergeChildren(parent int64, after string, ended []Node, fn func(*
 	return err
 }
 
-// scanChildren is Children by a scan of the directory's versions.
+// scanChildren implements Children by scanning all versions that the directory's children have had.
 func (v *View) scanChildren(parent int64, after string, fn func(*Node) bool) error {
-	// A compound's own ORDER BY merges the two, each in index order, so a page needs no sorting.
+	// The ORDER BY of a compound SELECT merges its two operands, which are each in index order. So reading the
+	// first few children needs no sort.
 	return v.conn.query(`SELECT `+nodeColumns+`, NULL, NULL`+nodeJoin+
 		`WHERE n.parent = ?1 AND n.name > ?2 AND n.revision <= ?3
 		UNION ALL SELECT `+versionColumns+versionJoin+
@@ -222,15 +229,15 @@ func (v *View) scanChildren(parent int64, after string, fn func(*Node) bool) err
 		}, parent, []byte(after), v.at)
 }
 
-// endedChildren returns the view's children whose versions have ended since, in name order, if that
-// is known after it has read so many records.
+// endedChildren returns, in name order, the children at the view's revision that have since been changed or
+// removed. It reads at most records transaction records. known is false if that was not enough.
 func (v *View) endedChildren(parent int64, after string, records int64) (ended []Node, known bool, err error) {
-	entities, known, err := v.endedIn(parent, records)
+	entities, known, err := v.endedEntities(parent, records)
 	if err != nil || !known {
 		return nil, false, err
 	}
 	for _, entity := range entities {
-		n, found, err := v.endedNode(entity)
+		n, found, err := v.pastNode(entity)
 		if err != nil {
 			return nil, false, err
 		}
@@ -242,11 +249,12 @@ func (v *View) endedChildren(parent int64, after string, records int64) (ended [
 	return ended, true, nil
 }
 
-// endedIn is endings.after for the view's revision.
-func (v *View) endedIn(parent, records int64) (entities []int64, known bool, err error) {
-	written, logged := v.conn.written, v.conn.logged
+// endedEntities returns the entities that had a version in the directory parent ended after the view's revision. It
+// reads at most records transaction records. known is false if that was not enough.
+func (v *View) endedEntities(parent, records int64) (entities []int64, known bool, err error) {
+	written, logged := v.conn.ownEnded, v.conn.loggedEnded
 	written.mu.Lock()
-	entities, known = written.after(v.at, parent)
+	entities, known = written.endedAfter(v.at, parent)
 	written.mu.Unlock()
 	if known {
 		return entities, true, nil
@@ -257,69 +265,72 @@ func (v *View) endedIn(parent, records int64) (entities []int64, known bool, err
 	}
 	logged.mu.Lock()
 	defer logged.mu.Unlock()
-	all, err := logged.follow(v, records)
-	entities, known = logged.after(v.at, parent)
+	all, err := logged.catchUp(v, records)
+	entities, known = logged.endedAfter(v.at, parent)
 	return entities, all && known, err
 }
 
-// The bounds of what an endings remembers.
+// The most entities that an endedVersions tracks, in total and for one directory.
 const (
-	mostEndings          = 8192
-	mostDirectoryEndings = 256
+	maxEndedVersions     = 8192
+	maxEndedPerDirectory = 256
 )
 
-// endings remembers which nodes have had a version ended after some revision, by the directory of that
-// version. It may name more of them than that, so a commit that fails does no harm. Its user holds mu.
-type endings struct {
-	mu     sync.Mutex
-	from   int64 // that revision
-	latest int64 // of all that were added
-	in     map[int64]*directoryEndings
-	count  int
+// endedVersions tracks, by directory, the nodes that had a version ended (by a change or a removal) after some
+// revision. It may list extra nodes, so a commit that fails does no harm. Callers must hold mu.
+type endedVersions struct {
+	mu          sync.Mutex
+	from        int64 // versions that ended after this revision are tracked
+	latest      int64 // the latest end revision that was added
+	byDirectory map[int64]*directoryEndedVersions
+	count       int
 
-	// If it is filled from the log, it has read the transactions in (start, through], as a forget left them.
+	// These fields are used when the tracker is filled from the transaction log. It has read the transactions in
+	// (start, through], as they were at the given forget generation.
 	start, through int64
-	mark           ForgetGeneration
+	generation     ForgetGeneration
 }
 
-// directoryEndings is the part of an endings for one directory. A busy one has a later from of its own.
-type directoryEndings struct {
+// directoryEndedVersions is the part of an endedVersions for one directory. If a busy directory overflows, its
+// entries are cleared, and its own from is advanced.
+type directoryEndedVersions struct {
 	from, latest int64
-	last         map[int64]int64 // the last end, by entity
+	lastEnd      map[int64]int64 // for each entity, the last revision that ended one of its versions
 }
 
-// restart forgets all, and goes on after a revision.
-func (e *endings) restart(from int64) {
-	e.from, e.latest, e.in, e.count = from, from, make(map[int64]*directoryEndings), 0
+// restart clears the tracker, which afterwards covers only the versions that end after revision from.
+func (e *endedVersions) restart(from int64) {
+	e.from, e.latest, e.byDirectory, e.count = from, from, make(map[int64]*directoryEndedVersions), 0
 }
 
-// add notes that a transaction has ended a version.
-func (e *endings) add(n *Node, until int64) {
-	if e.count >= mostEndings {
+// add records that the transaction until has ended the version n.
+func (e *endedVersions) add(n *Node, until int64) {
+	if e.count >= maxEndedVersions {
 		e.restart(e.latest)
 	}
-	d := e.in[n.Parent]
+	d := e.byDirectory[n.Parent]
 	if d == nil {
-		d = &directoryEndings{last: make(map[int64]int64)}
-		e.in[n.Parent] = d
+		d = &directoryEndedVersions{lastEnd: make(map[int64]int64)}
+		e.byDirectory[n.Parent] = d
 	}
-	e.count -= len(d.last)
-	if len(d.last) >= mostDirectoryEndings {
+	e.count -= len(d.lastEnd)
+	if len(d.lastEnd) >= maxEndedPerDirectory {
 		d.from = d.latest
-		clear(d.last)
+		clear(d.lastEnd)
 	}
-	d.last[n.Entity] = max(d.last[n.Entity], until)
+	d.lastEnd[n.Entity] = max(d.lastEnd[n.Entity], until)
 	d.latest, e.latest = max(d.latest, until), max(e.latest, until)
-	e.count += len(d.last)
+	e.count += len(d.lastEnd)
 }
 
-// after returns the entities that had a version in a directory ended after a revision, if that is known.
-func (e *endings) after(revision, parent int64) (entities []int64, known bool) {
-	d := e.in[parent]
+// endedAfter returns the entities that had a version in the directory parent ended after revision. known is false
+// if the tracker does not reach back that far.
+func (e *endedVersions) endedAfter(revision, parent int64) (entities []int64, known bool) {
+	d := e.byDirectory[parent]
 	if revision < e.from || d == nil {
 		return nil, revision >= e.from
 	}
-	for entity, until := range d.last {
+	for entity, until := range d.lastEnd {
 		if until > revision {
 			entities = append(entities, entity)
 		}
@@ -327,27 +338,28 @@ func (e *endings) after(revision, parent int64) (entities []int64, known bool) {
 	return entities, revision >= d.from
 }
 
-// bytesOfRecord is how many stored bytes of the log take about as long to read as a short record.
-const bytesOfRecord = 128
+// shortRecordBytes is the number of stored bytes in the transaction log that take about as long to read as one
+// short record.
+const shortRecordBytes = 128
 
-// follow reads some more records of the log for a view of the past, and reports whether it has read all.
-// A record names each node whose version it has ended.
-func (e *endings) follow(v *View, records int64) (all bool, _ error) {
-	mark, err := v.ForgetGeneration()
+// catchUp reads up to records more records from the transaction log, for a view of a past revision. It reports
+// whether it has reached the end of the log. A record lists every node whose version the transaction ended.
+func (e *endedVersions) catchUp(v *View, records int64) (all bool, _ error) {
+	generation, err := v.ForgetGeneration()
 	if err != nil {
 		return false, err
 	}
-	if e.in == nil || mark != e.mark || v.at < e.start || v.at > e.through+mostEndings {
+	if e.byDirectory == nil || generation != e.generation || v.at < e.start || v.at > e.through+maxEndedVersions {
 		e.restart(v.at)
-		e.start, e.through, e.mark = v.at, v.at, mark
+		e.start, e.through, e.generation = v.at, v.at, generation
 	}
-	if v.at < e.from { // too much has changed since
+	if v.at < e.from { // the tracker has overflowed since the view's revision
 		return false, nil
 	}
-	// The lengths come first, so that no large record is read.
+	// Read the record lengths first, so that no large record is loaded.
 	last, all := e.through, true
 	err = v.conn.query(`SELECT id, length(record) FROM log WHERE id > ?`, func(s *sqlite3.Stmt) (bool, error) {
-		records -= 1 + s.ColumnInt64(1)/bytesOfRecord
+		records -= 1 + s.ColumnInt64(1)/shortRecordBytes
 		all = records >= 0
 		if all {
 			last = s.ColumnInt64(0)
@@ -359,7 +371,7 @@ func (e *endings) follow(v *View, records int64) (all bool, _ error) {
 	}
 	var failed error
 	err = v.At(last).Transactions(e.through+1, func(t *Transaction) bool {
-		failed = e.read(v, t)
+		failed = e.addTransaction(v, t)
 		return failed == nil
 	})
 	if err != nil {
@@ -368,14 +380,14 @@ func (e *endings) follow(v *View, records int64) (all bool, _ error) {
 	return all, failed
 }
 
-// read adds the versions that the next transaction has ended.
-func (e *endings) read(v *View, t *Transaction) error {
+// addTransaction adds the versions that t has ended. t must be the next unread transaction.
+func (e *endedVersions) addTransaction(v *View, t *Transaction) error {
 	for facts := range ByEntity(t.Facts) {
 		entity := facts[0].Entity
-		if entity == Root || entity > e.through { // a greater one was new
+		if entity == Root || entity > e.through { // a greater entity was created by t, so it had no version to end
 			continue
 		}
-		n, found, err := v.At(t.ID - 1).endedNode(entity)
+		n, found, err := v.At(t.ID - 1).pastNode(entity)
 		if err != nil {
 			return err
 		}
@@ -387,20 +399,19 @@ func (e *endings) read(v *View, t *Transaction) error {
 	return nil
 }
 
-// LostChild is a child of a directory that could not be read. Its name is empty
-// when that is not known either; there may be several such children then.
+// LostChild is a child of a directory that could not be read. Name is empty if the name could not be read either.
+// Such an entry may represent several children.
 type LostChild struct {
 	Name string
 	Err  error
 }
 
-// ChildrenAround returns the children of a directory like Children, except
-// those on damaged pages, which it reports. It is for a directory where
-// Children found damage: it reads all of it into memory, and other directories
-// too. The error does not wrap ErrCorrupt.
+// ChildrenAround returns the readable children of a directory, and lists the children on damaged pages in lost. Use
+// it after Children has found damage. It is expensive: it loads the whole directory into memory, and may scan other
+// directories too. The error never wraps ErrCorrupt.
 func (v *View) ChildrenAround(parent int64) (children []Node, lost []LostChild, err error) {
 	names := make(map[int64]map[string]bool)
-	var blind error // an index could not be read to the end
+	var indexErr error // set if an index could not be read to the end
 	collect := func(s *sqlite3.Stmt) (bool, error) {
 		entity, name := s.ColumnInt64(0), string(s.ColumnRawBlob(1))
 		if names[entity] == nil {
@@ -416,22 +427,22 @@ func (v *View) ChildrenAround(parent int64) (children []Node, lost []LostChild, 
 		err := v.conn.query(query, collect, parent)
 		switch {
 		case errors.Is(err, ErrCorrupt):
-			blind = err
+			indexErr = err
 		case err != nil:
 			return nil, nil, err
 		}
 	}
-	if blind != nil {
-		if err := v.searchTable(parent, names); err != nil {
+	if indexErr != nil {
+		if err := v.scanNodeTable(parent, names); err != nil {
 			return nil, nil, err
 		}
-		lost = append(lost, LostChild{Err: blind})
+		lost = append(lost, LostChild{Err: indexErr})
 	}
-	for entity, said := range names {
+	for entity, indexedNames := range names {
 		n, found, err := v.Node(entity)
 		switch {
 		case errors.Is(err, ErrCorrupt):
-			for name := range said {
+			for name := range indexedNames {
 				lost = append(lost, LostChild{name, err})
 			}
 		case err != nil:
@@ -445,12 +456,12 @@ func (v *View) ChildrenAround(parent int64) (children []Node, lost []LostChild, 
 	return children, lost, nil
 }
 
-// searchTable finds children without an index: it reads the table of nodes,
-// skipping damaged pages.
-func (v *View) searchTable(parent int64, names map[int64]map[string]bool) error {
-	last, err := v.conn.number(`SELECT max(id) FROM log`)
+// scanNodeTable adds a directory's children to names without using an index. It scans the whole node table, and
+// skips damaged pages.
+func (v *View) scanNodeTable(parent int64, names map[int64]map[string]bool) error {
+	last, err := v.conn.queryInt(`SELECT max(id) FROM log`)
 	if errors.Is(err, ErrCorrupt) {
-		return nil // the end is not known
+		return nil // the largest entity is unknown, so the scan would have no end
 	}
 	next := int64(0)
 	for err == nil && next <= last {
@@ -467,7 +478,7 @@ func (v *View) searchTable(parent int64, names map[int64]map[string]bool) error 
 			return nil
 		}
 		if errors.Is(err, ErrCorrupt) {
-			next++ // what is there cannot be read
+			next++ // skip the entity that cannot be read
 			err = nil
 		}
 	}

@@ -45,7 +45,7 @@ func checkAgainstScan(t *testing.T, v *View, parent int64, after string) bool {
 }
 
 func TestEveryRevisionListsWhatAScanFinds(t *testing.T) {
-	type place struct {
+	type slot struct {
 		parent int64
 		name   string
 	}
@@ -54,11 +54,11 @@ func TestEveryRevisionListsWhatAScanFinds(t *testing.T) {
 		c := openTest(t)
 		apply(t, c, 2, node(1, Root, "dir")...)
 		content := []Fact{Digest(0, AttributeDigest, publish(t, c, 1)), Digest(0, AttributeDigest, publish(t, c, 2))}
-		files := make(map[place]int64)
+		files := make(map[slot]int64)
 		next := int64(3)
 		for range 400 {
-			from := place{random.Int64N(2), fmt.Sprint(random.IntN(8))}
-			to := place{random.Int64N(2), fmt.Sprint(random.IntN(8))}
+			from := slot{random.Int64N(2), fmt.Sprint(random.IntN(8))}
+			to := slot{random.Int64N(2), fmt.Sprint(random.IntN(8))}
 			entity := files[from]
 			write := content[random.IntN(2)]
 			write.Entity = entity
@@ -87,7 +87,7 @@ func TestEveryRevisionListsWhatAScanFinds(t *testing.T) {
 			next++
 		}
 		ways := make(map[bool]bool)
-		c.written.from = []int64{0, next - 50, Live}[seed] // as if it was opened then, or by a reader
+		c.ownEnded.from = []int64{0, next - 50, Live}[seed] // as if it was opened then, or by a reader
 		for at := next - 1; at > 0; at -= 1 + random.Int64N(8) {
 			read(t, c, at, func(v *View) error {
 				after := []string{"", "", "3"}[random.IntN(3)]
@@ -177,7 +177,7 @@ func TestWritesElsewhereCostAListingNothing(t *testing.T) {
 	if got := steps(t, c, at, 10); got > 2*usual {
 		t.Errorf("%d steps in the writer, and %d without history", got, usual)
 	}
-	c.written.restart(Live) // as in another process, whose first two listings read those commits
+	c.ownEnded.restart(Live) // as in another process, whose first two listings read those commits
 	steps(t, c, at, 10)
 	steps(t, c, at, 10)
 	if got := steps(t, c, at, 10); got > 3*usual {
@@ -186,28 +186,28 @@ func TestWritesElsewhereCostAListingNothing(t *testing.T) {
 }
 
 func TestEndingsAreBoundedAndSayWhatTheyHaveLost(t *testing.T) {
-	var e endings
+	var e endedVersions
 	e.restart(0)
-	for i := range int64(2 * mostDirectoryEndings) {
+	for i := range int64(2 * maxEndedPerDirectory) {
 		e.add(&Node{Entity: i, Parent: 1}, i+1)
 	}
-	_, busy := e.after(5, 1)
-	_, quiet := e.after(5, 2)
-	late, _ := e.after(2*mostDirectoryEndings-3, 1)
+	_, busy := e.endedAfter(5, 1)
+	_, quiet := e.endedAfter(5, 2)
+	late, _ := e.endedAfter(2*maxEndedPerDirectory-3, 1)
 	if busy || !quiet || len(late) != 3 {
 		t.Errorf("known of the busy directory: %v, of another: %v; the last three are %v", busy, quiet, late)
 	}
-	for i := range int64(mostEndings) {
+	for i := range int64(maxEndedVersions) {
 		e.add(&Node{Entity: i, Parent: 10 + i}, 1000+i)
 	}
-	if _, known := e.after(999, 10); known || len(e.in) >= mostEndings {
-		t.Errorf("known: %v, with %d directories", known, len(e.in))
+	if _, known := e.endedAfter(999, 10); known || len(e.byDirectory) >= maxEndedVersions {
+		t.Errorf("known: %v, with %d directories", known, len(e.byDirectory))
 	}
 }
 
 func TestADamagedLogHidesNoDirectory(t *testing.T) {
 	c, last := withHistory(t, 20)
-	c.written.restart(Live)
+	c.ownEnded.restart(Live)
 	write(t, c, func(tx *Tx) error { return tx.conn.exec(`UPDATE log SET crc = crc + 1 WHERE id = ?`, last) })
 	steps(t, c, last-1, 11)
 }

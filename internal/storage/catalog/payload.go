@@ -18,12 +18,12 @@ type Payload struct {
 	Digest digest.Digest
 	Size   int64 // in bytes
 	Chunks int64
-	// Chunk is the row id of its only chunk, when it has just one.
+	// Chunk is the row id of the payload's only chunk. It is zero unless the payload has exactly one chunk.
 	Chunk int64
 }
 
-func (p *Payload) sum() *rowsum {
-	return newRowsum('p').ints(p.ID, p.Size, p.Chunks, p.Chunk).bytes(p.Digest[:])
+func (p *Payload) checksum() *rowChecksum {
+	return newRowChecksum('p').ints(p.ID, p.Size, p.Chunks, p.Chunk).bytes(p.Digest[:])
 }
 
 const payloadColumns = `digest, size, chunks, chunk, crc, id`
@@ -39,19 +39,19 @@ func scanPayload(s *sqlite3.Stmt, p *Payload, i int) error {
 	p.Size = s.ColumnInt64(i + 1)
 	p.Chunks = s.ColumnInt64(i + 2)
 	p.Chunk = s.ColumnInt64(i + 3)
-	if p.sum().sum() != s.ColumnInt64(i+4) {
+	if p.checksum().sum() != s.ColumnInt64(i+4) {
 		return corrupt("payload row %d: row checksum differs", p.ID)
 	}
 	return nil
 }
 
-// segmentEntries is how many manifest entries one row holds at most, so that
+// maxSegmentEntries is how many manifest entries one row holds at most, so that
 // a manifest of any length is read and written in bounded memory.
-const segmentEntries = 1024
+const maxSegmentEntries = 1024
 
-// Segment is a run of a payload's manifest.
+// Segment is a run of consecutive entries of a payload's manifest, the list of its chunks.
 type Segment struct {
-	Start   int64 // offset of its first byte in the payload
+	Start   int64 // offset of the segment's first byte in the payload
 	Entries []ChunkRef
 }
 
@@ -78,14 +78,14 @@ func encodeEntries(b []byte, entries []ChunkRef) []byte {
 	return b
 }
 
-func segmentSum(payload, start int64, entries []byte) *rowsum {
-	return newRowsum('m').ints(payload, start).bytes(entries)
+func segmentChecksum(payload, start int64, entries []byte) *rowChecksum {
+	return newRowChecksum('m').ints(payload, start).bytes(entries)
 }
 
-// decodeEntries decodes a manifest row. Sizes are positive and their sum does
-// not overflow.
+// decodeEntries decodes the entries of a manifest row. It checks that the sizes are positive and that their sum
+// does not overflow.
 func decodeEntries(b []byte, start int64) ([]ChunkRef, error) {
-	entries := make([]ChunkRef, 0, min(segmentEntries, len(b)/2))
+	entries := make([]ChunkRef, 0, min(maxSegmentEntries, len(b)/2))
 	end := start
 	for len(b) > 0 {
 		chunk, n := binary.Uvarint(b)
@@ -99,90 +99,95 @@ func decodeEntries(b []byte, start int64) ([]ChunkRef, error) {
 		}
 		b = b[n:]
 		end += int64(size)
-		if len(entries) == segmentEntries {
-			return nil, corrupt("manifest row of more than %d entries", segmentEntries)
+		if len(entries) == maxSegmentEntries {
+			return nil, corrupt("manifest row of more than %d entries", maxSegmentEntries)
 		}
 		entries = append(entries, ChunkRef{int64(chunk), int64(size)})
 	}
 	return entries, nil
 }
 
-// Most payloads are one chunk, and have that chunk's digest. In tables of denseVersion, a
-// chunk that is added together with such a payload borrows the digest and its index entry:
-// the column has the difference of the two row ids, in decimal. The checksum of the chunk's
-// row still covers the digest.
+// Most payloads consist of one chunk, and so have the same digest as that chunk. From borrowedDigestVersion on, a
+// chunk that is inserted together with such a payload borrows the payload's digest and index entry. The chunk's
+// digest column then holds the payload's row id minus the chunk's, in decimal. The checksum of the chunk's row
+// still covers the digest.
 const (
-	ownDigest    = `length(digest) = 32`
-	selectChunks = `SELECT id, coalesce(lent, digest), offset, size, crc FROM chunk
+	hasOwnDigestSQL = `length(digest) = 32`
+	selectChunks    = `SELECT id, coalesce(lent, digest), offset, size, crc FROM chunk
 		LEFT JOIN (SELECT id AS lender, digest AS lent FROM payload)
-		ON lender = iif(` + ownDigest + `, NULL, id + CAST(digest AS INTEGER)) `
-	chunkByDigest = selectChunks + byDigest + ` AND ` + ownDigest + ` UNION ALL ` +
-		selectChunks + `WHERE id = (SELECT chunk FROM payload ` + byDigest + `) AND NOT ` + ownDigest
+		ON lender = iif(` + hasOwnDigestSQL + `, NULL, id + CAST(digest AS INTEGER)) `
+	chunkByDigest = selectChunks + whereDigest + ` AND ` + hasOwnDigestSQL + ` UNION ALL ` +
+		selectChunks + `WHERE id = (SELECT chunk FROM payload ` + whereDigest + `) AND NOT ` + hasOwnDigestSQL
 )
 
 // PutSingle adds a chunk's row, sets its ID, and publishes the payload that is just this chunk.
 func (t *Tx) PutSingle(c *Chunk) (err error) {
 	p := Payload{Digest: c.Digest, Size: c.Size}
-	if c.ID, err = t.nextRow(kindChunk); err != nil {
+	if c.ID, err = t.nextRowID(kindChunk); err != nil {
 		return err
 	}
-	if p.ID, err = t.nextRow(kindPayload); err != nil {
+	if p.ID, err = t.nextRowID(kindPayload); err != nil {
 		return err
 	}
-	if err := t.putBorrower(c, p.ID); err != nil {
+	if err := t.putOnlyChunk(c, p.ID); err != nil {
 		return err
 	}
 	return t.putPayload(&p, slices.Values([]ChunkRef{{c.ID, c.Size}}))
 }
 
-// putBorrower is putChunk for the only chunk of a payload that this Tx is about to publish.
-func (t *Tx) putBorrower(c *Chunk, payload int64) error {
+// putOnlyChunk inserts the only chunk of a payload that this Tx is about to publish. If the schema allows it, the
+// chunk borrows the payload's digest instead of storing its own.
+func (t *Tx) putOnlyChunk(c *Chunk, payload int64) error {
 	version, err := t.version()
 	switch {
 	case err != nil:
 		return err
-	case version < denseVersion:
+	case version < borrowedDigestVersion:
 		return t.putChunk(c, c.Digest[:])
 	}
 	return t.putChunk(c, strconv.AppendInt(nil, payload-c.ID, 10))
 }
 
-// handOverDigest gives the digest of a payload that is about to be removed to the chunk that
-// borrows it, if any.
+// handOverDigest copies the digest of a payload that is about to be deleted into the row of the chunk that borrows
+// the digest, if there is one.
 func (t *Tx) handOverDigest(payload int64) error {
 	return t.conn.exec(`UPDATE chunk SET digest = (SELECT digest FROM payload WHERE id = ?1)
-		WHERE id = (SELECT chunk FROM payload WHERE id = ?1) AND NOT `+ownDigest, payload)
+		WHERE id = (SELECT chunk FROM payload WHERE id = ?1) AND NOT `+hasOwnDigestSQL, payload)
 }
 
-// New content is looked up by its digest three times before it has rows, each time on another
-// random page of an index. A writer that keeps adding content therefore keeps a Bloom filter of
-// all digests in the tables, and does not look up what the filter lacks.
+// New content is looked up by digest three times before its rows exist, each time on a different random page of an
+// index. A writer that keeps adding content therefore maintains a Bloom filter of all digests in the tables, and
+// skips the lookup of a digest that is not in the filter.
 //
-// The filter never lacks a digest that the tables have: it is filled by the one writer between two Tx,
-// and from then on by each insert, before that commits. Digests that were removed or rolled
-// back stay in it, and only cost a look-up.
+// The filter contains every digest that the tables have. The single writer fills it between two transactions, and
+// each later insert adds its digest before it commits. Digests that were deleted or rolled back remain in the
+// filter, and only cost a lookup.
 const (
-	// Filling a filter takes about as long as the look-ups for one in filterWorth of its digests.
-	// So it is made once this process has added that part of the rows, and at least leastFiltered.
-	filterWorth   = 32
-	leastFiltered = 512
-	// digestsInWord gives 16 bits to a digest, and lets about one in 200 absent ones pass.
+	// Filling the filter takes about as long as the lookups for 1/filterBuildDivisor of its digests. So the filter
+	// is built once this process has added that fraction of the rows, and at least minDigestsForFilter.
+	filterBuildDivisor  = 32
+	minDigestsForFilter = 512
+	// digestsInWord is the number of digests per 64-bit word of the filter. At 16 bits per digest, about one in 200
+	// absent digests is a false positive.
 	digestsInWord = 4
-	// mostFilterWords is 32 MiB. Beyond 16 million digests, more of the absent ones pass.
-	mostFilterWords = 4 << 20
+	// maxFilterWords limits the filter to 32 MiB. Beyond 16 million digests, false positives become more frequent.
+	maxFilterWords = 4 << 20
 )
 
-// digestFilter knows which digests the tables certainly lack. Only lacks is for others than the writer.
+// digestFilter is a Bloom filter of the digests of all chunks and payloads. Only the writer may use it, except that
+// any goroutine may call lacks.
 type digestFilter struct {
-	words atomic.Pointer[filterWords] // nil until it is worth making
-	added int64                       // digests, since the filter was last filled
-	room  int64                       // how many may be added until it is filled again
+	words    atomic.Pointer[filterWords] // nil until the filter is worth building
+	added    int64                       // digests added since the filter was last filled
+	capacity int64                       // how many digests may be added before the filter is rebuilt
 }
 
-// filterWords keeps all bits of a digest in one word, which is one access to memory.
+// filterWords is the bit array of a digestFilter. All bits of one digest lie in one word, so a test takes one
+// memory access.
 type filterWords []atomic.Uint64
 
-// bits returns the word and the bits of a digest, of which the indexes have the first eight bytes.
+// bits returns the word and the bit mask for a digest. It uses only the digest's first eight bytes, which the SQL
+// indexes store.
 func (w filterWords) bits(prefix []byte) (*atomic.Uint64, uint64) {
 	key := binary.LittleEndian.Uint64(prefix)
 	mask := uint64(0)
@@ -197,7 +202,7 @@ func (w filterWords) add(prefix []byte) {
 	word.Or(mask)
 }
 
-// add notes the digest of a row that is being inserted.
+// add adds the digest of a row that is being inserted to the filter.
 func (f *digestFilter) add(d digest.Digest) {
 	f.added++
 	if w := f.words.Load(); w != nil {
@@ -205,7 +210,8 @@ func (f *digestFilter) add(d digest.Digest) {
 	}
 }
 
-// lacks reports whether no chunk and no payload has a digest. False says nothing.
+// lacks returns true only if no chunk and no payload has digest d. If it returns false, the digest may or may not
+// exist.
 func (f *digestFilter) lacks(d digest.Digest) bool {
 	w := f.words.Load()
 	if w == nil {
@@ -215,20 +221,21 @@ func (f *digestFilter) lacks(d digest.Digest) bool {
 	return word.Load()&mask != mask
 }
 
-// refill makes the filter when that has become worth it, and a larger one when it is full. It is
-// called before a Tx begins. After an error there is none: the look-ups will meet the error.
+// refill builds the filter once that is worthwhile, and builds a larger filter when the current one is full. It is
+// called before a Tx begins. If reading the digests fails, the filter is disabled, and the lookups report the
+// error.
 func (f *digestFilter) refill(c *conn) {
-	if f.added < max(leastFiltered, f.room) {
+	if f.added < max(minDigestsForFilter, f.capacity) {
 		return
 	}
-	rows, err := c.number(`SELECT max(coalesce((SELECT max(id) FROM chunk), 0), coalesce((SELECT max(id) FROM payload), 0))`)
-	if err != nil || f.added < rows/filterWorth {
+	rows, err := c.queryInt(`SELECT max(coalesce((SELECT max(id) FROM chunk), 0), coalesce((SELECT max(id) FROM payload), 0))`)
+	if err != nil || f.added < rows/filterBuildDivisor {
 		return
 	}
 	f.added = 0
-	f.room = max(2*rows, 64<<10)
-	words := make(filterWords, min((rows+f.room)/digestsInWord, mostFilterWords))
-	err = c.query(`SELECT substr(digest, 1, 8) FROM payload UNION ALL SELECT substr(digest, 1, 8) FROM chunk WHERE `+ownDigest,
+	f.capacity = max(2*rows, 64<<10)
+	words := make(filterWords, min((rows+f.capacity)/digestsInWord, maxFilterWords))
+	err = c.query(`SELECT substr(digest, 1, 8) FROM payload UNION ALL SELECT substr(digest, 1, 8) FROM chunk WHERE `+hasOwnDigestSQL,
 		func(s *sqlite3.Stmt) (bool, error) {
 			if prefix := s.ColumnRawBlob(0); len(prefix) == 8 {
 				words.add(prefix)
@@ -242,19 +249,20 @@ func (f *digestFilter) refill(c *conn) {
 	f.words.Store(&words)
 }
 
-// Lacks reports, without a read, whether the latest state certainly has no chunk and no payload of a
-// digest. False says nothing.
+// Lacks returns true only if the latest state has no chunk and no payload with digest d. If it returns false, the
+// digest may or may not exist. It does not read the tables.
 func (c *Catalog) Lacks(d digest.Digest) bool { return c.digests.lacks(d) }
 
-// Payload is [View.Payload] without the look-ups whose answer the Tx knows.
+// Payload is like [View.Payload], but skips the query if the Tx's payload cache or the digest filter has the
+// answer.
 func (t *Tx) Payload(d digest.Digest) (p Payload, found bool, err error) {
-	if p, found = t.published[d]; found || t.digests != nil && t.digests.lacks(d) {
+	if p, found = t.payloadCache[d]; found || t.digests != nil && t.digests.lacks(d) {
 		return p, found, nil
 	}
 	return t.View.Payload(d)
 }
 
-// ChunkByDigest is [View.ChunkByDigest] without the look-ups that cannot find anything.
+// ChunkByDigest is like [View.ChunkByDigest], but skips the query if the digest filter rules the chunk out.
 func (t *Tx) ChunkByDigest(d digest.Digest) (c Chunk, found bool, err error) {
 	if t.digests != nil && t.digests.lacks(d) {
 		return c, false, nil
@@ -262,13 +270,13 @@ func (t *Tx) ChunkByDigest(d digest.Digest) (c Chunk, found bool, err error) {
 	return t.View.ChunkByDigest(d)
 }
 
-// settingTemporary, followed by a digest in hexadecimal, names the setting that marks a
-// payload as published only to become part of another.
+// settingTemporary, followed by a digest in hexadecimal, names the setting that flags a payload as temporary. A
+// temporary payload was published only to become part of another payload.
 const settingTemporary = "temporary/"
 
 func temporaryName(d digest.Digest) string { return settingTemporary + hex.EncodeToString(d[:]) }
 
-// SetTemporary marks a payload as temporary, or removes the mark.
+// SetTemporary sets or clears the flag that marks a payload as temporary.
 func (t *Tx) SetTemporary(d digest.Digest, temporary bool) error {
 	name := temporaryName(d)
 	if temporary {
@@ -296,8 +304,7 @@ func (v *View) Temporaries() (all []digest.Digest, err error) {
 	return all, err
 }
 
-// NamedSince reports whether a file got a payload, or changed while it had it, at or after
-// a revision.
+// NamedSince reports whether any file version that references the payload was written at or after revision.
 func (v *View) NamedSince(payload, revision int64) (bool, error) {
 	named := false
 	err := v.conn.query(`SELECT 1 FROM node WHERE payload = ?1 AND revision >= ?2

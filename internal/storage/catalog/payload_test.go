@@ -27,7 +27,7 @@ func TestAChunkOutlivesThePayloadWhoseDigestItBorrows(t *testing.T) {
 					t.Errorf("got %v, %v; want %v", got, err, want)
 				}
 			}
-			borrowers, err := v.conn.number(`SELECT count(*) FROM chunk WHERE NOT ` + ownDigest)
+			borrowers, err := v.conn.queryInt(`SELECT count(*) FROM chunk WHERE NOT ` + hasOwnDigestSQL)
 			if borrowers != int64(2-i) {
 				t.Errorf("%d chunks borrow after %d payloads were removed", borrowers, i)
 			}
@@ -51,7 +51,7 @@ func TestABorrowedDigestIsVerified(t *testing.T) {
 
 func TestFindingAChunkScansNoTableInAnyVersion(t *testing.T) {
 	c := openTest(t)
-	for _, change := range []func(*Tx) error{func(*Tx) error { return nil }, older, (*Tx).shorten} {
+	for _, change := range []func(*Tx) error{func(*Tx) error { return nil }, older, (*Tx).upgradeToShortForms} {
 		write(t, c, func(tx *Tx) error {
 			return errors.Join(change(tx), tx.conn.query(`EXPLAIN QUERY PLAN `+chunkByDigest, func(s *sqlite3.Stmt) (bool, error) {
 				if step := s.ColumnText(3); strings.HasPrefix(step, "SCAN") {
@@ -64,7 +64,7 @@ func TestFindingAChunkScansNoTableInAnyVersion(t *testing.T) {
 }
 
 func TestAnOlderPageOfChunksIsNoticedInAnyVersion(t *testing.T) {
-	for _, prepare := range []func(*Tx) error{func(*Tx) error { return nil }, older, func(tx *Tx) error { return errors.Join(older(tx), tx.shorten()) }} {
+	for _, prepare := range []func(*Tx) error{func(*Tx) error { return nil }, older, func(tx *Tx) error { return errors.Join(older(tx), tx.upgradeToShortForms()) }} {
 		c := openTest(t)
 		write(t, c, prepare)
 		publish(t, c, 1)
@@ -105,7 +105,7 @@ func addNumbered(tx *Tx, from, until int) (err error) {
 }
 
 func TestTheFilterOfDigestsLacksOnlyWhatTheTablesLack(t *testing.T) {
-	const before, after = leastFiltered, leastFiltered + 100
+	const before, after = minDigestsForFilter, minDigestsForFilter + 100
 	c := openTest(t)
 	write(t, c, func(tx *Tx) error { return addNumbered(tx, 0, before-1) })
 	write(t, c, func(tx *Tx) error { return addNumbered(tx, before-1, before) })

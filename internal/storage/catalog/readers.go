@@ -9,50 +9,56 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// The first lookup of a file spends half of its time on beginning a snapshot, and on pages that were read
-// before. So a catalog with many such lookups opens one more connection for them, the express.
+// The first lookup of a file spends half of its time beginning a read transaction and rereading pages. So a catalog
+// with many such lookups opens one extra connection for them, the lookup connection.
 //
 // Invariants:
 //
-//   - The budget lends all of its memory. It is closed when the budget wants that back.
-//   - It keeps its snapshot between two lookups only in the file's writer, and only until the writer's
-//     connection is borrowed. So that snapshot is of the latest state, and delays no checkpoint.
-//   - Nobody waits for it. While it is in use, other lookups read by a connection of the pool.
+//   - All memory of the lookup connection is borrowed from the Budget. The connection is closed when the Budget
+//     needs the memory back.
+//   - The connection keeps its snapshot open between two lookups only in the process that writes the file, and only
+//     until the write connection is borrowed. So an open snapshot is always of the latest state, and never delays a
+//     checkpoint.
+//   - Nobody waits for the lookup connection. While it is in use, other lookups use a pooled connection.
 
 const (
-	// expressPeriod is after how many lookups the express is opened, or may get more memory.
-	expressPeriod = 128
-	// In bytes: what it takes besides pages, what it asks for at a time, and the most that it asks for.
-	expressOverhead, expressStep, expressLimit = 1 << 20, 4 << 20, 64 << 20
+	// lookupConnPeriod is the number of lookups after which the lookup connection is opened, or may get more
+	// memory.
+	lookupConnPeriod = 128
+	// The memory of the lookup connection, in bytes: its overhead beyond the page cache, the amount that it borrows
+	// at a time, and the most that it borrows.
+	lookupConnOverhead, lookupConnGrowthStep, lookupConnMaxBytes = 1 << 20, 4 << 20, 64 << 20
 )
 
-// express is that connection. It may be used concurrently.
-type express struct {
-	mu      sync.Mutex
-	conn    *conn // or nil; while inUse it belongs to that user
-	inUse   bool
-	lookups int64
-	lent    int64 // bytes
-	writing bool  // the writer's connection is borrowed
-	// What is to be done as soon as it is not in use.
-	endsSnapshot, closes bool
+// lookupConn manages an extra read connection with a large page cache, for lookups that miss the row cache. It is
+// safe for concurrent use.
+type lookupConn struct {
+	mu            sync.Mutex
+	conn          *conn // nil if not open; owned by the borrower while inUse is set
+	inUse         bool
+	lookups       int64
+	borrowedBytes int64 // bytes borrowed from the Budget
+	writing       bool  // the write connection is borrowed
+	// These actions are pending until the connection is not in use: ending its read transaction, and closing it.
+	mustEndSnapshot, mustClose bool
 }
 
-// borrowExpress returns the express, perhaps within a snapshot, or nil. The caller gives it back.
-func (c *Catalog) borrowExpress() *conn {
-	x := &c.express
+// borrowLookupConn returns the lookup connection, which may already be in a read transaction. It returns nil if the
+// connection is busy or not open. The caller must return the connection with lookupConn.giveBack.
+func (c *Catalog) borrowLookupConn() *conn {
+	x := &c.lookupConn
 	x.mu.Lock()
 	x.lookups++
-	due := x.lookups%expressPeriod == 0 && c.cache.budget != nil
+	due := x.lookups%lookupConnPeriod == 0 && c.cache.budget != nil
 	if x.inUse || x.conn == nil && !due {
 		x.mu.Unlock()
 		return nil
 	}
-	x.inUse, x.endsSnapshot = true, x.writing || c.options.ReadOnly
-	lent := x.lent
+	x.inUse, x.mustEndSnapshot = true, x.writing || c.options.ReadOnly
+	lent := x.borrowedBytes
 	x.mu.Unlock()
 	if due {
-		c.growExpress(lent)
+		c.growLookupConn(lent)
 	}
 	got := x.conn
 	if got == nil {
@@ -61,21 +67,22 @@ func (c *Catalog) borrowExpress() *conn {
 	return got
 }
 
-// growExpress opens the express, or enlarges its cache if that is nearly full. Lookups do without what fails.
-func (c *Catalog) growExpress(lent int64) {
-	x := &c.express
+// growLookupConn opens the lookup connection, or enlarges its page cache if the cache is nearly full. Failures are
+// ignored, since lookups can use pooled connections.
+func (c *Catalog) growLookupConn(lent int64) {
+	x := &c.lookupConn
 	used := int64(0)
 	if x.conn != nil {
-		used, _, _ = x.conn.sq.Status(sqlite3.DBSTATUS_CACHE_USED, false)
+		used, _, _ = x.conn.sqlite.Status(sqlite3.DBSTATUS_CACHE_USED, false)
 	}
-	if used+2*expressOverhead > lent {
-		if lent >= expressLimit || !c.cache.budget.Lend(lent, expressStep) {
+	if used+2*lookupConnOverhead > lent {
+		if lent >= lookupConnMaxBytes || !c.cache.budget.Lend(lent, lookupConnGrowthStep) {
 			return
 		}
 		x.mu.Lock()
-		x.lent += expressStep
+		x.borrowedBytes += lookupConnGrowthStep
 		x.mu.Unlock()
-		lent += expressStep
+		lent += lookupConnGrowthStep
 	} else if x.conn != nil {
 		return
 	}
@@ -83,46 +90,46 @@ func (c *Catalog) growExpress(lent int64) {
 		x.conn, _ = c.connect(true)
 	}
 	if x.conn != nil {
-		_ = x.conn.execAll(fmt.Sprintf(`PRAGMA cache_size = -%d`, (lent-expressOverhead)>>10))
+		_ = x.conn.execAll(fmt.Sprintf(`PRAGMA cache_size = -%d`, (lent-lookupConnOverhead)>>10))
 	}
 }
 
-func (x *express) giveBack() {
+func (x *lookupConn) giveBack() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.inUse = false
 	x.applyPending()
 }
 
-// applyPending ends the snapshot or closes the connection, if that was requested and the express is not in use.
-// x.mu is held.
-func (x *express) applyPending() {
+// applyPending ends the read transaction or closes the connection, if that was requested and the connection is not
+// in use. x.mu is held.
+func (x *lookupConn) applyPending() {
 	if x.inUse {
 		return
 	}
-	if x.conn != nil && x.endsSnapshot && (&View{x.conn, Live}).endSnapshot(nil) != nil {
-		x.closes = true
+	if x.conn != nil && x.mustEndSnapshot && (&View{x.conn, Live}).endSnapshot(nil) != nil {
+		x.mustClose = true
 	}
-	if x.conn != nil && x.closes {
-		_ = x.conn.close() // it has only read
+	if x.conn != nil && x.mustClose {
+		_ = x.conn.close() // the connection has only read
 		x.conn = nil
 	}
-	x.endsSnapshot, x.closes = false, false
+	x.mustEndSnapshot, x.mustClose = false, false
 }
 
-// drop closes the express, and returns the bytes that it had been lent.
-func (x *express) drop() (lent int64) {
+// drop closes the lookup connection as soon as it is not in use, and returns the bytes that it had borrowed.
+func (x *lookupConn) drop() (lent int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	lent, x.lent, x.closes = x.lent, 0, true
+	lent, x.borrowedBytes, x.mustClose = x.borrowedBytes, 0, true
 	x.applyPending()
 	return lent
 }
 
-func (x *express) setWriting(writing bool) {
+func (x *lookupConn) setWriting(writing bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.writing, x.endsSnapshot = writing, true
+	x.writing, x.mustEndSnapshot = writing, true
 	x.applyPending()
 }
 
@@ -133,38 +140,42 @@ func (c *Catalog) withWriter(ctx context.Context, fn func(*conn) error) error {
 		return err
 	}
 	defer c.writer.giveBack(got)
-	c.express.setWriting(true)
-	defer c.express.setWriting(false)
+	c.lookupConn.setWriting(true)
+	defer c.lookupConn.setWriting(false)
 	return fn(got)
 }
 
-// SQLite empties a connection's cache of pages whenever another connection has committed. A program that
-// reads and writes in turns would then fetch all that it has just written, once for each connection.
+// SQLite empties a connection's page cache whenever another connection has committed. A program that alternates
+// reads and writes would therefore reread all that it has just written, once for each connection.
 //
-// So the first few short reads after a commit share one connection. The process that writes the file uses its
-// write connection if that is idle, since its cache is still valid. Other processes use the first of their pool.
+// So the first few short reads after a commit share one connection. The process that writes the file uses its write
+// connection if that is idle, since its page cache is still valid. Other processes use the first connection of
+// their pool.
 
-// warmReads is how many reads after a commit do so. Later reads leave the write connection free for the next write.
+// warmReads is how many reads after a commit share the connection with a warm page cache. Later reads leave the
+// write connection free for the next write.
 const warmReads = 16
 
-// borrowWarm takes a connection for a few single rows, and returns the pool to give it back to.
-// It never waits for a write. early says that the read is among the first after a commit.
+// borrowWarm takes a connection for reading a few single rows, preferably one with a warm page cache. It also
+// returns the pool to give the connection back to. It never waits for a write. early is true if the read is among
+// the first after a commit.
 func (c *Catalog) borrowWarm(ctx context.Context) (got *conn, from *pool, early bool, err error) {
-	early = c.warmLeft.Load() > 0 && c.warmLeft.Add(-1) >= 0
+	early = c.warmReadsLeft.Load() > 0 && c.warmReadsLeft.Add(-1) >= 0
 	if early && ctx.Err() == nil {
 		got = c.writer.borrowIdle()
 	}
-	if got != nil && got.sq.GetAutocommit() {
+	if got != nil && got.sqlite.GetAutocommit() {
 		return got, c.writer, true, nil
 	}
-	if got != nil { // a rollback has failed
+	if got != nil { // a failed rollback has left a transaction open
 		c.writer.giveBack(got)
 	}
 	got, err = c.readers.borrow(ctx)
 	return got, c.readers, early, err
 }
 
-// ReadFew is [Catalog.ReadOne] for a few single rows. The next write may wait for fn, so fn must wait for nothing.
+// ReadFew is like [Catalog.ReadOne], for reading a few single rows. It may use the write connection. The next write
+// may therefore wait for fn, so fn must not block.
 func (c *Catalog) ReadFew(ctx context.Context, at int64, fn func(*View) error) error {
 	got, from, _, err := c.borrowWarm(ctx)
 	if err != nil {
@@ -178,15 +189,15 @@ func (c *Catalog) ReadFew(ctx context.Context, at int64, fn func(*View) error) e
 	return v.inSnapshot(fn)
 }
 
-// ReadTogether is Read of the latest state for several long jobs. All see the same snapshot, each
-// through a connection of its own, so they run at the same time. If a commit comes between the
-// beginnings of their reads, they run one after the other instead.
+// ReadTogether runs several long read jobs on one snapshot of the latest state. Each job has its own connection, so
+// the jobs run concurrently. If a commit happens while the connections begin their reads, the jobs run one after
+// the other instead.
 func (c *Catalog) ReadTogether(ctx context.Context, jobs ...func(*View)) error {
 	return c.readOne(ctx, Live, func(first *View) error {
-		followers := c.follow(len(jobs) - 1)
+		followers := c.openFollowers(len(jobs) - 1)
 		defer func() {
 			for _, f := range followers {
-				_ = f.conn.close() // it only read
+				_ = f.conn.close() // the connection has only read
 			}
 		}()
 		return first.inSnapshot(func(first *View) error {
@@ -197,7 +208,7 @@ func (c *Catalog) ReadTogether(ctx context.Context, jobs ...func(*View)) error {
 			defer running.Wait()
 			var left []func(*View)
 			for i, job := range jobs {
-				if i < len(followers) && followers[i].join() {
+				if i < len(followers) && followers[i].joinSnapshot() {
 					running.Go(func() { job(&View{followers[i].conn, Live}) })
 				} else {
 					left = append(left, job)
@@ -211,22 +222,23 @@ func (c *Catalog) ReadTogether(ctx context.Context, jobs ...func(*View)) error {
 	})
 }
 
-// follower is a connection that is to share another's snapshot. SQLite tells a connection whether
-// anything was committed between two of its reads. If nothing was, a snapshot that was taken
-// between them is the same as theirs.
+// follower is an extra connection that tries to read the same snapshot as a leading connection. SQLite's
+// data_version reveals whether anything was committed between two reads of a connection. The follower reads once
+// before and once after the leader takes its snapshot. If nothing was committed in between, both connections have
+// the same snapshot.
 type follower struct {
-	conn *conn
-	seen int64 // its data_version before the other's snapshot
+	conn        *conn
+	dataVersion int64 // read before the leading connection took its snapshot
 }
 
-// follow opens up to n followers. They are not from the pool, which they would drain for long.
-func (c *Catalog) follow(n int) (followers []follower) {
+// openFollowers opens up to n followers. They do not come from the pool, because long jobs would exhaust it.
+func (c *Catalog) openFollowers(n int) (followers []follower) {
 	for range n {
 		got, err := c.connect(true)
 		if err != nil {
-			break // the job runs on the first connection, and meets the error if it lasts
+			break // the job runs on the first connection instead, and fails there if the error persists
 		}
-		seen, err := got.number(`PRAGMA data_version`)
+		seen, err := got.queryInt(`PRAGMA data_version`)
 		if err != nil {
 			_ = got.close()
 			break
@@ -236,13 +248,13 @@ func (c *Catalog) follow(n int) (followers []follower) {
 	return followers
 }
 
-// join takes a snapshot, and reports whether it is the same as the other's.
-func (f follower) join() bool {
+// joinSnapshot begins a read transaction, and reports whether its snapshot is the same as the leading connection's.
+func (f follower) joinSnapshot() bool {
 	began := f.conn.exec(`BEGIN`)
-	now, err := f.conn.number(`PRAGMA data_version`)
-	if errors.Join(began, err) == nil && now == f.seen {
+	now, err := f.conn.queryInt(`PRAGMA data_version`)
+	if errors.Join(began, err) == nil && now == f.dataVersion {
 		return true
 	}
-	_ = f.conn.exec(`ROLLBACK`) // so that it does not keep the log
+	_ = f.conn.exec(`ROLLBACK`) // an open read transaction would keep SQLite from resetting its WAL
 	return false
 }

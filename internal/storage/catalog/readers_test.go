@@ -25,9 +25,9 @@ func (b *countedBudget) Return(bytes int64) { b.lent -= bytes }
 // lookInTables calls fn within each of enough lookups to open the express.
 func lookInTables(t *testing.T, c *Catalog, fn func(*View) error) {
 	t.Helper()
-	for range expressPeriod {
+	for range lookupConnPeriod {
 		err := c.Look(t.Context(), Live, func(l *Lookup) error {
-			c.warmLeft.Store(0) // as when the last commit was many reads ago
+			c.warmReadsLeft.Store(0) // as when the last commit was many reads ago
 			v, err := l.View()
 			if err != nil {
 				return err
@@ -56,7 +56,7 @@ func TestAKeptSnapshotIsTheLatestAndDelaysNoCheckpoint(t *testing.T) {
 		return err
 	}
 	lookInTables(t, c, wantLatest)
-	if c.express.conn.sq.TxnState("main") != sqlite3.TXN_READ {
+	if c.lookupConn.conn.sqlite.TxnState("main") != sqlite3.TXN_READ {
 		t.Fatal("it keeps no snapshot")
 	}
 	commit()
@@ -68,10 +68,10 @@ func TestAKeptSnapshotIsTheLatestAndDelaysNoCheckpoint(t *testing.T) {
 	last += 2
 	lookInTables(t, c, wantLatest)
 	lookInTables(t, c, func(v *View) error { // writes within lookups
-		defer write(t, c, func(tx *Tx) error { return tx.SetSetting("filler", fmt.Sprint(c.express.lookups)) })
+		defer write(t, c, func(tx *Tx) error { return tx.SetSetting("filler", fmt.Sprint(c.lookupConn.lookups)) })
 		return wantLatest(v)
 	})
-	if c.express.conn.sq.TxnState("main") != sqlite3.TXN_NONE {
+	if c.lookupConn.conn.sqlite.TxnState("main") != sqlite3.TXN_NONE {
 		t.Error("it keeps a snapshot that a write has overtaken")
 	}
 	lookInTables(t, c, wantLatest)
@@ -83,7 +83,7 @@ func TestAKeptSnapshotIsTheLatestAndDelaysNoCheckpoint(t *testing.T) {
 
 func TestCachedPagesStayWithinTheirLoan(t *testing.T) {
 	const rows = 4000 // of a page each
-	c, budget := openTest(t), &countedBudget{limit: 3 * expressStep}
+	c, budget := openTest(t), &countedBudget{limit: 3 * lookupConnGrowthStep}
 	c.SetBudget(budget)
 	write(t, c, func(tx *Tx) (err error) {
 		for i := 0; i < rows && err == nil; i++ {
@@ -100,8 +100,8 @@ func TestCachedPagesStayWithinTheirLoan(t *testing.T) {
 	for next < rows {
 		lookInTables(t, c, readNext)
 	}
-	used, _, err := c.express.conn.sq.Status(sqlite3.DBSTATUS_CACHE_USED, false)
-	if err != nil || used > budget.lent || used < 2*expressStep {
+	used, _, err := c.lookupConn.conn.sqlite.Status(sqlite3.DBSTATUS_CACHE_USED, false)
+	if err != nil || used > budget.lent || used < 2*lookupConnGrowthStep {
 		t.Errorf("pages take %d bytes of a loan of %d: %v", used, budget.lent, err)
 	}
 	budget.limit = 0
@@ -109,8 +109,8 @@ func TestCachedPagesStayWithinTheirLoan(t *testing.T) {
 		c.DropCache() // while it is in use
 		return readNext(v)
 	})
-	if budget.lent != 0 || c.express.conn != nil {
-		t.Errorf("it keeps %d bytes, and the connection %p", budget.lent, c.express.conn)
+	if budget.lent != 0 || c.lookupConn.conn != nil {
+		t.Errorf("it keeps %d bytes, and the connection %p", budget.lent, c.lookupConn.conn)
 	}
 }
 
@@ -118,9 +118,9 @@ func TestAWriterFetchesNoPageThatItHasJustWritten(t *testing.T) {
 	c := openTest(t)
 	apply(t, c, 2, node(1, Root, "a")...)
 	find := func(v *View) error {
-		_, _, _ = v.conn.sq.Status(sqlite3.DBSTATUS_CACHE_MISS, true)
+		_, _, _ = v.conn.sqlite.Status(sqlite3.DBSTATUS_CACHE_MISS, true)
 		_, found, err := v.Child(Root, "a")
-		misses, _, _ := v.conn.sq.Status(sqlite3.DBSTATUS_CACHE_MISS, false)
+		misses, _, _ := v.conn.sqlite.Status(sqlite3.DBSTATUS_CACHE_MISS, false)
 		if !found || misses > 0 {
 			t.Errorf("found: %v, with %d pages fetched", found, misses)
 		}
@@ -182,10 +182,10 @@ func TestJobsThatReadTogetherRunAtOnce(t *testing.T) {
 
 func TestAFollowerDoesNotJoinAfterACommit(t *testing.T) {
 	c := openTest(t)
-	f := c.follow(1)[0]
+	f := c.openFollowers(1)[0]
 	defer f.conn.close()
 	apply(t, c, 2, node(1, 0, "a")...)
-	if f.join() {
+	if f.joinSnapshot() {
 		t.Error("it takes a later snapshot for the same")
 	}
 }

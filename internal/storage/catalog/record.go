@@ -14,18 +14,18 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// The attributes that the objects plugin keeps on the entities of the tree.
+// The built-in attributes of a node: its parent directory, its name, and the digest of a file's content.
 const (
 	AttributeParent = "stardust/object/parent"
 	AttributeName   = "stardust/object/name"
 	AttributeDigest = "stardust/object/digest"
 )
 
-// ValueKind says what a fact's value is.
+// ValueKind is the type of a fact's value.
 type ValueKind byte
 
 const (
-	// Retracted is no value: the entity no longer has the attribute.
+	// Retracted means that there is no value: the fact removes the attribute from the entity.
 	Retracted ValueKind = iota
 	// Int is an int64, such as a parent's entity.
 	Int
@@ -41,7 +41,7 @@ const (
 type Value struct {
 	Kind   ValueKind
 	Int    int64
-	Bytes  []byte // Text and JSON
+	Bytes  []byte // set for the kinds Text and JSON
 	Digest digest.Digest
 }
 
@@ -50,7 +50,7 @@ func (v *Value) Equal(other *Value) bool {
 	return v.Kind == other.Kind && v.Int == other.Int && v.Digest == other.Digest && bytes.Equal(v.Bytes, other.Bytes)
 }
 
-// Fact says that an entity has a value of an attribute from its transaction on.
+// Fact is one entry of a transaction. It sets an attribute of an entity to a value, or retracts the attribute.
 type Fact struct {
 	Entity    int64
 	Attribute string
@@ -60,7 +60,7 @@ type Fact struct {
 // Transaction is what one commit writes. Facts of one entity are adjacent.
 type Transaction struct {
 	ID    int64
-	Time  time.Time // retention goes by it; the log is ordered by ID
+	Time  time.Time // used by retention rules; the transaction log is ordered by ID, not by Time
 	Facts []Fact
 }
 
@@ -89,8 +89,8 @@ func Retract(entity int64, attribute string) Fact {
 	return Fact{entity, attribute, Value{}}
 }
 
-// AppendNodeChange appends the facts that turn one version of a node into the next; a
-// version that does not exist has no entity.
+// AppendNodeChange appends the facts that turn the node version before into the version now. For a new node, before
+// is the zero Node.
 func AppendNodeChange(facts []Fact, before, now *Node) []Fact {
 	fresh := before.Entity == 0
 	if fresh || before.Parent != now.Parent {
@@ -105,7 +105,8 @@ func AppendNodeChange(facts []Fact, before, now *Node) []Fact {
 	return facts
 }
 
-// NodeRemoval returns the facts that end a node, without those of its other attributes.
+// NodeRemoval returns the facts that remove a node: the retractions of its parent, name and digest. It does not
+// retract the node's other attributes.
 func NodeRemoval(n *Node) []Fact {
 	facts := []Fact{Retract(n.Entity, AttributeParent), Retract(n.Entity, AttributeName)}
 	if n.File {
@@ -121,8 +122,8 @@ const (
 	maxFacts = 1 << 24
 )
 
-// attributeCodes shorten the plugin's own attributes in a record. Code zero
-// precedes a spelled-out name. The order is part of the format.
+// attributeCode returns the one-byte code of a built-in attribute in a record. It returns zero for any other
+// attribute, whose name then follows the code. The codes are part of the file format.
 func attributeCode(name string) byte {
 	switch name {
 	case AttributeParent:
@@ -147,8 +148,7 @@ func attributeName(code byte) string {
 	return ""
 }
 
-// AppendRecord appends the transaction's one encoding to b: the same
-// transaction always has the same bytes.
+// AppendRecord appends the canonical encoding of a transaction to b: equal transactions always have the same bytes.
 func AppendRecord(b []byte, t *Transaction) []byte {
 	b = append(b, recordVersion)
 	b = binary.AppendUvarint(b, uint64(t.ID))
@@ -178,7 +178,7 @@ func AppendRecord(b []byte, t *Transaction) []byte {
 
 // Size returns about how many bytes a fact takes in a record.
 func (f *Fact) Size() int {
-	const numbers = 6 // its entity, kinds and lengths
+	const numbers = 6 // approximate bytes for the entity, the attribute code, the kind and the lengths
 	size := numbers + len(f.Value.Bytes)
 	if attributeCode(f.Attribute) == 0 {
 		size += len(f.Attribute)
@@ -193,12 +193,11 @@ func appendBytes(b, s []byte) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// DecodeRecord decodes a record. What it returns shares no memory with b.
-// Anything but exactly one well-formed record is an error that wraps
-// ErrCorrupt.
+// DecodeRecord decodes a transaction record. The result shares no memory with b. If b is not exactly one
+// well-formed record, the error wraps ErrCorrupt.
 func DecodeRecord(b []byte) (*Transaction, error) {
 	d := recordDecoder{b: b}
-	if version := d.byte(); !d.bad && version != recordVersion {
+	if version := d.byte(); !d.failed && version != recordVersion {
 		return nil, corrupt("record version %d, want %d", version, recordVersion)
 	}
 	t := &Transaction{ID: d.id()}
@@ -206,29 +205,30 @@ func DecodeRecord(b []byte) (*Transaction, error) {
 	count := d.uvarint()
 	// A fact takes at least three bytes, so the count can't exceed the rest.
 	if count > maxFacts || count > uint64(len(d.b)/3) {
-		d.bad = true
+		d.failed = true
 	}
-	if !d.bad {
+	if !d.failed {
 		t.Facts = make([]Fact, 0, count)
 	}
-	for i := uint64(0); i < count && !d.bad; i++ {
+	for i := uint64(0); i < count && !d.failed; i++ {
 		t.Facts = append(t.Facts, d.fact())
 	}
-	if d.bad || len(d.b) != 0 {
+	if d.failed || len(d.b) != 0 {
 		return nil, corrupt("malformed transaction record")
 	}
 	return t, nil
 }
 
-// recordDecoder takes values off the front of b; bad stays set.
+// recordDecoder consumes values from the front of b. After the first malformed value, failed is set and remains
+// set.
 type recordDecoder struct {
-	b   []byte
-	bad bool
+	b      []byte
+	failed bool
 }
 
 func (d *recordDecoder) take(n uint64) []byte {
-	if d.bad || n > uint64(len(d.b)) {
-		d.bad = true
+	if d.failed || n > uint64(len(d.b)) {
+		d.failed = true
 		return nil
 	}
 	out := d.b[:n]
@@ -245,9 +245,9 @@ func (d *recordDecoder) byte() byte {
 
 func (d *recordDecoder) uvarint() uint64 {
 	v, n := binary.Uvarint(d.b)
-	// A longer encoding of the same value would be a second encoding.
+	// Reject overlong varints, so that each value has only one encoding.
 	if n <= 0 || n > 1 && d.b[n-1] == 0 {
-		d.bad = true
+		d.failed = true
 		return 0
 	}
 	d.take(uint64(n))
@@ -266,7 +266,7 @@ func (d *recordDecoder) varint() int64 {
 func (d *recordDecoder) id() int64 {
 	v := d.uvarint()
 	if v == 0 || v >= uint64(forever) {
-		d.bad = true
+		d.failed = true
 	}
 	return int64(v)
 }
@@ -276,7 +276,7 @@ func (d *recordDecoder) bytes() []byte {
 }
 
 func (d *recordDecoder) fact() Fact {
-	// Facts of the root, which has no node, are of the database as a whole.
+	// Facts about the root, which has no node, are annotations of the whole database.
 	root := len(d.b) > 0 && d.b[0] == 0
 	var f Fact
 	if root {
@@ -285,12 +285,12 @@ func (d *recordDecoder) fact() Fact {
 		f.Entity = d.id()
 	}
 	code := d.byte()
-	d.bad = d.bad || root && code != 0
+	d.failed = d.failed || root && code != 0
 	if code == 0 {
 		f.Attribute = string(d.bytes())
-		d.bad = d.bad || attributeCode(f.Attribute) != 0 || f.Attribute == ""
+		d.failed = d.failed || attributeCode(f.Attribute) != 0 || f.Attribute == ""
 	} else if f.Attribute = attributeName(code); f.Attribute == "" {
-		d.bad = true
+		d.failed = true
 	}
 	f.Value.Kind = ValueKind(d.byte())
 	switch f.Value.Kind {
@@ -302,46 +302,47 @@ func (d *recordDecoder) fact() Fact {
 	case DigestValue:
 		copy(f.Value.Digest[:], d.take(32))
 	default:
-		d.bad = true
+		d.failed = true
 	}
 	return f
 }
 
 const (
-	// packedVersion begins a record in the log that is compressed.
+	// packedVersion is the first byte of a compressed record in the transaction log.
 	packedVersion = 2
-	// separatedVersion begins one whose digests were separated from its facts before that.
+	// separatedVersion is the first byte of a compressed record whose digests were separated from its facts before
+	// compression.
 	separatedVersion = 3
-	// leastPacked is the size from which a record is compressed: shorter ones do not
-	// overflow their page.
-	leastPacked = 4 << 10
-	// maxUnpacked bounds what is allocated for a record. The largest of ours, a commit
-	// of 4096 nodes with names of 4096 bytes, has about 17 MB, and attributes.
-	maxUnpacked = 256 << 20
+	// minCompressedSize is the size in bytes from which a record is compressed. Shorter records do not overflow
+	// their page.
+	minCompressedSize = 4 << 10
+	// maxUncompressedSize bounds the memory that is allocated to decompress a record. The largest record that
+	// Stardust writes, a commit of 4096 nodes with names of 4096 bytes, takes about 17 MB plus its attributes.
+	maxUncompressedSize = 256 << 20
 )
 
-// packer compresses records for the log, and restores them. It may be used
-// concurrently; encoder and decoder are made when they are first needed.
-type packer struct {
+// recordCodec compresses and decompresses the records of the transaction log. It is safe for concurrent use. The
+// encoder and the decoder are created on first use.
+type recordCodec struct {
 	encoder func() (*zstd.Encoder, error)
 	decoder func() (*zstd.Decoder, error)
 }
 
-func newPacker() *packer {
-	return &packer{
+func newRecordCodec() *recordCodec {
+	return &recordCodec{
 		encoder: sync.OnceValues(func() (*zstd.Encoder, error) {
 			return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
 				zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false))
 		}),
 		decoder: sync.OnceValues(func() (*zstd.Decoder, error) {
-			return zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(maxUnpacked), zstd.WithDecoderLowmem(true))
+			return zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(maxUncompressedSize), zstd.WithDecoderLowmem(true))
 		}),
 	}
 }
 
-// packed returns a record in the form stored in the log: compressed, except the id and
-// time at its beginning, when that is shorter.
-func (p *packer) packed(record []byte, separated bool) ([]byte, error) {
+// compress returns a record in the form that the transaction log stores. Everything after the id and time is
+// compressed, unless the result would not be shorter. If separated is set, the digests are compressed separately.
+func (p *recordCodec) compress(record []byte, separated bool) ([]byte, error) {
 	encoder, err := p.encoder()
 	if err != nil {
 		return nil, fmt.Errorf("compress a record: %w", err)
@@ -351,7 +352,7 @@ func (p *packer) packed(record []byte, separated bool) ([]byte, error) {
 	var digests []byte
 	if separated {
 		out[0] = separatedVersion
-		rest, digests = separate(rest)
+		rest, digests = separateDigests(rest)
 	}
 	out = encoder.EncodeAll(rest, binary.AppendUvarint(out, uint64(len(rest)+len(digests))))
 	if len(digests) > 0 {
@@ -363,14 +364,15 @@ func (p *packer) packed(record []byte, separated bool) ([]byte, error) {
 	return out, nil
 }
 
-// record unpacks a record stored in the log. The result may share memory with kept.
-func (p *packer) record(kept []byte) ([]byte, error) {
-	if len(kept) == 0 || !isPacked(kept[0]) {
-		return kept, nil
+// decompress returns the uncompressed form of a record that the transaction log stores. The result may share memory
+// with stored.
+func (p *recordCodec) decompress(stored []byte) ([]byte, error) {
+	if len(stored) == 0 || !isCompressedFormat(stored[0]) {
+		return stored, nil
 	}
-	head, rest := splitRecord(kept)
+	head, rest := splitRecord(stored)
 	size, n := binary.Uvarint(rest)
-	if n <= 0 || size > maxUnpacked {
+	if n <= 0 || size > maxUncompressedSize {
 		return nil, corrupt("malformed compressed transaction record")
 	}
 	decoder, err := p.decoder()
@@ -383,68 +385,71 @@ func (p *packer) record(kept []byte) ([]byte, error) {
 	if err != nil || len(out)-len(head) != int(size) {
 		return nil, corrupt("compressed transaction record: %d bytes of %d, %v", len(out)-len(head), size, err)
 	}
-	if kept[0] == separatedVersion {
-		return appendJoined(slices.Clip(out[:len(head)]), out[len(head):])
+	if stored[0] == separatedVersion {
+		return appendRejoined(slices.Clip(out[:len(head)]), out[len(head):])
 	}
 	return out, nil
 }
 
-func isPacked(version byte) bool { return version == packedVersion || version == separatedVersion }
+func isCompressedFormat(version byte) bool {
+	return version == packedVersion || version == separatedVersion
+}
 
-// splitRecord returns a record's version, id and time, and the rest. The rest is empty
-// for a malformed record.
+// splitRecord splits a record into its head (format version, id and time) and the rest. The rest is empty for a
+// malformed record.
 func splitRecord(record []byte) (head, rest []byte) {
 	d := recordDecoder{b: record}
 	d.byte()
 	d.uvarint()
 	d.varint()
-	if d.bad {
+	if d.failed {
 		return record, nil
 	}
 	return record[:len(record)-len(d.b)], d.b
 }
 
-// separate prepares the count and facts of a well-formed record for compression. It takes
-// the digests out, whose random bytes would spoil the statistics of the rest, and replaces
-// each entity by its difference from the one before.
-func separate(rest []byte) (facts, digests []byte) {
+// separateDigests prepares the fact count and the facts of a well-formed record for compression. It moves the
+// digests out, since their random bytes would make the rest compress worse. It also replaces each entity by its
+// difference from the previous entity.
+func separateDigests(rest []byte) (facts, digests []byte) {
 	d := recordDecoder{b: rest}
 	facts = binary.AppendUvarint(make([]byte, 0, len(rest)), d.uvarint())
-	for last := int64(0); len(d.b) > 0 && !d.bad; {
+	for last := int64(0); len(d.b) > 0 && !d.failed; {
 		entity := int64(d.uvarint())
-		fact, digestSize := d.upToDigest()
+		fact, digestSize := d.takeUpToDigest()
 		facts = append(binary.AppendVarint(facts, entity-last), fact...)
 		digests, last = append(digests, d.take(digestSize)...), entity
 	}
 	return facts, digests
 }
 
-// appendJoined is the reverse of separate, given its facts followed by its digests.
-func appendJoined(out, separated []byte) ([]byte, error) {
+// appendRejoined reverses separateDigests, and appends the result to out. separated holds the facts followed by the
+// digests.
+func appendRejoined(out, separated []byte) ([]byte, error) {
 	facts := recordDecoder{b: separated}
 	count := facts.uvarint()
 	digests := facts
-	for i := uint64(0); i < count && !digests.bad; i++ {
+	for i := uint64(0); i < count && !digests.failed; i++ {
 		digests.varint()
-		digests.upToDigest()
+		digests.takeUpToDigest()
 	}
-	digests.bad = digests.bad || count > maxFacts
+	digests.failed = digests.failed || count > maxFacts
 	out = binary.AppendUvarint(slices.Grow(out, len(separated)*9/8), count)
-	for entity := int64(0); count > 0 && !digests.bad; count-- {
+	for entity := int64(0); count > 0 && !digests.failed; count-- {
 		entity += facts.varint()
-		fact, digestSize := facts.upToDigest()
+		fact, digestSize := facts.takeUpToDigest()
 		out = append(binary.AppendUvarint(out, uint64(entity)), fact...)
 		out = append(out, digests.take(digestSize)...)
 	}
-	if digests.bad || len(digests.b) > 0 {
+	if digests.failed || len(digests.b) > 0 {
 		return nil, corrupt("malformed compressed transaction record")
 	}
 	return out, nil
 }
 
-// upToDigest takes a fact's attribute, kind and value, unless that is a digest. It returns
-// their bytes, and how many it left out.
-func (d *recordDecoder) upToDigest() (taken []byte, digestSize uint64) {
+// takeUpToDigest consumes a fact's attribute, kind and value, but stops before a value that is a digest. It returns
+// the consumed bytes, and the size of the digest that it did not consume, or zero.
+func (d *recordDecoder) takeUpToDigest() (taken []byte, digestSize uint64) {
 	begin := d.b
 	if d.byte() == 0 {
 		d.take(d.uvarint())

@@ -137,7 +137,7 @@ func FuzzDecodeEntries(f *testing.F) {
 	f.Add(encodeEntries(nil, []ChunkRef{{1, 1000}, {2, 4 << 20}, {1 << 40, 1}}), int64(0))
 	f.Add(encodeEntries(nil, []ChunkRef{{1, 1 << 61}, {2, 1 << 61}}), int64(1<<61))
 	f.Add([]byte{0, 0}, int64(5))
-	f.Add(bytes.Repeat([]byte{1, 1}, segmentEntries+1), int64(0))
+	f.Add(bytes.Repeat([]byte{1, 1}, maxSegmentEntries+1), int64(0))
 	f.Fuzz(func(t *testing.T, b []byte, start int64) {
 		if start < 0 || start > forever {
 			return // no row begins there
@@ -149,7 +149,7 @@ func FuzzDecodeEntries(f *testing.F) {
 			}
 			return
 		}
-		if len(entries) > segmentEntries {
+		if len(entries) > maxSegmentEntries {
 			t.Fatalf("%d entries", len(entries))
 		}
 		end := start
@@ -191,7 +191,7 @@ func TestLargeRecordsAreCompressedAndReadAsTheyWere(t *testing.T) {
 		if len(kept) > len(want)/3 || kept[0] != separatedVersion {
 			t.Errorf("the log has %d bytes for a record of %d", len(kept), len(want))
 		}
-		if version, err := v.conn.version(); version != ownerVersion || err != nil {
+		if version, err := v.conn.version(); version != ownerFormsVersion || err != nil {
 			t.Errorf("tables of version %d, %v", version, err)
 		}
 		var got []*Transaction
@@ -223,20 +223,20 @@ func TestLargeRecordsAreCompressedAndReadAsTheyWere(t *testing.T) {
 // decompressing.
 func TestThePackerIsMadeByManyAtOnce(t *testing.T) {
 	record := AppendRecord(nil, &Transaction{ID: 9, Time: time.Unix(1, 0), Facts: []Fact{Raw(1, "a", bytes.Repeat([]byte("1"), 9000))}})
-	kept, err := newPacker().packed(record, true)
+	kept, err := newRecordCodec().compress(record, true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := newPacker()
+	p := newRecordCodec()
 	var work sync.WaitGroup
 	for range 4 {
 		work.Go(func() {
-			if got, err := p.packed(record, true); err != nil || !bytes.Equal(got, kept) {
+			if got, err := p.compress(record, true); err != nil || !bytes.Equal(got, kept) {
 				t.Errorf("compressed: %d bytes, %v", len(got), err)
 			}
 		})
 		work.Go(func() {
-			if got, err := p.record(kept); err != nil || !bytes.Equal(got, record) {
+			if got, err := p.decompress(kept); err != nil || !bytes.Equal(got, record) {
 				t.Errorf("restored: %d bytes, %v", len(got), err)
 			}
 		})
@@ -246,14 +246,14 @@ func TestThePackerIsMadeByManyAtOnce(t *testing.T) {
 
 // FuzzKeptRecord restores arbitrary log records.
 func FuzzKeptRecord(f *testing.F) {
-	p := newPacker()
+	p := newRecordCodec()
 	tr := &Transaction{ID: 9, Time: time.Unix(1, 0), Facts: []Fact{Raw(1, "a", bytes.Repeat([]byte("1"), 9000))}}
 	record := AppendRecord(nil, tr)
-	kept, err := p.packed(record, true)
+	kept, err := p.compress(record, true)
 	if err != nil || len(kept) >= len(record) {
 		f.Fatal(len(kept), err)
 	}
-	if back, err := p.record(kept); err != nil || !bytes.Equal(back, record) {
+	if back, err := p.decompress(kept); err != nil || !bytes.Equal(back, record) {
 		f.Fatal(err)
 	}
 	f.Add(kept)
@@ -262,11 +262,11 @@ func FuzzKeptRecord(f *testing.F) {
 	f.Add([]byte{packedVersion, 1, 1, 0xff, 0xff, 0xff, 0x7f, 1})
 	f.Add(append(bytes.Clone(kept[:len(kept)-1]), 0))
 	f.Fuzz(func(t *testing.T, kept []byte) {
-		record, err := p.record(kept)
+		record, err := p.decompress(kept)
 		switch {
 		case err != nil && !errors.Is(err, ErrCorrupt):
 			t.Errorf("not damage: %v", err)
-		case err == nil && len(record) > maxUnpacked:
+		case err == nil && len(record) > maxUncompressedSize:
 			t.Errorf("%d bytes", len(record))
 		case err == nil:
 			_, _ = DecodeRecord(record)
@@ -279,7 +279,7 @@ func TestSeparatedFactsStayAsTheyAre(t *testing.T) {
 	_, rest := splitRecord(AppendRecord(nil, &Transaction{ID: 9, Facts: []Fact{
 		Int64(7, AttributeParent, 1), Digest(7, AttributeDigest, digest.Digest{0xab}), Raw(5, "a", []byte("1")), Retract(6, AttributeName),
 	}}))
-	facts, digests := separate(rest)
+	facts, digests := separateDigests(rest)
 	if got, want := fmt.Sprintf("%x %x", facts, digests), "04"+"0e010102"+"000303"+"03000161040131"+"020200"+" ab"+strings.Repeat("00", 31); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -291,17 +291,17 @@ func FuzzBothCompressedFormsRestoreTheRecord(f *testing.F) {
 		facts = append(append(facts, node(entity, 0, "n")...), Digest(entity, AttributeDigest, digest.Digest{byte(entity)}), Retract(entity, "b"))
 		f.Add(AppendRecord(nil, &Transaction{ID: 9, Facts: facts}))
 	}
-	p := newPacker()
+	p := newRecordCodec()
 	f.Fuzz(func(t *testing.T, record []byte) {
-		if _, err := appendJoined(nil, record); err != nil && !errors.Is(err, ErrCorrupt) {
+		if _, err := appendRejoined(nil, record); err != nil && !errors.Is(err, ErrCorrupt) {
 			t.Error(err)
 		}
 		if _, err := DecodeRecord(record); err != nil {
 			return
 		}
 		for _, separated := range []bool{false, true} {
-			kept, err := p.packed(record, separated)
-			back, restored := p.record(kept)
+			kept, err := p.compress(record, separated)
+			back, restored := p.decompress(kept)
 			if err := errors.Join(err, restored); err != nil || !bytes.Equal(back, record) {
 				t.Errorf("separated %v: %x, %v", separated, back, err)
 			}
@@ -313,8 +313,8 @@ func FuzzBothCompressedFormsRestoreTheRecord(f *testing.F) {
 func TestALongMessageIsNoNewTree(t *testing.T) {
 	c := openTest(t)
 	apply(t, c, 2, node(1, 0, "a")...)
-	apply(t, c, 3, Raw(Root, "stardust/message", bytes.Repeat([]byte("1"), 2*leastPacked)))
-	apply(t, c, 4, Raw(1, "note", bytes.Repeat([]byte("1"), 2*leastPacked)))
+	apply(t, c, 3, Raw(Root, "stardust/message", bytes.Repeat([]byte("1"), 2*minCompressedSize)))
+	apply(t, c, 4, Raw(1, "note", bytes.Repeat([]byte("1"), 2*minCompressedSize)))
 	read(t, c, Live, func(v *View) error {
 		all, err := v.Revisions(Skim{}, nil)
 		if len(all) != 3 || all[0].Same || !all[1].Same {

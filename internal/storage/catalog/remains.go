@@ -9,9 +9,9 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Remains are rows found on individual pages, however those were reached. Each is
-// verified by its own checksum, which also identifies its table. A row may be stale,
-// from a page that is now free. All of it is in memory.
+// Remains holds the rows that a salvage has found on individual pages, however it reached the pages. Each row is
+// verified by its own checksum, which also identifies its table. A row may be stale, from a page that is now free.
+// All rows are held in memory.
 type Remains struct {
 	Chunks     map[int64]Chunk
 	Payloads   map[int64]Payload
@@ -20,29 +20,31 @@ type Remains struct {
 	Versions   map[int64][]Version
 	Attributes map[int64][]AttributeRow
 	Log        map[int64]*Transaction
-	Gaps       Gaps // in no order
+	Gaps       Gaps // in no particular order
 	Copies     []Copy
-	// Digests are the entries of the indexes by digest: the digests of the chunk or of
-	// the payload that has a row id. They are verified by their page.
+	// Digests holds the entries found in the digest indexes: for each row id, the digests of the chunk or the
+	// payload with that id. Index entries have no checksum of their own, and are verified only by their page's
+	// checksum.
 	Digests map[int64][]digest.Digest
-	// Beginnings are the same entries for tables that index only the first 8 bytes of
-	// digests.
+	// Beginnings holds the entries found in digest indexes that store only the first 8 bytes of each digest, by row
+	// id.
 	Beginnings map[int64][]Beginning
 
-	borrowers []borrower
-	packer    *packer
+	borrowingChunks []borrowingChunk
+	codec           *recordCodec
 }
 
-// borrower is the row of a chunk that borrows its digest. It cannot be verified without it.
-type borrower struct {
+// borrowingChunk is the row of a chunk that borrows its payload's digest. The row's checksum cannot be verified
+// until that digest is known.
+type borrowingChunk struct {
 	Chunk
 	payload, crc int64
 }
 
-// Beginning is the prefix of a digest that an index stores.
+// Beginning is the first 8 bytes of a digest, which is the part that the digest indexes store.
 type Beginning [8]byte
 
-// BeginningOf returns a digest's prefix.
+// BeginningOf returns the first 8 bytes of a digest.
 func BeginningOf(d digest.Digest) Beginning { return Beginning(d[:]) }
 
 // NewRemains returns an empty Remains.
@@ -53,41 +55,41 @@ func NewRemains() *Remains {
 		Versions: make(map[int64][]Version), Attributes: make(map[int64][]AttributeRow),
 		Log: make(map[int64]*Transaction), Digests: make(map[int64][]digest.Digest),
 		Beginnings: make(map[int64][]Beginning),
-		packer:     newPacker(),
+		codec:      newRecordCodec(),
 	}
 }
 
-// Add adds a cell if it is a row of ours, and ignores it otherwise.
+// Add adds a b-tree cell if it is a valid row or digest index entry of a catalog, and ignores it otherwise.
 func (r *Remains) Add(kind btree.Kind, c *btree.Cell) {
-	v := row(c.Values)
+	v := rawRow(c.Values)
 	if len(v) == 0 {
 		return
 	}
 	if kind == btree.TableLeaf {
 		switch {
-		case v.are("-biii"):
+		case v.hasTypes("-biii"):
 			r.addChunk(c.Row, v)
-		case v.are("-biiii"), v.are("-bii-i"):
+		case v.hasTypes("-biiii"), v.hasTypes("-bii-i"):
 			r.addPayload(c.Row, v)
-		case v.are("-ibiii"), v.are("-ib-ii"):
+		case v.hasTypes("-ibiii"), v.hasTypes("-ib-ii"):
 			r.addNode(c.Row, v)
-		case v.are("-bi"):
+		case v.hasTypes("-bi"):
 			r.addLog(c.Row, v)
-		case v.are("-ibi"):
+		case v.hasTypes("-ibi"):
 			found := Copy{c.Row, v[1].Int, slices.Clone(v[2].Blob)}
-			if found.sum() == v.crc() {
+			if found.checksum() == v.crc() {
 				r.Copies = append(r.Copies, found)
 			}
-		case v.are("-iii"):
+		case v.hasTypes("-iii"):
 			g := gap{c.Row, v[1].Int, time.Unix(0, v[2].Int).UTC()}
-			if g.whole(v.crc()) {
+			if g.isValid(v.crc()) {
 				r.Gaps = append(r.Gaps, g)
 			}
 		}
 		return
 	}
 	switch {
-	case v.are("bi"):
+	case v.hasTypes("bi"):
 		id := v[1].Int
 		switch len(v[0].Blob) {
 		case len(digest.Digest{}):
@@ -95,22 +97,21 @@ func (r *Remains) Add(kind btree.Kind, c *btree.Cell) {
 		case len(Beginning{}):
 			r.Beginnings[id] = append(r.Beginnings[id], Beginning(v[0].Blob))
 		}
-	case v.are("iibi"):
+	case v.hasTypes("iibi"):
 		r.addSegment(v)
-	case v.are("iiiiibii"), v.are("iiiiib-i"):
+	case v.hasTypes("iiiiibii"), v.hasTypes("iiiiib-i"):
 		r.addVersion(v)
-	case v.are("ibiibi"):
+	case v.hasTypes("ibiibi"):
 		r.addAttribute(v)
 	}
 }
 
-// row is the values of a row, in the order of the columns; the key's come first
-// in tables without row ids.
-type row []btree.Value
+// rawRow holds the values of a row, in column order. In a table without row ids, the key columns come first.
+type rawRow []btree.Value
 
-// are reports whether the values have these types: - for NULL, i for an integer, b for a
-// BLOB.
-func (r row) are(types string) bool {
+// hasTypes reports whether the row's values have the given types, one character per column: - for NULL, i for an
+// integer, b for a BLOB.
+func (r rawRow) hasTypes(types string) bool {
 	if len(r) != len(types) {
 		return false
 	}
@@ -129,55 +130,56 @@ func (r row) are(types string) bool {
 	return true
 }
 
-func (r row) crc() int64 { return r[len(r)-1].Int }
+func (r rawRow) crc() int64 { return r[len(r)-1].Int }
 
-func (r *Remains) addChunk(id int64, v row) {
+func (r *Remains) addChunk(id int64, v rawRow) {
 	c := Chunk{ID: id, Offset: v[2].Int}
 	if !c.setSizes(v[3].Int) {
 		return
 	}
 	if len(v[1].Blob) == len(c.Digest) {
-		if c.Digest = digest.Digest(v[1].Blob); c.sum().sum() == v.crc() {
+		if c.Digest = digest.Digest(v[1].Blob); c.checksum().sum() == v.crc() {
 			r.Chunks[id] = c
 		}
 	} else if difference, err := strconv.ParseInt(string(v[1].Blob), 10, 64); err == nil {
-		r.borrowers = append(r.borrowers, borrower{c, id + difference, v.crc()})
+		r.borrowingChunks = append(r.borrowingChunks, borrowingChunk{c, id + difference, v.crc()})
 	}
 }
 
-// Complete adds the chunks that borrow their digest, after the last Add. Where the payload's
-// row is lost, the digest is that of the chunk's record, given by offset, and restores that row.
+// Complete adds the chunks that borrow their payload's digest. Call it after the last Add. records maps the offset
+// of each chunk record in the file to its digest. If a payload's row is lost, the digest is taken from records, and
+// the payload's row is rebuilt.
 func (r *Remains) Complete(records map[int64]digest.Digest) {
-	for _, b := range r.borrowers {
+	for _, b := range r.borrowingChunks {
 		p, known := r.Payloads[b.payload]
 		if !known {
 			p = Payload{ID: b.payload, Digest: records[b.Offset], Size: b.Size, Chunks: 1, Chunk: b.ID}
 		}
-		if b.Digest = p.Digest; b.sum().sum() == b.crc {
+		if b.Digest = p.Digest; b.checksum().sum() == b.crc {
 			r.Chunks[b.ID], r.Payloads[p.ID] = b.Chunk, p
 		}
 	}
-	r.borrowers = nil
-	for _, p := range r.Payloads { // a lost borrower has no index entry; its payload's row stands in
+	r.borrowingChunks = nil
+	for _, p := range r.Payloads { // a lost chunk that borrowed its digest has no index entry, so use its payload's digest
 		if _, known := r.Chunks[p.Chunk]; p.Chunks == 1 && !known {
 			r.Digests[p.Chunk] = slices.Insert(r.Digests[p.Chunk], 0, p.Digest)
 		}
 	}
 }
 
-func (r *Remains) addPayload(id int64, v row) {
+func (r *Remains) addPayload(id int64, v rawRow) {
 	if len(v[1].Blob) != len(digest.Digest{}) {
 		return
 	}
 	p := Payload{ID: id, Digest: digest.Digest(v[1].Blob), Size: v[2].Int, Chunks: v[3].Int, Chunk: v[4].Int}
-	if p.sum().sum() == v.crc() {
+	if p.checksum().sum() == v.crc() {
 		r.Payloads[id] = p
 	}
 }
 
-func (r *Remains) addSegment(v row) {
+func (r *Remains) addSegment(v rawRow) {
 	payload, start, raw := v[0].Int, v[1].Int, v[2].Blob
-	if segmentSum(payload, start, raw).sum() != v.crc() {
+	if segmentChecksum(payload, start, raw).sum() != v.crc() {
 		return
 	}
 	entries, err := decodeEntries(raw, start)
@@ -190,33 +192,33 @@ func (r *Remains) addSegment(v row) {
 	r.Manifests[payload][start] = Segment{start, entries}
 }
 
-func (r *Remains) addNode(entity int64, v row) {
+func (r *Remains) addNode(entity int64, v rawRow) {
 	n := Node{
 		Entity: entity, Parent: v[1].Int, Name: string(v[2].Blob),
 		File: v[3].Type == btree.Int, Payload: v[3].Int, Revision: v[4].Int,
 	}
-	if n.sum().sum() == v.crc() {
+	if n.checksum().sum() == v.crc() {
 		r.Nodes[entity] = append(r.Nodes[entity], n)
 	}
 }
 
-func (r *Remains) addVersion(v row) {
+func (r *Remains) addVersion(v rawRow) {
 	old := Version{Node: Node{
 		Entity: v[0].Int, Revision: v[1].Int, Parent: v[4].Int, Name: string(v[5].Blob),
 		File: v[6].Type == btree.Int, Payload: v[6].Int,
 	}, Until: v[2].Int, Removed: v[3].Int != 0}
-	if old.sum().sum() == v.crc() {
+	if old.checksum().sum() == v.crc() {
 		r.Versions[old.Entity] = append(r.Versions[old.Entity], old)
 	}
 }
 
-func (r *Remains) addAttribute(v row) {
+func (r *Remains) addAttribute(v rawRow) {
 	entity := v[0].Int
 	a := AttributeRow{
 		Name: longName(v[1].Blob), Revision: v[2].Int, Until: longUntil(v[3].Int),
-		Value: appendLong(nil, v[4].Blob),
+		Value: appendLongValue(nil, v[4].Blob),
 	}
-	if attributeSum(entity, a.Revision, a.Until, a.Name, a.Value).sum() != v.crc() {
+	if attributeChecksum(entity, a.Revision, a.Until, a.Name, a.Value).sum() != v.crc() {
 		return
 	}
 	if a.Until == forever {
@@ -225,11 +227,11 @@ func (r *Remains) addAttribute(v row) {
 	r.Attributes[entity] = append(r.Attributes[entity], a)
 }
 
-func (r *Remains) addLog(id int64, v row) {
-	if logSum(id, v[1].Blob).sum() != v.crc() {
+func (r *Remains) addLog(id int64, v rawRow) {
+	if logChecksum(id, v[1].Blob).sum() != v.crc() {
 		return
 	}
-	record, err := r.packer.record(v[1].Blob)
+	record, err := r.codec.decompress(v[1].Blob)
 	if err != nil {
 		return
 	}
@@ -238,10 +240,10 @@ func (r *Remains) addLog(id int64, v row) {
 	}
 }
 
-// LogTable returns the page where the log begins, given the cells of the pages of
-// the schema.
+// LogTable returns the root page of the transaction log's table, if c is the cell of sqlite_schema that describes
+// that table.
 func LogTable(c *btree.Cell) (page int64, found bool) {
-	// type, name, tbl_name, rootpage, sql
+	// The columns of sqlite_schema are type, name, tbl_name, rootpage and sql.
 	v := c.Values
 	if len(v) != 5 || v[3].Type != btree.Int || string(v[0].Blob) != "table" || string(v[1].Blob) != "log" {
 		return 0, false

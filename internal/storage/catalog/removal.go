@@ -11,18 +11,19 @@ import (
 	"time"
 )
 
-// Removal is what some forgets did to the rows that a replica has. It says which rows change,
-// not why, so a replica needs no rule: the tree's tables follow from the log.
+// Removal describes how one or more forgets changed the rows that a replica has. It lists which rows change, but
+// not why, so a replica needs no retention rules. The replica rebuilds the tree's tables from the edited
+// transaction log.
 type Removal struct {
-	ID ForgetID // of the last of these forgets
-	// Purge says that paths were purged, so that no byte of what is gone should stay anywhere.
+	ID ForgetID // the id of the last forget that the removal covers
+	// Purge is true if paths were purged, so that no byte of the deleted data should remain anywhere.
 	Purge bool
-	// All removes every transaction, in place of Edits. It is never encoded.
+	// All deletes every transaction, and is used instead of Edits. It is never encoded.
 	All   bool
-	Edits []Edit // ascending
-	// Payloads and Chunks are rows, ascending. A replica may never have had some of them.
+	Edits []Edit // ascending by transaction
+	// Payloads and Chunks are the row ids to delete, ascending. A replica may never have had some of these rows.
 	Payloads, Chunks []int64
-	Gaps             Gaps // all that there are afterward
+	Gaps             Gaps // all forgotten ranges after the removal
 }
 
 // Ranges returns the first and the last revision of each gap in which a transaction was edited.
@@ -36,12 +37,12 @@ func (r *Removal) Ranges() (ranges [][2]int64) {
 	return ranges
 }
 
-// Edit replaces what a transaction says about some entities.
+// Edit replaces a transaction's facts about some entities.
 type Edit struct {
 	Transaction int64
-	Gone        bool    // nothing is left of it
+	Gone        bool    // the whole transaction is deleted
 	Entities    []int64 // ascending
-	Facts       []Fact  // what it says about them from now on
+	Facts       []Fact  // the transaction's new facts about Entities
 }
 
 // Apply returns a transaction's facts after the edit.
@@ -59,7 +60,7 @@ func (e *Edit) Apply(facts []Fact) (out []Fact) {
 	return out
 }
 
-// ByEntity yields the facts of one entity after the other.
+// ByEntity yields facts in groups: each group is a run of adjacent facts about the same entity.
 func ByEntity(facts []Fact) func(yield func([]Fact) bool) {
 	return func(yield func([]Fact) bool) {
 		for rest := facts; len(rest) > 0; {
@@ -75,15 +76,15 @@ func ByEntity(facts []Fact) func(yield func([]Fact) bool) {
 	}
 }
 
-// RemovalSince returns what this file has forgotten since it was at a position, or nil if the
-// journal does not reach back that far.
+// RemovalSince returns what this file has forgotten since it was at the position at. It returns nil if the journal
+// of forgets does not reach back that far.
 func (v *View) RemovalSince(at Position) (*Removal, error) {
 	last, listed, err := v.lastForget()
 	if err != nil || !listed && last.last != at.Forgets {
 		return nil, err
 	}
 	r, edited, reached := &Removal{ID: last.id}, make(map[int64][]int64), last.last
-	err = v.journal(func(e *journalEntry) (bool, error) {
+	err = v.eachJournalEntry(func(e *journalEntry) (bool, error) {
 		if reached <= at.Forgets || e.last != reached || e.first == e.last || e.through < at.Transaction {
 			return false, nil
 		}
@@ -105,7 +106,7 @@ func (v *View) RemovalSince(at Position) (*Removal, error) {
 	}
 	r.Payloads, r.Chunks = sortedSet(r.Payloads), sortedSet(r.Chunks)
 	for _, id := range slices.Sorted(maps.Keys(edited)) {
-		edit, err := v.edit(id, sortedSet(edited[id]))
+		edit, err := v.currentEdit(id, sortedSet(edited[id]))
 		if err != nil {
 			return nil, err
 		}
@@ -120,8 +121,8 @@ func sortedSet(ids []int64) []int64 {
 	return slices.Compact(ids)
 }
 
-// edit returns what a transaction says now about some entities.
-func (v *View) edit(id int64, entities []int64) (Edit, error) {
+// currentEdit returns an Edit that holds the current facts of transaction id about the given entities.
+func (v *View) currentEdit(id int64, entities []int64) (Edit, error) {
 	e := Edit{Transaction: id, Gone: true, Entities: entities}
 	past := View{v.conn, id}
 	err := past.Transactions(id, func(t *Transaction) bool {
@@ -142,7 +143,7 @@ func (g Gaps) Before(revision int64) Gaps {
 	return g[:n:n]
 }
 
-// AppendRemoval appends the one encoding of a removal.
+// AppendRemoval appends the canonical encoding of a removal to out.
 func AppendRemoval(out []byte, r *Removal) []byte {
 	out = append(append(out, r.ID[:]...), flagByte(r.Purge))
 	out = binary.AppendUvarint(AppendIDs(AppendIDs(out, r.Payloads), r.Chunks), uint64(len(r.Gaps)))
@@ -166,24 +167,24 @@ func flagByte(set bool) byte {
 
 func (d *recordDecoder) flag() bool {
 	b := d.byte()
-	d.bad = d.bad || b > 1
+	d.failed = d.failed || b > 1
 	return b == 1
 }
 
-// DecodeRemoval is the reverse of AppendRemoval. Its error wraps ErrCorrupt.
+// DecodeRemoval decodes what AppendRemoval has encoded. Its error wraps ErrCorrupt.
 func DecodeRemoval(b []byte) (*Removal, error) {
 	d, r := recordDecoder{b: b}, new(Removal)
 	copy(r.ID[:], d.take(uint64(len(r.ID))))
 	r.Purge, r.Payloads, r.Chunks = d.flag(), d.ids(), d.ids()
-	for n, last := d.uvarint(), int64(0); n > 0 && !d.bad; n-- {
+	for n, last := d.uvarint(), int64(0); n > 0 && !d.failed; n-- {
 		g := gap{d.id(), d.id(), time.Unix(0, d.varint()).UTC()}
-		d.bad = d.bad || g.first <= last || g.last < g.first
+		d.failed = d.failed || g.first <= last || g.last < g.first
 		r.Gaps, last = append(r.Gaps, g), g.last+1
 	}
-	for last := int64(0); len(d.b) > 0 && !d.bad; {
+	for last := int64(0); len(d.b) > 0 && !d.failed; {
 		e := Edit{Gone: d.flag(), Entities: d.ids()}
 		t, err := DecodeRecord(d.take(d.uvarint()))
-		if d.bad = d.bad || err != nil || t.ID <= last || t.Time.UnixNano() != 0 || e.Gone && len(t.Facts) > 0; d.bad {
+		if d.failed = d.failed || err != nil || t.ID <= last || t.Time.UnixNano() != 0 || e.Gone && len(t.Facts) > 0; d.failed {
 			break
 		}
 		if e.Transaction, last = t.ID, t.ID; len(t.Facts) > 0 {
@@ -191,13 +192,13 @@ func DecodeRemoval(b []byte) (*Removal, error) {
 		}
 		r.Edits = append(r.Edits, e)
 	}
-	if d.bad {
+	if d.failed {
 		return nil, corrupt("malformed removal")
 	}
 	return r, nil
 }
 
-// Removed returns the rows that a removal takes from these tables.
+// Removed returns the payloads and chunks that r deletes and that exist in these tables.
 func (v *View) Removed(r *Removal) (payloads []Payload, chunks []Chunk, err error) {
 	for _, id := range r.Payloads {
 		if p, found, err := v.FindPayload(id); err != nil {
@@ -216,9 +217,9 @@ func (v *View) Removed(r *Removal) (payloads []Payload, chunks []Chunk, err erro
 	return payloads, chunks, nil
 }
 
-// Remove carries out another file's forgets, and takes the tables to a position. add writes the
-// rows that came with them; only with those are the tables whole again. A removal that leaves
-// them contradicting themselves is an error that wraps ErrCorrupt.
+// Remove applies the forgets of another file, and advances the tables to the position to. It calls add to write the
+// new rows that arrived with the removal. The tables are consistent only with those rows. If the tables are
+// inconsistent afterwards, the error wraps ErrCorrupt.
 func (t *Tx) Remove(ctx context.Context, r *Removal, to Position, add func() error) error {
 	from, err := t.Position()
 	if err != nil {
@@ -232,18 +233,18 @@ func (t *Tx) Remove(ctx context.Context, r *Removal, to Position, add func() err
 	if err != nil {
 		return err
 	}
-	c := &changes{payloads: r.Payloads, chunks: r.Chunks, purge: r.Purge}
+	c := &forgetChanges{payloads: r.Payloads, chunks: r.Chunks, purge: r.Purge}
 	entry.last, entry.id, entry.through = to.Forgets, r.ID, from.Transaction
 	for _, step := range []func() error{
 		func() error { return t.SetSetting(settingForgot, "yes") },
 		func() error { return t.AllowEqualNames(true) },
 		func() error { return t.editLog(r, c) },
-		func() error { return t.dropRows(&Forgetting{Payloads: payloads, Chunks: chunks}) },
-		func() error { return t.rewindChunks(to.Chunk) },
+		func() error { return t.dropContent(&Forgetting{Payloads: payloads, Chunks: chunks}) },
+		func() error { return t.rewindChunkIDs(to.Chunk) },
 		add,
-		func() error { return t.uniqueNames() },
+		func() error { return t.enforceUniqueNames() },
 		func() error { return t.SetGaps(r.Gaps) },
-		func() error { return t.noteRemoval(r, entry, c) },
+		func() error { return t.journalRemoval(r, entry, c) },
 		func() error { return t.Relocate(nil) },
 	} {
 		if err := step(); err != nil {
@@ -251,7 +252,7 @@ func (t *Tx) Remove(ctx context.Context, r *Removal, to Position, add func() err
 		}
 	}
 	pending, err := t.PendingWipe()
-	isNew := from.Transaction == 0 && len(chunks) == 0 // so it has never had what was purged
+	isNew := from.Transaction == 0 && len(chunks) == 0 // a new file has never held the purged data
 	if err == nil && isNew && pending.Revision != 0 {
 		err = t.EndWipe(pending)
 	}
@@ -261,9 +262,9 @@ func (t *Tx) Remove(ctx context.Context, r *Removal, to Position, add func() err
 	return t.checkReferences(ctx, len(chunks) > 0)
 }
 
-// editLog changes the transactions, and makes the rows of the entities concerned again.
-func (t *Tx) editLog(r *Removal, c *changes) error {
-	t.last = 0 // rows are made again for entities that are not new
+// editLog applies r's edits to the transaction log, and rebuilds the rows of the affected entities from the log.
+func (t *Tx) editLog(r *Removal, c *forgetChanges) error {
+	t.lastID = 0 // disable the isNew shortcut, since the rebuilt entities are not new
 	if r.All {
 		t.conn.uncommitted.Files, t.conn.uncommitted.Directories = -t.totals.Files, -t.totals.Directories
 		return t.conn.execAll(`DELETE FROM log`, `DELETE FROM node`, `DELETE FROM version`, `DELETE FROM attribute`)
@@ -272,7 +273,7 @@ func (t *Tx) editLog(r *Removal, c *changes) error {
 	for i := range edits {
 		for _, entity := range edits[i].Entities {
 			if !affected[entity] {
-				if err := t.purge(entity); err != nil {
+				if err := t.purgeEntity(entity); err != nil {
 					return err
 				}
 			}
@@ -304,19 +305,19 @@ func (t *Tx) editLog(r *Removal, c *changes) error {
 	})
 }
 
-// rewindChunks lets the ids after a chunk be used again. Only the rows of an abandoned push
-// have had them, which no payload referenced and so nobody has read.
-func (t *Tx) rewindChunks(last int64) error {
-	removed, err := t.removedRow(kindChunk)
+// rewindChunkIDs allows the chunk ids after last to be reused. Only the rows of an abandoned push have had those
+// ids. No payload referenced those rows, so nobody has read them.
+func (t *Tx) rewindChunkIDs(last int64) error {
+	removed, err := t.maxRemovedID(kindChunk)
 	if err != nil || removed <= last {
 		return err
 	}
-	t.rows[kindChunk] = 0
+	t.maxRowIDs[kindChunk] = 0
 	return t.conn.exec(`DELETE FROM removed WHERE kind = ?`, int64(kindChunk))
 }
 
-func (t *Tx) uniqueNames() error {
-	twice, err := t.conn.number(`SELECT 1 FROM node GROUP BY parent, name HAVING count(*) > 1`)
+func (t *Tx) enforceUniqueNames() error {
+	twice, err := t.conn.queryInt(`SELECT 1 FROM node GROUP BY parent, name HAVING count(*) > 1`)
 	if err == nil && twice != 0 {
 		err = corrupt("two nodes have the same name")
 	}
@@ -326,8 +327,9 @@ func (t *Tx) uniqueNames() error {
 	return t.AllowEqualNames(false)
 }
 
-// noteRemoval adds a removal to the journal, so that it can be passed on.
-func (t *Tx) noteRemoval(r *Removal, e *journalEntry, c *changes) error {
+// journalRemoval adds a removal to the journal of forgets, so that this file can pass the removal on to other
+// replicas.
+func (t *Tx) journalRemoval(r *Removal, e *journalEntry, c *forgetChanges) error {
 	if !r.All && e.first != e.last {
 		return t.endForget(e, c)
 	}
@@ -335,21 +337,21 @@ func (t *Tx) noteRemoval(r *Removal, e *journalEntry, c *changes) error {
 		return err
 	}
 	e.first = e.last
-	return t.endForget(e, new(changes))
+	return t.endForget(e, new(forgetChanges))
 }
 
-// checkReferences returns an error if a row refers to one that is missing. The payloads are read
-// only if chunks were removed.
-func (t *Tx) checkReferences(ctx context.Context, chunksWent bool) (first error) {
-	missing, err := t.conn.number(`SELECT payload FROM (SELECT payload FROM node UNION ALL SELECT payload FROM version)
+// checkReferences returns an error if a row refers to a missing row. It checks the payloads' manifests only if
+// chunksDeleted is set.
+func (t *Tx) checkReferences(ctx context.Context, chunksDeleted bool) (first error) {
+	missing, err := t.conn.queryInt(`SELECT payload FROM (SELECT payload FROM node UNION ALL SELECT payload FROM version)
 		WHERE payload IS NOT NULL AND payload NOT IN (SELECT id FROM payload)`)
 	if err != nil || missing != 0 {
 		return cmp.Or(err, corrupt("payload row %d is removed, but a file has it", missing))
 	}
-	c := checker{view: &t.View, problem: func(problem error) { first = cmp.Or(first, problem) }}
-	steps := []func() error{c.tree, c.forgotten}
-	if chunksWent {
-		steps = append(steps, c.payloads)
+	c := checker{view: &t.View, reportProblem: func(problem error) { first = cmp.Or(first, problem) }}
+	steps := []func() error{c.checkTree, c.checkGaps}
+	if chunksDeleted {
+		steps = append(steps, c.checkPayloads)
 	}
 	err = c.run(ctx, steps...)
 	return errors.Join(first, err)

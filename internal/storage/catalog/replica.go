@@ -10,20 +10,20 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Position says how far tables reach: the largest id of each kind of row,
-// removed ones included. Zero stands for none.
+// Position measures how far the tables have advanced: it holds the largest id of each kind of row, including
+// deleted rows. Zero means that there has been no such row.
 type Position struct {
 	Transaction, Chunk, Payload int64
 	// Forgets counts the forgets that changed earlier rows.
 	Forgets int64
 }
 
-// Reaches reports whether a position is at or beyond another in each of its numbers.
+// Reaches reports whether every field of p is at least as large as the same field of other.
 func (p Position) Reaches(other Position) bool {
 	return p.Transaction >= other.Transaction && p.Chunk >= other.Chunk && p.Payload >= other.Payload && p.Forgets >= other.Forgets
 }
 
-// WithoutChunks returns the numbers of a position that never go back.
+// WithoutChunks returns p with Chunk set to zero. Chunk is the only field that can decrease.
 func (p Position) WithoutChunks() Position {
 	p.Chunk = 0
 	return p
@@ -31,13 +31,13 @@ func (p Position) WithoutChunks() Position {
 
 // Position returns the tables' current position.
 func (v *View) Position() (p Position, err error) {
-	if p.Transaction, err = v.conn.number(`SELECT max(id) FROM log`); err != nil {
+	if p.Transaction, err = v.conn.queryInt(`SELECT max(id) FROM log`); err != nil {
 		return p, err
 	}
-	if p.Chunk, err = v.conn.number(`SELECT max(id) FROM chunk`); err != nil {
+	if p.Chunk, err = v.conn.queryInt(`SELECT max(id) FROM chunk`); err != nil {
 		return p, err
 	}
-	if p.Payload, err = v.conn.number(`SELECT max(id) FROM payload`); err != nil {
+	if p.Payload, err = v.conn.queryInt(`SELECT max(id) FROM payload`); err != nil {
 		return p, err
 	}
 	if there, err := v.hasTable(`removed`); err != nil || !there {
@@ -47,11 +47,11 @@ func (v *View) Position() (p Position, err error) {
 	if p.Forgets = last.last; err != nil {
 		return p, err
 	}
-	chunk, err := v.removedRow(kindChunk)
+	chunk, err := v.maxRemovedID(kindChunk)
 	if err != nil {
 		return p, err
 	}
-	payload, err := v.removedRow(kindPayload)
+	payload, err := v.maxRemovedID(kindPayload)
 	p.Chunk, p.Payload = max(p.Chunk, chunk), max(p.Payload, payload)
 	return p, err
 }
@@ -62,8 +62,8 @@ func (v *View) hasTable(name string) (there bool, err error) {
 	return there, err
 }
 
-// Records calls fn with the encoded transactions whose id is at least from, in
-// order, until fn returns false. A record is valid within the call.
+// Records calls fn with the encoded transactions whose id is at least from, in order, until fn returns false. A
+// record is valid only during the call of fn.
 func (v *View) Records(from int64, fn func(id int64, record []byte) bool) error {
 	return v.conn.query(`SELECT `+logColumns+` FROM log WHERE id >= ?1 AND id <= ?2 ORDER BY id`,
 		func(s *sqlite3.Stmt) (bool, error) {
@@ -93,14 +93,14 @@ func (v *View) FindPayload(id int64) (p Payload, found bool, err error) {
 	return p, found, err
 }
 
-// LastNamed returns the row of the last payload that a node or a version references, or zero.
+// LastNamed returns the largest row id of a payload that a node or a past version references, or zero.
 func (v *View) LastNamed() (int64, error) {
-	return v.conn.number(`SELECT max(
+	return v.conn.queryInt(`SELECT max(
 		coalesce((SELECT max(payload) FROM node WHERE payload IS NOT NULL), 0),
 		coalesce((SELECT max(payload) FROM version WHERE payload IS NOT NULL), 0))`)
 }
 
-// Manifest is a payload with all of its entries.
+// Manifest is a payload together with the complete list of its chunks.
 type Manifest struct {
 	Row     int64
 	Digest  digest.Digest
@@ -108,12 +108,12 @@ type Manifest struct {
 	Entries []ChunkRef
 }
 
-// Equal reports whether two payloads have the same row, digest and chunks.
+// Equal reports whether two manifests have the same row id, digest and chunks.
 func (m *Manifest) Equal(other *Manifest) bool {
 	return m.Row == other.Row && m.Digest == other.Digest && slices.Equal(m.Entries, other.Entries)
 }
 
-// LastChunk returns the largest row among the payload's chunks, or zero.
+// LastChunk returns the largest row id among the payload's chunks, or zero.
 func (m *Manifest) LastChunk() (row int64) {
 	for _, e := range m.Entries {
 		row = max(row, e.Chunk)
@@ -121,9 +121,10 @@ func (m *Manifest) LastChunk() (row int64) {
 	return row
 }
 
-// Replay adds chunks and publishes payloads under the row ids that they have elsewhere.
+// Replay inserts chunks and publishes payloads from another replica, under the row ids that they have in that
+// replica.
 func (t *Tx) Replay(chunks []Chunk, payloads []Manifest) (err error) {
-	single := make(map[int64]*Manifest) // by the row of their only chunk
+	single := make(map[int64]*Manifest) // the single-chunk payloads, by their chunk's row id
 	for i, m := range payloads {
 		if len(m.Entries) == 1 {
 			single[m.Entries[0].Chunk] = &payloads[i]
@@ -131,7 +132,7 @@ func (t *Tx) Replay(chunks []Chunk, payloads []Manifest) (err error) {
 	}
 	for _, c := range chunks {
 		if m := single[c.ID]; m != nil && m.Digest == c.Digest {
-			err = t.putBorrower(&c, m.Row)
+			err = t.putOnlyChunk(&c, m.Row)
 		} else {
 			err = t.putChunk(&c, c.Digest[:])
 		}
@@ -152,24 +153,23 @@ func (t *Tx) Replay(chunks []Chunk, payloads []Manifest) (err error) {
 func (t *Tx) SkipTo(to Position) error {
 	at, err := t.Position()
 	if err == nil && at.Chunk < to.Chunk {
-		err = t.removeRow(kindChunk, to.Chunk)
+		err = t.retireRowID(kindChunk, to.Chunk)
 	}
 	if err == nil && at.Payload < to.Payload {
-		err = t.removeRow(kindPayload, to.Payload)
+		err = t.retireRowID(kindPayload, to.Payload)
 	}
 	return err
 }
 
-// Origin names the database of which the tables are a replica.
+// Origin identifies the database that this file is a replica of.
 type Origin struct {
 	URL      string
 	Identity [16]byte
 }
 
-func (o *Origin) sum() *rowsum { return newRowsum('o').text(o.URL).bytes(o.Identity[:]) }
+func (o *Origin) checksum() *rowChecksum { return newRowChecksum('o').text(o.URL).bytes(o.Identity[:]) }
 
-// Origin returns the database of which the tables are a replica, and whether they
-// are one.
+// Origin returns the database that this file is a replica of. found is false if the file is not a replica.
 func (v *View) Origin() (o Origin, found bool, err error) {
 	if there, err := v.hasTable(`origin`); err != nil || !there {
 		return o, false, err
@@ -177,7 +177,7 @@ func (v *View) Origin() (o Origin, found bool, err error) {
 	err = v.conn.query(`SELECT url, identity, crc FROM origin WHERE id = 1`, func(s *sqlite3.Stmt) (bool, error) {
 		found = true
 		o.URL = string(s.ColumnRawBlob(0))
-		if n := copy(o.Identity[:], s.ColumnRawBlob(1)); n != len(o.Identity) || o.sum().sum() != s.ColumnInt64(2) {
+		if n := copy(o.Identity[:], s.ColumnRawBlob(1)); n != len(o.Identity) || o.checksum().sum() != s.ColumnInt64(2) {
 			return false, corrupt("origin: row checksum differs")
 		}
 		return false, nil
@@ -187,7 +187,7 @@ func (v *View) Origin() (o Origin, found bool, err error) {
 
 // SetOrigin records which database the tables replicate.
 func (t *Tx) SetOrigin(o Origin) error {
-	err := t.conn.sq.Exec(`CREATE TABLE IF NOT EXISTS origin(
+	err := t.conn.sqlite.Exec(`CREATE TABLE IF NOT EXISTS origin(
 		id       INTEGER PRIMARY KEY,
 		url      BLOB NOT NULL,
 		identity BLOB NOT NULL,
@@ -197,11 +197,11 @@ func (t *Tx) SetOrigin(o Origin) error {
 		return translate(err)
 	}
 	return t.conn.exec(`INSERT OR REPLACE INTO origin(id, url, identity, crc) VALUES(1, ?, ?, ?)`,
-		[]byte(o.URL), o.Identity[:], o.sum().sum())
+		[]byte(o.URL), o.Identity[:], o.checksum().sum())
 }
 
-// RemoveOrigin removes the record of which database the tables replicate. A partial file keeps it,
-// since some of its content is only there.
+// RemoveOrigin deletes the record of which database this file replicates. It does nothing in a partial file, since
+// some of that file's content exists only in the origin.
 func (t *Tx) RemoveOrigin() error {
 	if partial, err := t.IsPartial(); err != nil || partial {
 		return err
@@ -212,13 +212,14 @@ func (t *Tx) RemoveOrigin() error {
 	return t.conn.exec(`DELETE FROM origin`)
 }
 
-// IsBlank reports whether the tables have never had a node, nor any content. They may have a policy.
+// IsBlank reports whether the tables have never had a node or any content. Blank tables may have annotations, such
+// as a retention policy.
 func (v *View) IsBlank() (bool, error) {
 	at, err := v.Position()
 	if err != nil || at.Payload > 0 {
 		return false, err
 	}
-	// Nodes and commits take their ids from one sequence, so a node leaves a gap.
+	// Nodes and commits take their ids from one sequence, so every node leaves a hole among the transaction ids.
 	next := int64(1)
 	err = v.Records(next, func(id int64, _ []byte) bool {
 		if id != next {
@@ -230,12 +231,15 @@ func (v *View) IsBlank() (bool, error) {
 	return next > at.Transaction, err
 }
 
-// A live file is a partial one that takes only commits which its bucket has: that of replicate --live.
+// A live file is a partial file that accepts only commits that its bucket already has. It belongs to the command
+// replicate --live.
 //
-// The mark is a trigger on each table that every such commit adds to. This software turns triggers off, and
-// leaves the rule to the commit queue. Releases up to c762c764 run them, and so cannot write to the file.
+// A live file is recognized by a trigger on each table that such a commit inserts into. This release turns triggers
+// off, and lets the commit queue enforce the rule. Release 0.6 and earlier run the triggers, and so cannot write to
+// the file.
 
-// liveTriggers formats a statement for each of those tables.
+// liveTriggers formats one SQL statement for each table that has a trigger in a live file. format receives the
+// table's name.
 func liveTriggers(format string) (statements string) {
 	for _, table := range []string{"log", "payload", "removed"} {
 		statements += fmt.Sprintf(format, table)
@@ -243,40 +247,43 @@ func liveTriggers(format string) (statements string) {
 	return statements
 }
 
-// MakeLive marks partial tables as live. MakeWhole ends that.
+// MakeLive marks a partial file as live: it then accepts only commits that its bucket has. MakeWhole reverts this.
 func (t *Tx) MakeLive() error {
-	t.OnCommit(func() { t.live.Store(true) })
-	return translate(t.conn.sq.Exec(liveTriggers(`CREATE TRIGGER IF NOT EXISTS live_%[1]s BEFORE INSERT ON %[1]s BEGIN
+	t.OnCommit(func() { t.isLiveFile.Store(true) })
+	return translate(t.conn.sqlite.Exec(liveTriggers(`CREATE TRIGGER IF NOT EXISTS live_%[1]s BEFORE INSERT ON %[1]s BEGIN
 		SELECT RAISE(ABORT, 'this file belongs to stardust replicate --live, and only release 0.7 or later can write to it'); END;`)))
 }
 
 func (t *Tx) endLive() error {
-	t.OnCommit(func() { t.live.Store(false) })
-	return translate(t.conn.sq.Exec(liveTriggers(`DROP TRIGGER IF EXISTS live_%s;`)))
+	t.OnCommit(func() { t.isLiveFile.Store(false) })
+	return translate(t.conn.sqlite.Exec(liveTriggers(`DROP TRIGGER IF EXISTS live_%s;`)))
 }
 
-// IsLive reports whether the tables are live. A reader's answer is that of the time when it opened them.
-func (c *Catalog) IsLive() bool { return c.live.Load() }
+// IsLive reports whether the file belongs to replicate --live. A read-only catalog reports the state at the time
+// when it was opened.
+func (c *Catalog) IsLive() bool { return c.isLive.Load() }
 
-// IsLive is that of the catalog.
-func (t *Tx) IsLive() bool { return t.live.Load() }
+// IsLive reports whether the file belongs to replicate --live, as [Catalog.IsLive] does.
+func (t *Tx) IsLive() bool { return t.isLiveFile.Load() }
 
-// isLive looks for the mark. A backup by an earlier release has the triggers, but is not partial.
+// isLive reports whether the file is partial and has the triggers of a live file. Both are needed, because a backup
+// made by an older release has the triggers but is not partial.
 func (v *View) isLive() (bool, error) {
-	found, err := v.conn.number(`SELECT count(*) FROM sqlite_schema WHERE name IN ('live_log', 'place')`)
+	found, err := v.conn.queryInt(`SELECT count(*) FROM sqlite_schema WHERE name IN ('live_log', 'place')`)
 	return found == 2, err
 }
 
-// settingConsistent is "true" if the reads of a live file must see all that its bucket has.
+// settingConsistent names a setting that is "true" if reads of a live file must see every commit that its bucket
+// has.
 const settingConsistent = "consistent"
 
-// IsConsistent returns that setting.
+// IsConsistent reports whether reads of a live file must see every commit that its bucket has.
 func (v *View) IsConsistent() (bool, error) {
 	value, err := v.Setting(settingConsistent)
 	return value == "true", err
 }
 
-// SetConsistent stores it.
+// SetConsistent sets whether reads of a live file must see every commit that its bucket has.
 func (t *Tx) SetConsistent(on bool) error {
 	was, err := t.IsConsistent()
 	if err != nil || was == on {

@@ -1,32 +1,36 @@
 package catalog
 
-// The tables' version is kept in SQLite's user_version. New tables have ownerVersion.
-// Older ones are raised: to removedVersion by the next commit; to compressedVersion by
-// the first Forget, since earlier software would read a past that no longer exists, and
-// by the first compressed chunk, which it could not read; and to ownerVersion by
-// Shorten. While a file may lack chunks, it has partialVersion in place of shortVersion.
-// While it has fast commits, it has carriedVersion in place of ownerVersion. No other version is ever lowered.
+// The schema version is stored in SQLite's user_version. New tables have ownerFormsVersion. Older tables are
+// upgraded:
+//
+//   - to removedTableVersion by the next commit;
+//   - to compressionVersion by the first forget, since older releases would read history that has been deleted, and
+//     by the first compressed chunk, which they could not read;
+//   - to ownerFormsVersion by [Catalog.Shorten].
+//
+// While a file may lack chunks, partialFileVersion replaces shortFormsVersion. While a file has fast commits,
+// fastCommitsVersion replaces ownerFormsVersion. Only these two upgrades are ever reverted.
 const (
-	removedVersion    = 2
-	compressedVersion = 3
-	shortVersion      = 4
-	partialVersion    = 5
-	denseVersion      = 6
-	ownerVersion      = 7
-	carriedVersion    = 8
-	newestVersion     = carriedVersion
+	removedTableVersion   = 2
+	compressionVersion    = 3
+	shortFormsVersion     = 4
+	partialFileVersion    = 5
+	borrowedDigestVersion = 6
+	ownerFormsVersion     = 7
+	fastCommitsVersion    = 8
+	newestVersion         = fastCommitsVersion
 
-	setRemovedVersion    = `PRAGMA user_version = 2;`
-	setCompressedVersion = `PRAGMA user_version = 3;`
-	setShortVersion      = `PRAGMA user_version = 4;`
-	setPartialVersion    = `PRAGMA user_version = 5;`
-	setDenseVersion      = `PRAGMA user_version = 6;`
-	setOwnerVersion      = `PRAGMA user_version = 7;`
-	setCarriedVersion    = `PRAGMA user_version = 8;`
+	setRemovedTableVersion   = `PRAGMA user_version = 2;`
+	setCompressionVersion    = `PRAGMA user_version = 3;`
+	setShortFormsVersion     = `PRAGMA user_version = 4;`
+	setPartialFileVersion    = `PRAGMA user_version = 5;`
+	setBorrowedDigestVersion = `PRAGMA user_version = 6;`
+	setOwnerFormsVersion     = `PRAGMA user_version = 7;`
+	setFastCommitsVersion    = `PRAGMA user_version = 8;`
 )
 
-// schemaSince2 is what version 2 lacked: the revisions that were forgotten.
-const schemaSince2 = `
+// forgottenTable creates the table of forgotten revision ranges, which schema version 2 lacks.
+const forgottenTable = `
 CREATE TABLE IF NOT EXISTS forgotten(
 	first INTEGER PRIMARY KEY,
 	last  INTEGER NOT NULL,
@@ -35,27 +39,28 @@ CREATE TABLE IF NOT EXISTS forgotten(
 ) STRICT;
 `
 
-// schemaSince3 replaces the indexes of version 3, which had whole digests. Eight bytes
-// find a row as well, and take a third of the space. A query by digest names both, so it
-// uses whichever index there is.
-const schemaSince3 = `
+// digestPrefixIndexes creates indexes on the first eight bytes of each digest. They replace the whole-digest
+// indexes of schema version 3, find a row just as well, and take a third of the space. A query by digest compares
+// both the prefix and the whole digest, so it can use either kind of index.
+const digestPrefixIndexes = `
 CREATE INDEX chunk_digest ON chunk(substr(digest, 1, 8));
 CREATE INDEX payload_digest ON payload(substr(digest, 1, 8));
 `
 
-// schemaSince5 leaves the chunks that borrow their digest out of the index, and gives
-// attributes their short names.
-const schemaSince5 = `
+// upgradeToVersion6 removes from the digest index the chunks that borrow their payload's digest, and converts
+// attribute names to their short stored form.
+const upgradeToVersion6 = `
 DROP INDEX chunk_digest;
-CREATE INDEX chunk_digest ON chunk(substr(digest, 1, 8)) WHERE ` + ownDigest + `;
-` + shortenNames
+CREATE INDEX chunk_digest ON chunk(substr(digest, 1, 8)) WHERE ` + hasOwnDigestSQL + `;
+` + shortenNamesSQL
 
-// byDigest finds the rows of a digest by either index.
-const byDigest = `WHERE substr(digest, 1, 8) = substr(?1, 1, 8) AND digest = ?1`
+// whereDigest is a WHERE clause that matches rows by digest. It can use an index of whole digests or of digest
+// prefixes.
+const whereDigest = `WHERE substr(digest, 1, 8) = substr(?1, 1, 8) AND digest = ?1`
 
-// schemaSince1 is what version 1 lacked: the largest row ids that were ever
-// removed, so that no row gets one of them again.
-const schemaSince1 = `
+// removedTable creates a table that schema version 1 lacks. The table holds the largest row ids that were ever
+// deleted, so that no new row reuses an id.
+const removedTable = `
 CREATE TABLE removed(
 	kind INTEGER PRIMARY KEY,
 	id   INTEGER NOT NULL,
@@ -63,11 +68,11 @@ CREATE TABLE removed(
 ) STRICT;
 `
 
-// forever is the end of a row that is still valid.
+// forever is the Until revision of a row that is still valid.
 const forever = int64(1)<<62 - 1
 
-// schema is described column by column in docs/design/formats-catalog.md. Names are BLOBs so
-// that they compare by their bytes.
+// schema creates the base tables. docs/design/formats-catalog.md describes each column. Names are BLOBs, so that
+// they compare bytewise.
 const schema = `
 CREATE TABLE chunk(
 	id     INTEGER PRIMARY KEY,

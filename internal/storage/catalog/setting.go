@@ -8,14 +8,17 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// SettingCompression is the setting of how new chunks are stored. Settings say how a
-// file is written, not what it holds.
+// SettingCompression names the setting that selects the compression of new chunks. Settings control how a file is
+// written, and are not part of its content.
 const SettingCompression = "compression"
 
-// settingForgot is not empty while unused parts of pages may have bytes of forgotten rows.
+// settingForgot names a setting that is not empty while unused parts of pages may still contain bytes of forgotten
+// rows.
 const settingForgot = "forgot"
 
-func settingSum(name, value []byte) *rowsum { return newRowsum('s').bytes(name).bytes(value) }
+func settingChecksum(name, value []byte) *rowChecksum {
+	return newRowChecksum('s').bytes(name).bytes(value)
+}
 
 // Setting returns a setting of the file, empty when it was never set.
 func (v *View) Setting(name string) (value string, err error) {
@@ -24,7 +27,7 @@ func (v *View) Setting(name string) (value string, err error) {
 	}
 	err = v.conn.query(`SELECT value, crc FROM setting WHERE name = ?`, func(s *sqlite3.Stmt) (bool, error) {
 		raw := s.ColumnRawBlob(0)
-		if settingSum([]byte(name), raw).sum() != s.ColumnInt64(1) {
+		if settingChecksum([]byte(name), raw).sum() != s.ColumnInt64(1) {
 			return false, corrupt("setting %q: row checksum differs", name)
 		}
 		value = string(raw)
@@ -33,15 +36,15 @@ func (v *View) Setting(name string) (value string, err error) {
 	return value, err
 }
 
-// settings checks the rows' checksums.
-func (c *checker) settings() error {
+// checkSettings verifies the checksum of every row in the setting table.
+func (c *checker) checkSettings() error {
 	if there, err := c.view.hasTable(`setting`); err != nil || !there {
 		return err
 	}
 	return c.view.conn.query(`SELECT name, value, crc FROM setting`, func(s *sqlite3.Stmt) (bool, error) {
 		name, value := bytes.Clone(s.ColumnRawBlob(0)), s.ColumnRawBlob(1)
-		if settingSum(name, value).sum() != s.ColumnInt64(2) {
-			return c.note(corrupt("setting %q: row checksum differs", name))
+		if settingChecksum(name, value).sum() != s.ColumnInt64(2) {
+			return c.reportAndContinue(corrupt("setting %q: row checksum differs", name))
 		}
 		return true, nil
 	})
@@ -49,14 +52,14 @@ func (c *checker) settings() error {
 
 // SetSetting changes a setting of the file.
 func (t *Tx) SetSetting(name, value string) error {
-	if err := t.makeSettings(); err != nil {
+	if err := t.createSettingTable(); err != nil {
 		return err
 	}
 	return t.putSetting(name, value)
 }
 
-func (t *Tx) makeSettings() error {
-	err := t.conn.sq.Exec(`CREATE TABLE IF NOT EXISTS setting(
+func (t *Tx) createSettingTable() error {
+	err := t.conn.sqlite.Exec(`CREATE TABLE IF NOT EXISTS setting(
 		name  BLOB PRIMARY KEY,
 		value BLOB NOT NULL,
 		crc   INTEGER NOT NULL
@@ -64,10 +67,10 @@ func (t *Tx) makeSettings() error {
 	return translate(err)
 }
 
-// putSetting is SetSetting for tables that have some setting.
+// putSetting stores a setting. Unlike SetSetting, it requires that the setting table exists.
 func (t *Tx) putSetting(name, value string) error {
 	return t.conn.exec(`INSERT OR REPLACE INTO setting(name, value, crc) VALUES(?, ?, ?)`,
-		[]byte(name), []byte(value), settingSum([]byte(name), []byte(value)).sum())
+		[]byte(name), []byte(value), settingChecksum([]byte(name), []byte(value)).sum())
 }
 
 // RemoveSetting removes a setting, if the file has it.
@@ -78,44 +81,46 @@ func (t *Tx) RemoveSetting(name string) error {
 	return t.conn.exec(`DELETE FROM setting WHERE name = ?`, []byte(name))
 }
 
-// Settings calls fn with the settings whose names have a prefix of ASCII, without that prefix.
-// It ends at fn's first error.
+// Settings calls fn with each setting whose name starts with prefix, which must be ASCII. fn gets the name without
+// the prefix. Settings stops at fn's first error.
 func (v *View) Settings(prefix string, fn func(name, value string) error) error {
 	if there, err := v.hasTable(`setting`); err != nil || !there {
 		return err
 	}
 	return v.conn.query(`SELECT name, value, crc FROM setting WHERE name >= ? AND name < ?`, func(s *sqlite3.Stmt) (bool, error) {
 		name, value := bytes.Clone(s.ColumnRawBlob(0)), s.ColumnRawBlob(1)
-		if settingSum(name, value).sum() != s.ColumnInt64(2) {
+		if settingChecksum(name, value).sum() != s.ColumnInt64(2) {
 			return false, corrupt("setting %q: row checksum differs", name)
 		}
 		return true, fn(string(name[len(prefix):]), string(value))
 	}, []byte(prefix), []byte(prefix+"\xff"))
 }
 
-// A lease is a random number under which a process keeps settings that matter only while it lives. They are
-// in the file, so they outlast the file's holder. They are in no transaction, so no replica has them.
+// A lease is a random number under which a process stores settings that matter only while the process lives. Leased
+// settings are stored in the file, so they survive a change of the holder. They are not in the transaction log, so
+// they are not replicated.
 
-// settingLease begins their names. The lease in hexadecimal and a slash follow, and then a key.
+// settingLease is the prefix of the names of leased settings. It is followed by the lease in hexadecimal, a slash
+// and a key.
 const settingLease = "lease/"
 
 func leasePrefix(lease int64) string { return fmt.Sprintf("%s%014x/", settingLease, lease) }
 
-// SetLeased keeps a value under a lease and a key of ASCII.
+// SetLeased stores a setting under a lease and a key, which must be ASCII.
 func (t *Tx) SetLeased(lease int64, key, value string) error {
-	defer t.account(t.conn.sq.TotalChanges()) // no cached row depends on it
-	if t.keepsTotals {                        // so there are settings
+	defer t.accountChanges(t.conn.sqlite.TotalChanges()) // no cached row depends on a leased setting
+	if t.hasTotals {                                     // the totals are a setting, so the setting table exists
 		return t.putSetting(leasePrefix(lease)+key, value)
 	}
 	return t.SetSetting(leasePrefix(lease)+key, value)
 }
 
-// Leased returns what SetLeased has kept, or nothing.
+// Leased returns the value that SetLeased stored under a lease and a key, or "".
 func (v *View) Leased(lease int64, key string) (string, error) {
 	return v.Setting(leasePrefix(lease) + key)
 }
 
-// LeasedKeys returns the keys of a lease that have a prefix, without it.
+// LeasedKeys returns the keys of a lease that start with prefix, with the prefix removed.
 func (v *View) LeasedKeys(lease int64, prefix string) (keys []string, err error) {
 	err = v.Settings(leasePrefix(lease)+prefix, func(key, _ string) error {
 		keys = append(keys, key)
@@ -124,9 +129,9 @@ func (v *View) LeasedKeys(lease int64, prefix string) (keys []string, err error)
 	return keys, err
 }
 
-// EndLeases removes the settings of all leases but some.
+// EndLeases deletes the settings of every lease that is not listed in except.
 func (t *Tx) EndLeases(except []int64) error {
-	defer t.account(t.conn.sq.TotalChanges())
+	defer t.accountChanges(t.conn.sqlite.TotalChanges())
 	living := make(map[string]bool)
 	for _, lease := range except {
 		living[leasePrefix(lease)] = true

@@ -10,12 +10,12 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// Adding up all rows takes long in a large database, so tables after denseVersion keep their totals
-// in a setting. Every statement that adds, changes or removes a node, a payload or a chunk notes
-// the difference in its connection, and the commit adds that to the setting. Older tables cannot
-// have it, since older software would change their rows and leave it alone.
+// settingTotals names the setting that stores the Totals, since adding up all rows is slow in a large database.
+// Every statement that inserts, changes or deletes a node, a payload or a chunk records the difference in
+// conn.uncommitted, and the commit adds the difference to the setting. Tables before ownerFormsVersion cannot have
+// the setting, because older releases would change their rows without updating it.
 //
-// The totals only inform. Nothing that could lose data may go by them.
+// The totals are for information only. No decision that could lose data may rely on them.
 const settingTotals = "totals"
 
 // Totals are sums over the live tree, the published payloads and the stored chunks.
@@ -25,7 +25,8 @@ type Totals struct {
 	ChunkTotals
 }
 
-// numbers returns the totals in the order of the setting, which has them in decimal between spaces.
+// numbers returns pointers to the totals, in the order in which the setting stores them as space-separated
+// decimals.
 func (t *Totals) numbers() []*int64 {
 	return []*int64{&t.Files, &t.Directories, &t.Payloads, &t.PayloadBytes, &t.Chunks, &t.Bytes, &t.Stored, &t.Missing, &t.MissingBytes}
 }
@@ -56,7 +57,7 @@ func parseTotals(text string) (t Totals, err error) {
 	return t, nil
 }
 
-// countNode counts a node in, or out if sign is -1.
+// countNode adds a node to the totals if sign is 1, and subtracts it if sign is -1.
 func (t *Totals) countNode(file bool, sign int64) {
 	if file {
 		t.Files += sign
@@ -80,19 +81,19 @@ func (t *Totals) countChunk(c *Chunk, sign int64) {
 	}
 }
 
-// Totals returns the totals of the latest state. It reads every row only in older tables, and where
-// the setting is damaged.
+// Totals returns the totals of the latest state. It has to read every row only if the stored totals are missing, as
+// in older tables, or damaged.
 func (v *View) Totals() (Totals, error) {
-	totals, kept, err := v.keptTotals()
-	if !kept && (err == nil || errors.Is(err, ErrCorrupt)) {
-		return v.addUp()
+	totals, stored, err := v.storedTotals()
+	if !stored && (err == nil || errors.Is(err, ErrCorrupt)) {
+		return v.computeTotals()
 	}
 	totals.add(v.conn.uncommitted)
 	return totals, err
 }
 
-// keptTotals returns the setting, and whether the tables have a valid one.
-func (v *View) keptTotals() (totals Totals, kept bool, err error) {
+// storedTotals returns the totals from their setting, and whether the setting exists and is valid.
+func (v *View) storedTotals() (totals Totals, stored bool, err error) {
 	text, err := v.Setting(settingTotals)
 	if err != nil || text == "" {
 		return Totals{}, false, err
@@ -101,8 +102,8 @@ func (v *View) keptTotals() (totals Totals, kept bool, err error) {
 	return totals, err == nil, err
 }
 
-// addUp finds the totals from the rows.
-func (v *View) addUp() (t Totals, err error) {
+// computeTotals computes the totals by scanning the rows.
+func (v *View) computeTotals() (t Totals, err error) {
 	err = v.conn.query(`SELECT * FROM (SELECT count(payload), count(*) - count(payload) FROM node),
 		(SELECT count(*), coalesce(sum(size), 0) FROM payload)`,
 		func(s *sqlite3.Stmt) (bool, error) {
@@ -116,39 +117,40 @@ func (v *View) addUp() (t Totals, err error) {
 	return t, err
 }
 
-// beginCounters is called before a Tx begins: a damaged page that was met within it would roll it back.
-// While the setting is damaged, commits leave it alone, and a check reports it.
-func (t *Tx) beginCounters() (err error) {
-	if t.conn.known != nil {
-		t.counters, t.conn.known = *t.conn.known, nil
+// loadCounters initializes the Tx's counters. It runs before the SQLite transaction begins, because reading a
+// damaged page inside the transaction would roll it back. While the totals setting is damaged, commits do not
+// update it, and a check reports the damage.
+func (t *Tx) loadCounters() (err error) {
+	if t.conn.lastCounters != nil {
+		t.counters, t.conn.lastCounters = *t.conn.lastCounters, nil
 		return nil
 	}
-	t.totals, t.keepsTotals, err = t.keptTotals()
+	t.totals, t.hasTotals, err = t.storedTotals()
 	if errors.Is(err, ErrCorrupt) {
 		return nil
 	}
 	return err
 }
 
-// commitTotals adds what the Tx has changed to the setting.
+// commitTotals adds the Tx's changes to the stored totals.
 func (t *Tx) commitTotals() error {
-	if !t.keepsTotals || t.conn.uncommitted == (Totals{}) {
+	if !t.hasTotals || t.conn.uncommitted == (Totals{}) {
 		return nil
 	}
-	defer t.account(t.conn.sq.TotalChanges())
+	defer t.accountChanges(t.conn.sqlite.TotalChanges())
 	t.totals.add(t.conn.uncommitted)
 	return t.putSetting(settingTotals, t.totals.text())
 }
 
-// Recount makes the stored totals from the rows, in tables that may have them.
-// It mends the count of plain commits too. Writes wait only if one of the two is wrong.
+// Recount recomputes the stored totals from the rows, if the schema version allows stored totals. It also resets a
+// damaged count of log-only commits. It blocks other writes only if one of the two needs repair.
 func (c *Catalog) Recount(ctx context.Context) error {
 	right := false
 	err := c.Read(ctx, Live, func(v *View) error {
-		kept, found, _ := v.keptTotals() // damaged ones are not found
-		_, damage := v.Setting(settingPlain)
-		counted, err := v.addUp()
-		right = found && kept == counted && damage == nil
+		stored, found, _ := v.storedTotals() // damaged totals count as not found
+		_, damage := v.Setting(settingLogOnlyCommits)
+		counted, err := v.computeTotals()
+		right = found && stored == counted && damage == nil
 		return err
 	})
 	if err != nil || right {
@@ -158,27 +160,27 @@ func (c *Catalog) Recount(ctx context.Context) error {
 }
 
 func (t *Tx) recount() error {
-	if version, err := t.version(); err != nil || version <= denseVersion {
+	if version, err := t.version(); err != nil || version <= borrowedDigestVersion {
 		return err
 	}
-	totals, err := t.addUp()
+	totals, err := t.computeTotals()
 	if err != nil {
 		return err
 	}
-	t.totals, t.keepsTotals, t.conn.uncommitted = totals, true, Totals{}
-	return cmp.Or(t.SetSetting(settingTotals, totals.text()), t.RemoveSetting(settingPlain))
+	t.totals, t.hasTotals, t.conn.uncommitted = totals, true, Totals{}
+	return cmp.Or(t.SetSetting(settingTotals, totals.text()), t.RemoveSetting(settingLogOnlyCommits))
 }
 
-// totals compares the setting with the rows.
-func (c *checker) totals() error {
-	kept, found, err := c.view.keptTotals()
+// checkTotals compares the stored totals with the sums of the rows.
+func (c *checker) checkTotals() error {
+	stored, found, err := c.view.storedTotals()
 	if !found {
 		return err
 	}
-	kept.add(c.view.conn.uncommitted)
-	counted, err := c.view.addUp()
-	if err == nil && kept != counted {
-		return corrupt("the totals of the tables are %s, but their rows add up to %s; compact counts them again", kept.text(), counted.text())
+	stored.add(c.view.conn.uncommitted)
+	counted, err := c.view.computeTotals()
+	if err == nil && stored != counted {
+		return corrupt("the totals of the tables are %s, but their rows add up to %s; compact counts them again", stored.text(), counted.text())
 	}
 	return err
 }

@@ -11,93 +11,96 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Tx is a View of the live state that also writes. It belongs to the one writer
-// and is valid only within the call that received it.
+// Tx is a write transaction, and a View of the latest state. Only the single writer uses it, and only within the
+// callback that received it.
 type Tx struct {
 	View
 	counters
-	live *atomic.Bool // the catalog's
-	// raisedFrom and raisedTo are the versions before and after this Tx, if it raised them.
+	isLiveFile *atomic.Bool // points to the Catalog's flag
+	// raisedFrom and raisedTo are the schema versions before and after this Tx, if it upgraded the schema.
 	raisedFrom, raisedTo int64
-	// added counts the stored bytes of the chunks that this Tx inserted.
-	added int64
-	// counted has the chunks that CountChunk added to that.
-	counted map[digest.Digest]bool
-	// published holds some of the payloads that this Tx has inserted, or read up to readAhead.
-	published map[digest.Digest]Payload
-	readAhead int64
-	expected  int // rows; see ExpectRows
-	committed []func()
-	changed   changed
-	digests   *digestFilter // nil in a Tx that only plans
-	// unflushed is set by SkipFlush, and toCarry has the chunks that were added since.
+	// addedBytes is the stored size of the chunks that this Tx inserted.
+	addedBytes int64
+	// countedChunks is the set of chunks that CountChunk has added to addedBytes.
+	countedChunks map[digest.Digest]bool
+	// payloadCache holds some of the payloads that this Tx has inserted or read ahead. readAhead is the row id up
+	// to which payloads have been read ahead.
+	payloadCache map[digest.Digest]Payload
+	readAhead    int64
+	expectedRows int // the rows announced through ExpectRows
+	commitHooks  []func()
+	changed      invalidation
+	digests      *digestFilter // nil in a Tx that only plans
+	// unflushed is set by SkipFlush. toCarry lists the chunks that were added after that call, whose records may
+	// not be durable.
 	unflushed bool
 	toCarry   []Chunk
 }
 
-// counters are the numbers that a Tx needs of the tables. Each is zero until it is looked up.
-// There is only one writer, so a plain commit hands them on to the next Tx.
+// counters caches numbers that a Tx reads from the tables. Each is zero until it is first read. There is only one
+// writer, so a log-only commit passes them on to the next Tx; see settingLogOnlyCommits.
 type counters struct {
-	tables int64 // their version
-	last   int64 // the newest transaction, or an id after it
-	plain  int64 // see settingPlain
-	// rows are the largest ids that rows of each kind ever had.
-	rows [kindUnnamed + 1]int64
-	// totals are those from before the Tx, if it keeps them.
-	totals      Totals
-	keepsTotals bool
+	schemaVersion int64
+	lastID        int64 // the id of the newest transaction, or a greater id
+	logOnlyCount  int64 // the value of settingLogOnlyCommits
+	// maxRowIDs holds, for each kind of row, the largest id that was ever used.
+	maxRowIDs [kindUnlistedForget + 1]int64
+	// totals are the stored totals at the start of the Tx. They are valid only if hasTotals is set.
+	totals    Totals
+	hasTotals bool
 }
 
-// OnCommit has fn called once the Tx is durable, and never if it is not.
-func (t *Tx) OnCommit(fn func()) { t.committed = append(t.committed, fn) }
+// OnCommit registers fn to be called once the Tx is durable. fn is not called if the Tx fails.
+func (t *Tx) OnCommit(fn func()) { t.commitHooks = append(t.commitHooks, fn) }
 
-// mostPublished bounds what a Tx keeps in published: the largest commit of an import.
-const mostPublished = 16384
+// maxCachedPayloads bounds the size of Tx.payloadCache. It covers the largest commit that an import makes.
+const maxCachedPayloads = 16384
 
-// version returns the tables' version.
+// version returns the schema version.
 func (t *Tx) version() (version int64, err error) {
-	if t.tables == 0 {
-		t.tables, err = t.conn.version()
+	if t.schemaVersion == 0 {
+		t.schemaVersion, err = t.conn.version()
 	}
-	return t.tables, err
+	return t.schemaVersion, err
 }
 
 // Changes returns a number that grows whenever a row is changed.
-func (t *Tx) Changes() int64 { return t.conn.sq.TotalChanges() }
+func (t *Tx) Changes() int64 { return t.conn.sqlite.TotalChanges() }
 
 // AddedBytes returns the stored size of the chunks that this Tx has inserted so far.
-func (t *Tx) AddedBytes() int64 { return t.added }
+func (t *Tx) AddedBytes() int64 { return t.addedBytes }
 
-// CountChunk adds a chunk that another process will insert to AddedBytes, unless it has a row
-// or was counted.
+// CountChunk adds to AddedBytes the stored size of a chunk that another process will insert. It skips a chunk that
+// already has a row or was already counted.
 func (t *Tx) CountChunk(d digest.Digest, stored int64) error {
-	if stored == 0 || t.counted[d] {
+	if stored == 0 || t.countedChunks[d] {
 		return nil
 	}
 	if _, found, err := t.ChunkByDigest(d); err != nil || found {
 		return err
 	}
-	if t.counted == nil {
-		t.counted = make(map[digest.Digest]bool)
+	if t.countedChunks == nil {
+		t.countedChunks = make(map[digest.Digest]bool)
 	}
-	t.counted[d], t.added = true, t.added+stored
+	t.countedChunks[d], t.addedBytes = true, t.addedBytes+stored
 	return nil
 }
 
-// raise brings tables of an older version to a version.
-func (t *Tx) raise(to int64, set string) error {
+// upgradeSchema runs the SQL in set, which upgrades the schema to version to. It does nothing if the schema already
+// has that version or a later one.
+func (t *Tx) upgradeSchema(to int64, set string) error {
 	version, err := t.version()
 	if err != nil || version >= to {
 		return err
 	}
-	t.tables, t.raisedFrom, t.raisedTo = 0, cmp.Or(t.raisedFrom, version), to
-	return translate(t.conn.sq.Exec(set))
+	t.schemaVersion, t.raisedFrom, t.raisedTo = 0, cmp.Or(t.raisedFrom, version), to
+	return translate(t.conn.sqlite.Exec(set))
 }
 
 // PutPayload publishes a payload whose manifest has the given entries, and
 // sets its ID, Chunks and Chunk.
 func (t *Tx) PutPayload(p *Payload, entries func(yield func(ChunkRef) bool)) error {
-	id, err := t.nextRow(kindPayload)
+	id, err := t.nextRowID(kindPayload)
 	if err != nil {
 		return err
 	}
@@ -105,14 +108,14 @@ func (t *Tx) PutPayload(p *Payload, entries func(yield func(ChunkRef) bool)) err
 	return t.putPayload(p, entries)
 }
 
-// putPayload adds a payload's row and manifest under its ID.
+// putPayload inserts a payload's row and manifest, using p.ID as the row id.
 func (t *Tx) putPayload(p *Payload, entries func(yield func(ChunkRef) bool)) error {
-	defer t.account(t.conn.sq.TotalChanges())
+	defer t.accountChanges(t.conn.sqlite.TotalChanges())
 	p.Chunks, p.Chunk = 0, 0
 	segment := Segment{Entries: make([]ChunkRef, 0, 16)}
 	var only ChunkRef
 	for e := range entries {
-		if len(segment.Entries) == segmentEntries {
+		if len(segment.Entries) == maxSegmentEntries {
 			if err := t.putSegment(p.ID, &segment); err != nil {
 				return err
 			}
@@ -129,77 +132,76 @@ func (t *Tx) putPayload(p *Payload, entries func(yield func(ChunkRef) bool)) err
 		return err
 	}
 	err := t.conn.exec(`INSERT INTO payload(id, digest, size, chunks, chunk, crc) VALUES(?, ?, ?, ?, ?, ?)`,
-		p.ID, p.Digest[:], p.Size, p.Chunks, chunk, p.sum().sum())
+		p.ID, p.Digest[:], p.Size, p.Chunks, chunk, p.checksum().sum())
 	if err != nil {
 		return err
 	}
-	t.hasRow(kindPayload, p.ID)
+	t.trackRowID(kindPayload, p.ID)
 	t.conn.uncommitted.countPayload(p.Size, 1)
 	t.digests.add(p.Digest)
-	t.remember(p)
-	return t.ExpectRows(rowsOfFile)
+	t.cachePayload(p)
+	return t.ExpectRows(rowsPerFile)
 }
 
 func (t *Tx) putSegment(payload int64, s *Segment) error {
 	if len(s.Entries) == 0 {
 		return nil
 	}
-	t.conn.sharers.add(payload, s.Entries)
+	t.conn.manifestIndex.add(payload, s.Entries)
 	entries := encodeEntries(nil, s.Entries)
 	return t.conn.exec(`INSERT INTO manifest(payload, start, entries, crc) VALUES(?, ?, ?, ?)`,
-		payload, s.Start, entries, segmentSum(payload, s.Start, entries).sum())
+		payload, s.Start, entries, segmentChecksum(payload, s.Start, entries).sum())
 }
 
-// Apply writes a transaction to the tables: the log, the tree and its history.
-// It trusts that the facts obey the tree's rules, which the caller checked in
-// this Tx; what contradicts the tables is an error.
+// Apply writes a transaction to the tables: the transaction log, the tree and the tree's history. The caller must
+// have checked, in this Tx, that the facts obey the tree's rules. A fact that contradicts the tables is an error.
 func (t *Tx) Apply(tr *Transaction) error {
-	defer t.account(t.conn.sq.TotalChanges())
-	t.changed.add(key{kind: ofLast})
-	record, err := t.keepRecord(AppendRecord(nil, tr))
+	defer t.accountChanges(t.conn.sqlite.TotalChanges())
+	t.changed.add(cacheKey{kind: keyLastRevision})
+	record, err := t.storedRecord(AppendRecord(nil, tr))
 	if err != nil {
 		return err
 	}
-	if t.last == 0 && len(tr.Facts) >= worthAsking {
-		if t.last, err = t.conn.number(`SELECT max(id) FROM log`); err != nil {
+	if t.lastID == 0 && len(tr.Facts) >= minFactsForLastIDQuery {
+		if t.lastID, err = t.conn.queryInt(`SELECT max(id) FROM log`); err != nil {
 			return err
 		}
 	}
 	err = t.conn.exec(`INSERT INTO log(id, record, crc) VALUES(?, ?, ?)`,
-		tr.ID, record, logSum(tr.ID, record).sum())
+		tr.ID, record, logChecksum(tr.ID, record).sum())
 	if err != nil {
 		return err
 	}
-	defer func() { t.last = max(t.last, tr.ID) }()
+	defer func() { t.lastID = max(t.lastID, tr.ID) }()
 	for facts := range ByEntity(tr.Facts) {
-		if err := t.applyEntity(tr.ID, facts[0].Entity, scattered(facts)); err != nil {
+		if err := t.applyEntity(tr.ID, facts[0].Entity, scatterFacts(facts)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// scattered returns an entity's facts, if they are many, in an order that has nothing to do with their names.
-// SQLite reads a row whole to compare its key. In the order of their names, thousands of new attributes could
-// each be compared with the same large one. Facts of one name keep their order.
-func scattered(facts []Fact) []Fact {
+// scatterFacts reorders the facts of one entity by a hash of their attribute names, if there are many. SQLite reads
+// a whole row to compare its key. If thousands of new attributes were inserted in name order, each could be
+// compared with the same large row. Facts with the same name keep their order.
+func scatterFacts(facts []Fact) []Fact {
 	const few = 64
 	if len(facts) <= few {
 		return facts
 	}
-	place := func(f *Fact) uint32 {
+	sortKey := func(f *Fact) uint32 {
 		if attributeCode(f.Attribute) != 0 {
-			return 0 // the node's own facts stay in their order
+			return 0 // the facts for parent, name and digest keep their order
 		}
 		return crc32.ChecksumIEEE([]byte(f.Attribute))
 	}
 	facts = slices.Clone(facts)
-	slices.SortStableFunc(facts, func(a, b Fact) int { return cmp.Compare(place(&a), place(&b)) })
+	slices.SortStableFunc(facts, func(a, b Fact) int { return cmp.Compare(sortKey(&a), sortKey(&b)) })
 	return facts
 }
 
-// AllowEqualNames lets nodes share a name in a directory, until it is called with false. A log
-// that has forgotten revisions passes through such states when it is applied again.
+// AllowEqualNames(true) lets nodes share a name in a directory, until AllowEqualNames(false) is called. Replaying a
+// transaction log that has forgotten revisions passes through states with duplicate names.
 func (t *Tx) AllowEqualNames(allow bool) error {
 	if allow {
 		return t.conn.execAll(`DROP INDEX node_child`)
@@ -207,29 +209,29 @@ func (t *Tx) AllowEqualNames(allow bool) error {
 	return t.conn.execAll(`CREATE UNIQUE INDEX node_child ON node(parent, name)`)
 }
 
-// worthAsking is the least number of facts for which it pays to ask for the last
-// transaction.
-const worthAsking = 16
+// minFactsForLastIDQuery is the smallest transaction for which Apply queries the last transaction id. Knowing that
+// id saves a lookup for each new entity.
+const minFactsForLastIDQuery = 16
 
-// isNew reports whether an entity surely has no rows yet: it got its id after the last
-// transaction.
-func (t *Tx) isNew(entity int64) bool { return t.last != 0 && entity > t.last }
+// isNew reports whether an entity is known to have no rows yet, because its id is greater than the last
+// transaction's id.
+func (t *Tx) isNew(entity int64) bool { return t.lastID != 0 && entity > t.lastID }
 
-// keepRecord returns a record in the form stored in the log. The first compressed one
-// raises the tables to compressedVersion.
-func (t *Tx) keepRecord(record []byte) ([]byte, error) {
-	if len(record) < leastPacked {
+// storedRecord converts a transaction record to the form that the log table stores, which may be compressed. The
+// first compressed record upgrades the schema to compressionVersion.
+func (t *Tx) storedRecord(record []byte) ([]byte, error) {
+	if len(record) < minCompressedSize {
 		return record, nil
 	}
 	version, err := t.version()
 	if err != nil {
 		return nil, err
 	}
-	kept, err := t.conn.packer.packed(record, version >= denseVersion)
-	if err == nil && kept[0] == packedVersion {
-		err = t.makeCompressed()
+	stored, err := t.conn.codec.compress(record, version >= borrowedDigestVersion)
+	if err == nil && stored[0] == packedVersion {
+		err = t.upgradeForCompression()
 	}
-	return kept, err
+	return stored, err
 }
 
 // applyEntity applies the facts of one entity.
@@ -275,7 +277,7 @@ func (t *Tx) applyEntity(id, entity int64, facts []Fact) error {
 	return t.putNode(&old, existed, &now)
 }
 
-// applyNodeFact applies a fact about one of the tree's own attributes.
+// applyNodeFact applies a fact about a node's parent, name or digest to n.
 func (t *Tx) applyNodeFact(n *Node, f *Fact) error {
 	switch {
 	case f.Attribute == AttributeParent && f.Value.Kind == Int:
@@ -283,7 +285,7 @@ func (t *Tx) applyNodeFact(n *Node, f *Fact) error {
 	case f.Attribute == AttributeName && f.Value.Kind == Text:
 		n.Name = string(f.Value.Bytes)
 	case f.Attribute == AttributeDigest && f.Value.Kind == DigestValue:
-		p, found, err := t.payloadToName(f.Value.Digest)
+		p, found, err := t.payloadForFact(f.Value.Digest)
 		if err != nil {
 			return err
 		}
@@ -301,25 +303,25 @@ func (t *Tx) putNode(old *Node, existed bool, now *Node) error {
 	t.conn.uncommitted.countNode(now.File, 1)
 	if !existed {
 		return t.conn.exec(`INSERT INTO node(entity, parent, name, payload, revision, crc) VALUES(?, ?, ?, ?, ?, ?)`,
-			now.Entity, now.Parent, []byte(now.Name), payloadArg(now), now.Revision, now.sum().sum())
+			now.Entity, now.Parent, []byte(now.Name), payloadArg(now), now.Revision, now.checksum().sum())
 	}
-	if err := t.keepVersion(old, now.Revision, false); err != nil {
+	if err := t.archiveVersion(old, now.Revision, false); err != nil {
 		return err
 	}
 	t.conn.uncommitted.countNode(old.File, -1)
-	if old.Parent == now.Parent && old.Name == now.Name { // SQLite rewrites the index of each column that is set
+	if old.Parent == now.Parent && old.Name == now.Name { // SQLite rewrites the indexes of every column that an UPDATE sets
 		return t.conn.exec(`UPDATE node SET payload = ?, revision = ?, crc = ? WHERE entity = ?`,
-			payloadArg(now), now.Revision, now.sum().sum(), now.Entity)
+			payloadArg(now), now.Revision, now.checksum().sum(), now.Entity)
 	}
 	return t.conn.exec(`UPDATE node SET parent = ?, name = ?, payload = ?, revision = ?, crc = ? WHERE entity = ?`,
-		now.Parent, []byte(now.Name), payloadArg(now), now.Revision, now.sum().sum(), now.Entity)
+		now.Parent, []byte(now.Name), payloadArg(now), now.Revision, now.checksum().sum(), now.Entity)
 }
 
 func (t *Tx) removeNode(id int64, old *Node, existed bool) error {
 	if !existed {
 		return corrupt("entity to remove does not exist")
 	}
-	if err := t.keepVersion(old, id, true); err != nil {
+	if err := t.archiveVersion(old, id, true); err != nil {
 		return err
 	}
 	t.conn.uncommitted.countNode(old.File, -1)
@@ -337,11 +339,12 @@ func (t *Tx) touch(id, entity int64) error {
 	return t.putNode(&n, true, &now)
 }
 
-func (t *Tx) keepVersion(n *Node, until int64, removed bool) error {
-	t.noteChange(n)
-	t.conn.written.mu.Lock()
-	t.conn.written.add(n, until)
-	t.conn.written.mu.Unlock()
+// archiveVersion copies a node's current state into the version table, as a past version that ends at until.
+func (t *Tx) archiveVersion(n *Node, until int64, removed bool) error {
+	t.invalidateNode(n)
+	t.conn.ownEnded.mu.Lock()
+	t.conn.ownEnded.add(n, until)
+	t.conn.ownEnded.mu.Unlock()
 	v := Version{*n, until, removed}
 	flag := int64(0)
 	if removed {
@@ -349,7 +352,7 @@ func (t *Tx) keepVersion(n *Node, until int64, removed bool) error {
 	}
 	return t.conn.exec(`INSERT INTO version(entity, revision, until, removed, parent, name, payload, crc)
 		VALUES(?, ?, ?, ?, ?, ?, ?, ?)`,
-		v.Entity, v.Revision, v.Until, flag, v.Parent, []byte(v.Name), payloadArg(&v.Node), v.sum().sum())
+		v.Entity, v.Revision, v.Until, flag, v.Parent, []byte(v.Name), payloadArg(&v.Node), v.checksum().sum())
 }
 
 func (t *Tx) applyAttribute(id int64, f *Fact) error {
@@ -367,9 +370,9 @@ func (t *Tx) applyAttribute(id int64, f *Fact) error {
 	return corrupt("entity %d: attribute %s has a value of kind %d", f.Entity, f.Attribute, f.Value.Kind)
 }
 
-// endAttribute ends the value that an attribute has, if any, with a transaction.
+// endAttribute ends the current value of the attribute that f names, if there is one, at transaction id.
 func (t *Tx) endAttribute(id int64, f *Fact) error {
-	kept, err := t.keptAttribute(AttributeRow{Name: f.Attribute})
+	stored, err := t.storedAttribute(AttributeRow{Name: f.Attribute})
 	if err != nil {
 		return err
 	}
@@ -378,71 +381,72 @@ func (t *Tx) endAttribute(id int64, f *Fact) error {
 		func(s *sqlite3.Stmt) (_ bool, err error) {
 			old, err = scanAttribute(s, f.Entity)
 			return false, err
-		}, f.Entity, []byte(kept.Name))
+		}, f.Entity, []byte(stored.Name))
 	if err != nil || old.Until != forever {
 		return err
 	}
 	ended := old
 	ended.Until = id
-	return t.moveAttribute(f.Entity, &old, &ended)
+	return t.setAttributeRange(f.Entity, &old, &ended)
 }
 
-// A Tx that imports or replays very many rows would spend most of its time in the index of the payloads' digests,
-// whose order is random. So it gets a larger cache of pages, and reads payloads ahead by their rows.
+// A Tx that imports or replays very many rows would spend most of its time in the index of payload digests, whose
+// order is random. So such a bulk Tx gets a larger page cache, and reads payloads ahead in row order.
 
 const (
 	// bulkRows is how many rows a Tx adds before it counts as bulk.
 	bulkRows = 4096
-	// rowsOfFile is what a new payload counts for: its own row, a chunk, a node and an attribute.
-	rowsOfFile = 4
-	// The caches of pages, in KiB. The first holds the index of a million digests.
-	bulkCache, usualCache = `PRAGMA cache_size = -24000`, `PRAGMA cache_size = -2000`
-	// payloadsAhead is how many payloads are read at once.
-	payloadsAhead = 1024
+	// rowsPerFile is how many rows a new payload counts as: its own row, a chunk, a node and an attribute.
+	rowsPerFile = 4
+	// These pragmas set SQLite's page cache size, in KiB. The bulk size holds the index of a million digests.
+	setBulkCacheSize, setUsualCacheSize = `PRAGMA cache_size = -24000`, `PRAGMA cache_size = -2000`
+	// payloadReadAhead is how many payload rows a bulk Tx reads ahead at a time.
+	payloadReadAhead = 1024
 )
 
-// ExpectRows says that so many more rows are about to be added.
+// ExpectRows announces that the Tx is about to add this many more rows. A Tx with many rows gets a larger page
+// cache.
 func (t *Tx) ExpectRows(rows int) error {
 	was := t.isBulk()
-	if t.expected += rows; was || !t.isBulk() {
+	if t.expectedRows += rows; was || !t.isBulk() {
 		return nil
 	}
-	return t.conn.execAll(bulkCache)
+	return t.conn.execAll(setBulkCacheSize)
 }
 
-func (t *Tx) isBulk() bool { return t.expected >= bulkRows }
+func (t *Tx) isBulk() bool { return t.expectedRows >= bulkRows }
 
-// endBulk gives the cache back.
+// endBulk restores the usual page cache size after a bulk Tx.
 func (t *Tx) endBulk() {
 	if t.isBulk() {
-		_ = t.conn.execAll(usualCache) // a larger one does no harm
+		_ = t.conn.execAll(setUsualCacheSize) // if this fails, the larger cache does no harm
 	}
 }
 
-// remember notes a payload that a fact may soon name.
-func (t *Tx) remember(p *Payload) {
-	if t.published == nil {
-		t.published = make(map[digest.Digest]Payload)
+// cachePayload caches a payload that a fact of this Tx may soon reference.
+func (t *Tx) cachePayload(p *Payload) {
+	if t.payloadCache == nil {
+		t.payloadCache = make(map[digest.Digest]Payload)
 	}
-	if len(t.published) == mostPublished {
-		clear(t.published)
+	if len(t.payloadCache) == maxCachedPayloads {
+		clear(t.payloadCache)
 	}
-	t.published[p.Digest] = *p
+	t.payloadCache[p.Digest] = *p
 }
 
-// payloadToName is Payload for a fact. Files mostly name payloads in the order of their rows. No
-// payload is read ahead twice, so other orders cost little.
-func (t *Tx) payloadToName(d digest.Digest) (p Payload, found bool, err error) {
-	if p, found = t.published[d]; found {
+// payloadForFact returns the payload that a fact references by digest. Facts mostly reference payloads in row
+// order, so a bulk Tx reads the following rows ahead. No payload is read ahead twice, so other orders cost little.
+func (t *Tx) payloadForFact(d digest.Digest) (p Payload, found bool, err error) {
+	if p, found = t.payloadCache[d]; found {
 		return p, true, nil
 	}
 	if p, found, err = t.View.Payload(d); err != nil || !found || !t.isBulk() || p.ID <= t.readAhead {
 		return p, found, err
 	}
-	from := max(t.readAhead, p.ID-payloadsAhead/4)
-	t.readAhead = p.ID + payloadsAhead
+	from := max(t.readAhead, p.ID-payloadReadAhead/4)
+	t.readAhead = p.ID + payloadReadAhead
 	return p, true, t.Payloads(from, func(next *Payload) bool {
-		t.remember(next)
+		t.cachePayload(next)
 		return next.ID < t.readAhead
 	})
 }

@@ -11,17 +11,18 @@ import (
 // Live is the revision of a View that shows the latest state.
 const Live int64 = math.MaxInt64
 
-// View reads the tables, as of a revision or [Live]. It belongs to one
-// goroutine and is valid only within the call that received it.
+// View reads the tables as of a revision, or as of [Live]. It must be used by one goroutine, and only within the
+// callback that received it.
 type View struct {
 	conn *conn
 	at   int64
 }
 
-// At returns a view of a revision that is readable, on the same snapshot of the tables.
+// At returns a view of another revision, on the same snapshot of the tables. The revision must not have been
+// forgotten.
 func (v *View) At(revision int64) *View { return &View{v.conn, revision} }
 
-// Reread has later queries read their pages from the file again.
+// Reread empties the connection's page cache, so that later queries read their pages from the file again.
 func (v *View) Reread() error { return v.conn.execAll(`PRAGMA shrink_memory`) }
 
 // Node returns the node of an entity, and whether there is one.
@@ -34,11 +35,12 @@ func (v *View) Node(entity int64) (n Node, found bool, err error) {
 	if err != nil || v.at == Live || found && n.Revision <= v.at {
 		return n, found, err
 	}
-	return v.endedNode(entity)
+	return v.pastNode(entity)
 }
 
-// endedNode returns an entity's node as the view shows it, if that version has ended since.
-func (v *View) endedNode(entity int64) (n Node, found bool, err error) {
+// pastNode returns an entity's node at the view's revision from the table of past versions. It does not find a
+// version that is still current.
+func (v *View) pastNode(entity int64) (n Node, found bool, err error) {
 	var old Version
 	err = v.conn.query(`SELECT `+versionColumns+versionJoin+
 		`WHERE n.entity = ?1 AND n.revision <= ?2 ORDER BY n.revision DESC LIMIT 1`,
@@ -72,8 +74,8 @@ func (v *View) Child(parent int64, name string) (n Node, found bool, err error) 
 	return old.Node, found, err
 }
 
-// Files calls fn with the entities of the files that hold a payload, ascending
-// and greater than after, until fn returns false.
+// Files calls fn with the entity of each file whose content is the payload with the given row id, until fn returns
+// false. The entities ascend, and are greater than after.
 func (v *View) Files(payload, after int64, fn func(entity int64) bool) error {
 	row := func(s *sqlite3.Stmt) (bool, error) { return fn(s.ColumnInt64(0)), nil }
 	if v.at == Live {
@@ -87,10 +89,10 @@ func (v *View) Files(payload, after int64, fn func(entity int64) bool) error {
 		ORDER BY entity`, row, payload, after, v.at)
 }
 
-// Payload returns a published payload by digest, and whether there is one.
-// Payloads have no versions: a view of the past finds later ones too.
+// Payload returns a published payload by digest, and whether there is one. Payloads are not versioned, so a view of
+// a past revision also finds payloads that were published later.
 func (v *View) Payload(digest digest.Digest) (p Payload, found bool, err error) {
-	err = v.conn.query(`SELECT `+payloadColumns+` FROM payload `+byDigest,
+	err = v.conn.query(`SELECT `+payloadColumns+` FROM payload `+whereDigest,
 		func(s *sqlite3.Stmt) (bool, error) {
 			found = true
 			p.ID = s.ColumnInt64(5)
@@ -115,8 +117,8 @@ func (v *View) Payloads(after int64, fn func(*Payload) bool) error {
 		}, after)
 }
 
-// Segment returns the run of a payload's manifest that holds the byte at
-// offset, or an error that wraps ErrCorrupt.
+// Segment returns the segment of a payload's manifest that contains the byte at offset. If there is no such
+// segment, the error wraps ErrCorrupt.
 func (v *View) Segment(p *Payload, offset int64) (*Segment, error) {
 	if p.Chunks == 1 && p.Chunk != 0 {
 		return &Segment{Entries: []ChunkRef{{p.Chunk, p.Size}}}, nil
@@ -126,7 +128,7 @@ func (v *View) Segment(p *Payload, offset int64) (*Segment, error) {
 		WHERE payload = ? AND start <= ? ORDER BY start DESC LIMIT 1`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			start, entries := s.ColumnInt64(0), s.ColumnRawBlob(1)
-			if segmentSum(p.ID, start, entries).sum() != s.ColumnInt64(2) {
+			if segmentChecksum(p.ID, start, entries).sum() != s.ColumnInt64(2) {
 				return false, corrupt("manifest of payload row %d: row checksum differs", p.ID)
 			}
 			decoded, err := decodeEntries(entries, start)
@@ -142,7 +144,7 @@ func (v *View) Segment(p *Payload, offset int64) (*Segment, error) {
 	return segment, nil
 }
 
-// Chunk returns a chunk by row id. A missing one is corruption.
+// Chunk returns a chunk by row id. If the chunk is missing, the error wraps ErrCorrupt.
 func (v *View) Chunk(id int64) (Chunk, error) {
 	var c Chunk
 	found := false
@@ -173,11 +175,10 @@ func (v *View) ChunkByDigest(digest digest.Digest) (c Chunk, found bool, err err
 // Chunks calls fn with every stored chunk of a row id greater than after,
 // ascending, until fn returns false.
 func (v *View) Chunks(after int64, fn func(*Chunk) bool) error {
-	return v.someChunks(selectChunks+`WHERE id > ? ORDER BY id`, after, fn)
+	return v.queryChunks(selectChunks+`WHERE id > ? ORDER BY id`, after, fn)
 }
 
-// NewestChunks calls fn with the stored chunks, the last one first, until fn
-// returns false.
+// NewestChunks calls fn with the stored chunks in descending order of row id, until fn returns false.
 func (v *View) NewestChunks(fn func(*Chunk) bool) error {
 	var c Chunk
 	return v.conn.query(selectChunks+`ORDER BY id DESC`,
@@ -189,8 +190,7 @@ func (v *View) NewestChunks(fn func(*Chunk) bool) error {
 		})
 }
 
-// CopyTo copies all tables, as the view sees them, over those of another
-// database.
+// CopyTo copies all tables in the view's snapshot to the SQLite database at dsn, replacing that database's content.
 func (v *View) CopyTo(dsn string) error {
-	return translate(v.conn.sq.Backup("main", dsn))
+	return translate(v.conn.sqlite.Backup("main", dsn))
 }
