@@ -120,6 +120,7 @@ func (p *Plan) planEdit(e *Edit) (catalog.Node, error) {
 	return catalog.Node{}, tree.Refuse(tree.Invalid, "edits of kind %d are unknown; upgrade the process that holds the database", e.Verb)
 }
 
+// refuse returns a refusal whose message names the target and continues with why.
 func (t *Target) refuse(reason tree.Reason, why string) error {
 	switch {
 	case t.ByPath:
@@ -130,6 +131,7 @@ func (t *Target) refuse(reason tree.Reason, why string) error {
 	return tree.Refuse(reason, "name %s in directory %d: %s", tree.Quote(t.name()), t.Entity, why)
 }
 
+// name returns the last element of the target's names.
 func (t *Target) name() string { return t.Names[len(t.Names)-1] }
 
 // errWrongKind returns the refusal for a file where a directory is required, or for a directory where a file is
@@ -141,6 +143,7 @@ func (t *Target) errWrongKind(n *catalog.Node) error {
 	return t.refuse(tree.IsDirectory, "is a directory")
 }
 
+// errTaken returns the refusal for a target whose name is already used by the node by.
 func (t *Target) errTaken(by *catalog.Node) error {
 	if t.ByPath {
 		return t.refuse(tree.Taken, "already exists")
@@ -202,6 +205,7 @@ func (t *Target) Node(v tree.Nodes) (catalog.Node, error) {
 	return at.Node, err
 }
 
+// requireFree refuses if a node exists at the target.
 func (p *Plan) requireFree(t *Target) error {
 	n, err := p.lookUp(t)
 	if tree.Refused(err) {

@@ -88,6 +88,8 @@ func (q *Queue) proposeAll(group []*request) {
 	}
 }
 
+// propose runs a write's plan on a snapshot in the guest's process, and returns the result for the holder to
+// commit.
 func (q *Queue) propose(r *request) (*Proposal, error) {
 	proposal := &Proposal{Chunks: r.Chunks, Local: r.Local, Frees: r.Frees}
 	return proposal, q.catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) error {

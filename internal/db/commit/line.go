@@ -52,12 +52,12 @@ const (
 type line struct {
 	stop <-chan struct{} // closed when the queue is closed
 
-	mu         sync.Mutex
-	waiting    []*waiter     // in the order of arrival
-	writes     int           // the number of admitted writes that have not finished
-	turn       *Turn         // the active turn, or nil
-	turnBegun  chan struct{} // closed when the next turn begins
-	lastTurnID TurnID        // the id of the most recent turn
+	mu           sync.Mutex
+	waiting      []*waiter     // in the order of arrival
+	activeWrites int           // the number of admitted writes that have not finished
+	turn         *Turn         // the active turn, or nil
+	turnBegun    chan struct{} // closed when the next turn begins
+	lastTurnID   TurnID        // the id of the most recent turn
 }
 
 // waiter is a write or a turn request that waits in the line.
@@ -82,7 +82,7 @@ func (l *line) enterInTurn(t *Turn) bool {
 	if l.turn != t {
 		return false
 	}
-	l.writes++
+	l.activeWrites++
 	return true
 }
 
@@ -90,7 +90,7 @@ func (l *line) enterInTurn(t *Turn) bool {
 func (l *line) enter(ctx context.Context) error {
 	l.mu.Lock()
 	if l.turn == nil && len(l.waiting) == 0 {
-		l.writes++
+		l.activeWrites++
 		l.mu.Unlock()
 		return nil
 	}
@@ -99,10 +99,11 @@ func (l *line) enter(ctx context.Context) error {
 	return l.await(ctx, w)
 }
 
+// leave records that an admitted write has finished, which may let a waiting turn begin.
 func (l *line) leave() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.writes--
+	l.activeWrites--
 	l.admit(false)
 }
 
@@ -126,11 +127,11 @@ func (l *line) admit(afterTurn bool) {
 			blocked = blocked || !afterTurn || w.turn.isExclusive()
 			return false
 		}
-		l.writes++
+		l.activeWrites++
 		close(w.admitted)
 		return true
 	})
-	if l.writes > 0 || len(l.waiting) == 0 {
+	if l.activeWrites > 0 || len(l.waiting) == 0 {
 		return
 	}
 	l.beginTurn(l.waiting[0].turn, l.lastTurnID.Next())

@@ -63,6 +63,7 @@ func newOverlay(tables *catalog.View, firstNew int64) *overlay {
 	}
 }
 
+// recordAccess adds a directory to accessedDirs, if accesses are tracked and the directory exists in the tables.
 func (o *overlay) recordAccess(directory int64) {
 	if o.accessedDirs != nil && directory < o.firstNew {
 		o.accessedDirs[directory] = true

@@ -49,6 +49,8 @@ func (p *Plan) patch(e *Edit) (catalog.Node, error) {
 	return n, p.setAttributes(n.Entity, changes, mergePatch)
 }
 
+// patchContent plans the part of a Patch that gives the file n the content d. others are the patch's remaining
+// changes.
 func (p *Plan) patchContent(n *catalog.Node, d digest.Digest, others []Change) (err error) {
 	if !n.File {
 		return (&Target{Entity: n.Entity}).errWrongKind(n)
@@ -65,6 +67,7 @@ func (p *Plan) patchContent(n *catalog.Node, d digest.Digest, others []Change) (
 // attribute.
 type combineFunc func(old, change dust.Value) (dust.Value, bool)
 
+// replaceValue is the combineFunc that replaces the old value. A null change removes the attribute.
 func replaceValue(_, change dust.Value) (dust.Value, bool) { return change, change.Kind() != dust.Null }
 
 // setAttributes plans changes of the attributes of a node that exists.

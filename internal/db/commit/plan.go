@@ -39,16 +39,16 @@ type Plan struct {
 	unfinished bool
 	// checkSize has measured the first sizedFacts facts, which take sizedBytes bytes in a record.
 	sizedFacts, sizedBytes int
-	// replayed is the id of the last transaction that Replay wrote, or zero.
-	replayed int64
+	// lastReplayedID is the id of the last transaction that Replay wrote, or zero.
+	lastReplayedID int64
 	// vacated holds the nodes that earlier plans of a dry run moved or removed. The tables still show them at their
 	// old paths.
 	vacated map[int64]bool
 	// finishesRun is true if the write is the last of its run. forcesRunInfo makes the write record its run info
 	// even if it has no other facts.
 	finishesRun, forcesRunInfo bool
-	// puts lists the paths that Put edits wrote to, each as a list of names.
-	puts [][]string
+	// putPaths lists the paths that Put edits wrote to, each as a list of names.
+	putPaths [][]string
 }
 
 // Tx returns the plan's catalog transaction. Use it to read the tables, and to write data outside the tree: the
@@ -75,7 +75,7 @@ func (p *Plan) Replay(t *catalog.Transaction) error {
 	if err := p.tx.Apply(t); err != nil {
 		return err
 	}
-	p.replayed, p.nextID = t.ID, t.ID+1
+	p.lastReplayedID, p.nextID = t.ID, t.ID+1
 	return nil
 }
 
@@ -110,11 +110,11 @@ func clampTime(t time.Time) time.Time {
 	return t.UTC()
 }
 
-// The size limits of one commit. Every release can decode 2^20 facts, and a bucket accepts twice maxBytes in one
+// The size limits of one commit. Every release can decode 2^20 facts, and a bucket accepts twice maxCommitBytes in one
 // object. The margins are reserved for annotations.
 const (
-	maxFacts = 1<<20 - 1<<10
-	maxBytes = 32 << 20
+	maxCommitFacts = 1<<20 - 1<<10
+	maxCommitBytes = 32 << 20
 )
 
 // checkSize refuses a plan whose commit would be too large to push to a bucket.
@@ -122,11 +122,11 @@ func (p *Plan) checkSize() error {
 	for ; p.sizedFacts < len(p.facts); p.sizedFacts++ {
 		p.sizedBytes += p.facts[p.sizedFacts].Size()
 	}
-	if len(p.facts) > maxFacts {
-		return tree.Refuse(tree.TooLarge, "the write changes more than %d names and attributes, which is all that fits in one commit; split it", maxFacts)
+	if len(p.facts) > maxCommitFacts {
+		return tree.Refuse(tree.TooLarge, "the write changes more than %d names and attributes, which is all that fits in one commit; split it", maxCommitFacts)
 	}
-	if p.sizedBytes > maxBytes {
-		return tree.Refuse(tree.TooLarge, "the write changes more than %d bytes of names and attributes, which is all that fits in one commit; split it", maxBytes)
+	if p.sizedBytes > maxCommitBytes {
+		return tree.Refuse(tree.TooLarge, "the write changes more than %d bytes of names and attributes, which is all that fits in one commit; split it", maxCommitBytes)
 	}
 	return nil
 }

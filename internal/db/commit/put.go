@@ -57,7 +57,7 @@ func (p *Plan) put(e *Edit) (catalog.Node, error) {
 		return at.Node, err
 	}
 	if e.At.ByPath && !e.Copied {
-		p.puts = append(p.puts, e.At.Names)
+		p.putPaths = append(p.putPaths, e.At.Names)
 	}
 	if !there {
 		return p.create(e, at, catalog.Node{File: true, Digest: e.Digest, Size: size})

@@ -17,8 +17,8 @@ import (
 // The maximum number of writes that share one durable commit. An upstream has higher
 // latency, so more writes queue up for it.
 const (
-	maxGroup         = 512
-	maxUpstreamGroup = 4096
+	maxGroupSize         = 512
+	maxUpstreamGroupSize = 4096
 )
 
 // Queue runs the writes of a database one after the other on a single
@@ -121,7 +121,7 @@ func Start(c *catalog.Catalog, syncChunks func() error, now func() time.Time, la
 }
 
 func newQueue(c *catalog.Catalog) *Queue {
-	q := &Queue{catalog: c, requests: make(chan *request, maxGroup), stop: make(chan struct{}), done: make(chan struct{})}
+	q := &Queue{catalog: c, requests: make(chan *request, maxGroupSize), stop: make(chan struct{}), done: make(chan struct{})}
 	q.line.stop, q.line.turnBegun = q.stop, make(chan struct{})
 	return q
 }
@@ -164,6 +164,7 @@ func (q *Queue) Commit(ctx context.Context, w Write) (int64, error) {
 	return q.commitAdmitted(ctx, w)
 }
 
+// commitAdmitted commits a write that does not have to wait for a turn, and updates the write's Run, if any.
 func (q *Queue) commitAdmitted(ctx context.Context, w Write) (int64, error) {
 	r := &request{Write: w, ctx: ctx, run: q.RunOf(ctx)}
 	if r.run != nil {
@@ -172,6 +173,7 @@ func (q *Queue) commitAdmitted(ctx context.Context, w Write) (int64, error) {
 	return q.commit(r)
 }
 
+// commit hands a request to the queue's goroutine, and waits for its outcome.
 func (q *Queue) commit(r *request) (int64, error) {
 	r.finished = make(chan struct{})
 	if err := r.ctx.Err(); err != nil {
@@ -217,6 +219,7 @@ func (q *Queue) commit(r *request) (int64, error) {
 	return r.revision, r.err
 }
 
+// run is the queue's goroutine. It commits groups of requests until the queue is closed.
 func (q *Queue) run() {
 	defer close(q.done)
 	for {
@@ -238,9 +241,9 @@ func (q *Queue) run() {
 	}
 }
 
-// gather appends queued requests to group without blocking, up to maxGroup in total.
+// gather appends queued requests to group without blocking, up to maxGroupSize in total.
 func (q *Queue) gather(group ...*request) []*request {
-	for len(group) < maxGroup {
+	for len(group) < maxGroupSize {
 		select {
 		case r := <-q.requests:
 			group = append(group, r)
@@ -314,6 +317,7 @@ func (q *Queue) commitGroup(group []*request) {
 	}
 }
 
+// applyAlone commits one write in its own transaction. A write that frees space may use the reserved space.
 func (q *Queue) applyAlone(r *request) error {
 	apply := func() error { return q.apply([]*request{r}) }
 	if r.Frees && q.WithReserve != nil {
@@ -410,8 +414,8 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 				r.err, needsFreshState = err, needsFreshState || !r.Local
 				continue
 			}
-			if p.replayed != 0 {
-				r.revision, next = p.replayed, p.nextID
+			if p.lastReplayedID != 0 {
+				r.revision, next = p.lastReplayedID, p.nextID
 				continue
 			}
 			p.applyStamp(r.ctx)
@@ -452,11 +456,13 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 	return appended, err
 }
 
+// fail ends the request with an error, and unblocks its caller.
 func (r *request) fail(err error) {
 	r.revision, r.err = 0, err
 	close(r.finished)
 }
 
+// finish unblocks the callers of a group of requests, whose outcomes are already set.
 func finish(group []*request) {
 	for _, r := range group {
 		close(r.finished)

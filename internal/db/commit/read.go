@@ -75,8 +75,8 @@ func (s *Staging) Coarsen() {
 	s.overlay.accessedDirs = make(map[int64]bool)
 }
 
-// Coarse returns one edit that checks all reads since Coarsen, by directory. It returns nil if Coarsen was not
-// called.
+// Coarse returns one edit that checks all reads since [Staging.Coarsen], by directory. It returns nil if
+// that method was not called.
 func (s *Staging) Coarse() []Edit {
 	if s.overlay.accessedDirs == nil {
 		return nil
@@ -109,6 +109,7 @@ func (s *Staging) Stage(v *catalog.View, edits []Edit) error {
 	return err
 }
 
+// plan returns a Plan that works on the staging's overlay, and reads the tables through v.
 func (s *Staging) plan(v *catalog.View) *Plan {
 	s.overlay.tables = v
 	return &Plan{tx: &catalog.Tx{View: *v}, nextID: s.nextID, overlay: s.overlay, isStaging: true}

@@ -41,7 +41,7 @@ type StreamGuard struct {
 // a batch that is never retried. The lock of the try's batch guards a Try.
 type Try struct {
 	baseline    *putSummary // the earlier try to compare with, or nil
-	rehearsal   bool
+	isRehearsal bool
 	wantsRepeat bool        // Check has asked for another try, although there was no conflict
 	stored      *putSummary // what this try stored; set by End
 }
@@ -50,7 +50,7 @@ type Try struct {
 type putSummary struct {
 	emptyByPath               map[string]int // for each path, the number of puts with empty content
 	emptyCount, nonEmptyCount int
-	trusted                   bool
+	isTrusted                 bool
 
 	revision int64  // the revision that the try read; valid only if unpin is not nil
 	unpin    func() // releases the pin on the revision; may be called more than once
@@ -96,12 +96,12 @@ func (t *Try) Check(edits []Edit) error {
 	}
 	now := summarizePuts(edits)
 	path := now.firstNewlyEmptyPath(t.baseline)
-	if t.rehearsal && now.emptyCount > t.baseline.emptyCount {
+	if t.isRehearsal && now.emptyCount > t.baseline.emptyCount {
 		return &status.Error{Status: status.InvalidArgument, Code: status.CodeUsedUp, Message: fmt.Sprintf(
 			"%s would be empty, since an earlier try has read its stream; read that before the transaction, "+
 				"or use an exclusive transaction, which runs once", tree.Quote(path))}
 	}
-	if !t.rehearsal && path == "" {
+	if !t.isRehearsal && path == "" {
 		return nil
 	}
 	t.wantsRepeat = true
@@ -120,7 +120,7 @@ func (t *Try) AsksForRepeat() bool { return t != nil && t.wantsRepeat }
 
 // IsRehearsal reports whether the try is a rehearsal: a try that reruns the function on an earlier revision for
 // comparison, and is never committed.
-func (t *Try) IsRehearsal() bool { return t != nil && t.rehearsal }
+func (t *Try) IsRehearsal() bool { return t != nil && t.isRehearsal }
 
 // PinnedRevision returns the past revision that a rehearsal must read. pinned is false for a try that reads the
 // latest revision.
@@ -138,11 +138,11 @@ func (g *StreamGuard) Next(last *Try) Try {
 		g.baseline, last.stored = last.stored, nil
 	}
 	last.stored.release()
-	g.baseline.trusted = g.baseline.trusted || last.rehearsal && last.wantsRepeat
-	if g.baseline.trusted {
+	g.baseline.isTrusted = g.baseline.isTrusted || last.isRehearsal && last.wantsRepeat
+	if g.baseline.isTrusted {
 		return Try{}
 	}
-	return Try{baseline: g.baseline, rehearsal: last.wantsRepeat}
+	return Try{baseline: g.baseline, isRehearsal: last.wantsRepeat}
 }
 
 // Close unpins the revisions that the baseline try and the last try have read. It may be called more than once.

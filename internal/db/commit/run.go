@@ -20,9 +20,9 @@ import (
 type Run struct {
 	queue *Queue
 	time  time.Time // the time of the run's commits; zero means now
-	// restores lists the run annotations of the destinations that this run restores completely; see
+	// restoredRunNames lists the run annotations of the destinations that this run restores completely; see
 	// tree.WithRestored.
-	restores []string
+	restoredRunNames []string
 
 	mu            sync.Mutex
 	info          tree.RunInfo                // includes the counts of the run's commits so far
@@ -31,9 +31,9 @@ type Run struct {
 	// unchangedPuts lists, in its Files field, the paths to which a stepwise run has put the content that they
 	// already had.
 	unchangedPuts tree.RunInfo
-	// found lists the entities of the nodes that the run's imports have found in their sources. It is filled only
+	// foundEntities lists the entities of the nodes that the run's imports have found in their sources. It is filled only
 	// until the run's first commit.
-	found []int64
+	foundEntities []int64
 }
 
 type runKey struct{}
@@ -42,7 +42,7 @@ type runKey struct{}
 // counts are filled in automatically. If at is not zero, it is used as the time of the run's commits.
 func (q *Queue) NewRun(ctx context.Context, info tree.RunInfo, at time.Time) (context.Context, *Run) {
 	info.ID = rand.Text()[:12]
-	r := &Run{queue: q, time: at, restores: tree.RestoredRunNames(ctx), info: info, pendingCounts: make(map[*request]tree.RunCounts)}
+	r := &Run{queue: q, time: at, restoredRunNames: tree.RestoredRunNames(ctx), info: info, pendingCounts: make(map[*request]tree.RunCounts)}
 	r.unchangedPuts.Stepwise = info.Stepwise
 	return context.WithValue(ctx, runKey{}, r), r
 }
@@ -75,7 +75,7 @@ func (r *Run) Found(entity int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.info.Commits == 0 {
-		r.found = append(r.found, entity)
+		r.foundEntities = append(r.foundEntities, entity)
 	}
 }
 
@@ -110,7 +110,7 @@ func (r *Run) Finish(ctx context.Context) (int64, error) {
 		needed := false
 		err := r.queue.catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
 			completes, errCompletes := r.completesInterruptedRun(v)
-			due, errDue := r.isDue(v)
+			due, errDue := r.seriesNeedsRecord(v)
 			needed = completes || due
 			return cmp.Or(errCompletes, errDue)
 		})
@@ -142,14 +142,14 @@ func (r *Run) completesInterruptedRun(v *catalog.View) (bool, error) {
 	return false, nil
 }
 
-// isDue reports whether the run must be recorded although it changed nothing, because its retention series lacks
+// seriesNeedsRecord reports whether the run must be recorded although it changed nothing, because its retention series lacks
 // the state that the run found. It adds the files for which this holds to the run info.
-func (r *Run) isDue(v *catalog.View) (bool, error) {
+func (r *Run) seriesNeedsRecord(v *catalog.View) (bool, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	slices.Sort(r.found)
+	slices.Sort(r.foundEntities)
 	brings := func(entity int64) bool {
-		_, found := slices.BinarySearch(r.found, entity)
+		_, found := slices.BinarySearch(r.foundEntities, entity)
 		return found
 	}
 	probe, due := r.info, false
@@ -197,13 +197,13 @@ func (r *Run) annotate(w *request, p *Plan, bytes int64) error {
 	w.finishesRun = p.finishesRun || r.info.Stepwise
 	if own.Nodes == 0 && !p.forcesRunInfo && !slices.ContainsFunc(p.facts, isImportAnnotation) {
 		r.pendingCounts[w] = tree.RunCounts{Bytes: bytes} // content that is committed before any file references it
-		for _, names := range p.puts {
+		for _, names := range p.putPaths {
 			r.unchangedPuts.AddFile("/" + strings.Join(names, "/"))
 		}
 		return nil
 	}
 	r.pendingCounts[w] = own
-	for _, names := range p.puts {
+	for _, names := range p.putPaths {
 		r.recordPutPath(names)
 	}
 	info := r.info
@@ -222,7 +222,7 @@ func (r *Run) annotate(w *request, p *Plan, bytes int64) error {
 		}
 		p.Annotate(name, text)
 	}
-	for _, name := range r.restores {
+	for _, name := range r.restoredRunNames {
 		last, err := p.tx.Annotation(name)
 		if err != nil {
 			return err

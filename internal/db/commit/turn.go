@@ -172,6 +172,7 @@ func (a *Activity) End() { a.record(-1, 0) }
 // SetIdle sets the idle time to a value that Idle has returned in another process.
 func (a *Activity) SetIdle(idle time.Duration) { a.record(0, idle) }
 
+// record adds calls to the number of calls in progress, and sets the time of the last activity to ago before now.
 func (a *Activity) record(calls int, ago time.Duration) {
 	if a == nil {
 		return

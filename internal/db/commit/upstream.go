@@ -28,6 +28,7 @@ type Upstream interface {
 	IsReachable() bool
 }
 
+// arrivalKey is the context key for the time at which a call began to wait; see Waited.
 type arrivalKey struct{}
 
 func withArrival(ctx context.Context, at time.Time) context.Context {
@@ -354,6 +355,7 @@ type waitlist struct {
 	deferred []*request
 }
 
+// beginResult holds the results of Upstream.Begin.
 type beginResult struct {
 	Attempt
 	err error
@@ -421,7 +423,7 @@ func (q *Queue) runAttempt(begun beginResult) {
 		w.writes = w.writes[w.earlyCount:]
 		return
 	}
-	count := min(len(w.writes), maxUpstreamGroup)
+	count := min(len(w.writes), maxUpstreamGroupSize)
 	group, rest := w.writes[:count], w.writes[count:]
 	for i, r := range group {
 		r.isEarly = i < w.earlyCount
@@ -465,6 +467,7 @@ func (q *Queue) closeWaitlist() {
 	}
 }
 
+// failAll fails each request in group with err, unless claimOrReject has already ended the request.
 func (q *Queue) failAll(group []*request, err error) {
 	for _, r := range group {
 		if !q.claimOrReject(r) {

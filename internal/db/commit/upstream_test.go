@@ -20,7 +20,7 @@ var (
 	errNotHere  = errors.New("not here")
 )
 
-// fakeUpstream notes its calls, and has the commits of others that a test gives it.
+// fakeUpstream records its calls, and holds the commits of other machines that a test gives it.
 type fakeUpstream struct {
 	t     *testing.T
 	queue *Queue

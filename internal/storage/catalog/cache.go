@@ -44,8 +44,8 @@ type Budget interface {
 const (
 	// rowCost is the memory in bytes of one cached row and its map entry, not counting the node's name.
 	rowCost = 400
-	// loanStep is how many bytes the row cache borrows from its Budget at a time.
-	loanStep = 64 << 10
+	// cacheGrowthStep is how many bytes the row cache borrows from its Budget at a time.
+	cacheGrowthStep = 64 << 10
 	// maxInvalidatedKeys is how many cache keys a commit evicts individually. A commit that changes more empties
 	// the cache.
 	maxInvalidatedKeys = 4096
@@ -217,13 +217,13 @@ func (m *rowCache) add(epoch int64, rows []keyedRow) {
 		return
 	}
 	m.mu.RLock()
-	lent, nearlyFull := m.borrowedBytes, m.borrowedBytes-m.usedBytes < loanStep/4
+	lent, nearlyFull := m.borrowedBytes, m.borrowedBytes-m.usedBytes < cacheGrowthStep/4
 	m.mu.RUnlock()
-	more := nearlyFull && m.budget.Lend(lent, loanStep)
+	more := nearlyFull && m.budget.Lend(lent, cacheGrowthStep)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if more {
-		m.borrowedBytes += loanStep
+		m.borrowedBytes += cacheGrowthStep
 	}
 	if m.epoch.Load() != epoch || m.committing.all {
 		return
@@ -308,6 +308,7 @@ func (c *Catalog) Look(ctx context.Context, at int64, fn func(*Lookup) error) er
 	}
 }
 
+// run checks that the lookup's revision is readable, calls fn, and then releases the lookup's connections.
 func (l *Lookup) run(fn func(*Lookup) error) (err error) {
 	defer func() {
 		if l.pooled == nil {
@@ -321,7 +322,7 @@ func (l *Lookup) run(fn func(*Lookup) error) (err error) {
 		l.pool.giveBack(l.pooled)
 	}()
 	if l.view.at != Live {
-		_, err = l.row(cacheKey{kind: keyReadableRevision, a: l.view.at}, func(v *View, _ *cachedRow) (bool, error) { return true, v.readable() })
+		_, err = l.row(cacheKey{kind: keyReadableRevision, a: l.view.at}, func(v *View, _ *cachedRow) (bool, error) { return true, v.checkReadable() })
 	}
 	if err != nil {
 		return err
@@ -379,7 +380,7 @@ func (l *Lookup) row(k cacheKey, read func(*View, *cachedRow) (found bool, err e
 // Child returns a directory's child by name, like [View.Child], but uses the row cache.
 func (l *Lookup) Child(parent int64, name string) (Node, bool, error) {
 	r, err := l.row(childKey(parent, name), func(v *View, r *cachedRow) (bool, error) {
-		return v.readRow(r, childWithContent, selectChild, parent, []byte(name))
+		return v.readRow(r, selectChildWithContent, selectChild, parent, []byte(name))
 	})
 	if err != nil {
 		return Node{}, false, err
@@ -390,7 +391,7 @@ func (l *Lookup) Child(parent int64, name string) (Node, bool, error) {
 // Node returns the node of an entity, like [View.Node], but uses the row cache.
 func (l *Lookup) Node(entity int64) (Node, bool, error) {
 	r, err := l.row(nodeKey(entity), func(v *View, r *cachedRow) (bool, error) {
-		return v.readRow(r, nodeWithContent, selectNode, entity)
+		return v.readRow(r, selectNodeWithContent, selectNode, entity)
 	})
 	if err != nil {
 		return Node{}, false, err
@@ -457,14 +458,14 @@ func (l *Lookup) Summary(entity, revision int64, read func(*View) (Summary, erro
 }
 
 const (
-	onlyChunkColumns = `, c.offset, c.size, c.crc`
-	onlyChunkJoin    = ` LEFT JOIN chunk c ON c.id = p.chunk `
-	whereChild       = `WHERE n.parent = ? AND n.name = ?`
-	whereEntity      = `WHERE n.entity = ?`
-	selectChild      = `SELECT ` + nodeColumns + nodeJoin + whereChild
-	selectNode       = `SELECT ` + nodeColumns + nodeJoin + whereEntity
-	childWithContent = `SELECT ` + nodeColumns + onlyChunkColumns + nodeJoin + onlyChunkJoin + whereChild
-	nodeWithContent  = `SELECT ` + nodeColumns + onlyChunkColumns + nodeJoin + onlyChunkJoin + whereEntity
+	onlyChunkColumns       = `, c.offset, c.size, c.crc`
+	onlyChunkJoin          = ` LEFT JOIN chunk c ON c.id = p.chunk `
+	whereChild             = `WHERE n.parent = ? AND n.name = ?`
+	whereEntity            = `WHERE n.entity = ?`
+	selectChild            = `SELECT ` + nodeColumns + nodeJoin + whereChild
+	selectNode             = `SELECT ` + nodeColumns + nodeJoin + whereEntity
+	selectChildWithContent = `SELECT ` + nodeColumns + onlyChunkColumns + nodeJoin + onlyChunkJoin + whereChild
+	selectNodeWithContent  = `SELECT ` + nodeColumns + onlyChunkColumns + nodeJoin + onlyChunkJoin + whereEntity
 )
 
 // readRow loads a node and its content into r, with a query that includes onlyChunkColumns. A damaged page of the
@@ -490,6 +491,7 @@ func (v *View) readRow(r *cachedRow, query, without string, args ...any) (found 
 	return found, err
 }
 
+// readContent loads the payload with digest d into c, along with its chunk if it has exactly one.
 func (v *View) readContent(d digest.Digest, c *Content) (found bool, err error) {
 	err = v.conn.query(`SELECT p.*`+onlyChunkColumns+` FROM (SELECT `+payloadColumns+` FROM payload `+whereDigest+`) p`+onlyChunkJoin,
 		func(s *sqlite3.Stmt) (bool, error) {
@@ -553,7 +555,8 @@ func (s *tableState) commits() uint32 { return binary.LittleEndian.Uint32(s.stam
 // isLogOnlySince reports whether the transaction log describes every change of cached rows between earlier and s.
 // SQLite restarts its commit count after some crashes, so the forget generations are compared too.
 func (s *tableState) isLogOnlySince(earlier *tableState) bool {
-	return earlier.hasCounts && s.forgetGeneration == earlier.forgetGeneration && s.logOnlyCommits-earlier.logOnlyCommits == int64(s.commits()-earlier.commits())
+	return earlier.hasCounts && s.forgetGeneration == earlier.forgetGeneration &&
+		s.logOnlyCommits-earlier.logOnlyCommits == int64(s.commits()-earlier.commits())
 }
 
 func (v *View) logOnlyCommits() (int64, error) {

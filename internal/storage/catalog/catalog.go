@@ -157,6 +157,7 @@ func schemaOf(c *conn) (version, tables int64, err error) {
 // version returns the schema version.
 func (c *conn) version() (int64, error) { return c.queryInt(`PRAGMA user_version`) }
 
+// connect opens and configures a SQLite connection. If readOnly is set, the connection can only query.
 func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	flags := sqlite3.OPEN_URI | sqlite3.OPEN_READWRITE | sqlite3.OPEN_CREATE
 	if c.options.ReadOnly {
@@ -183,7 +184,7 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_TRIGGER, false); err != nil {
 		return nil, errors.Join(translate(err), sq.Close())
 	}
-	made := &conn{sqlite: sq, stmts: make(map[string]*sqlite3.Stmt), codec: c.codec, damage: c.options.Damage, checkAtPath: c.options.CheckAtPath}
+	made := &conn{sqlite: sq, stmts: make(map[string]*sqlite3.Stmt), codec: c.codec, lastDamagedPage: c.options.Damage, checkAtPath: c.options.CheckAtPath}
 	made.manifestIndex = c.manifestIndex
 	// The write connection sees uncommitted transactions, so it does not share c.logged.
 	made.ownEnded, made.loggedEnded = &c.ownEnded, new(endedVersions)
@@ -211,6 +212,7 @@ func (c *Catalog) ReadOne(ctx context.Context, at int64, fn func(*View) error) e
 	return c.readOne(ctx, at, fn)
 }
 
+// readOne calls fn with a view on a pooled connection, without beginning a read transaction.
 func (c *Catalog) readOne(ctx context.Context, at int64, fn func(*View) error) error {
 	got, err := c.readers.borrow(ctx)
 	if err != nil {
@@ -231,7 +233,7 @@ func (v *View) inSnapshot(fn func(*View) error) error {
 	if err := v.conn.exec(`BEGIN`); err != nil {
 		return err
 	}
-	err := v.readable()
+	err := v.checkReadable()
 	if err == nil {
 		err = fn(v)
 	}
@@ -269,7 +271,7 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	if err := t.loadCounters(); err != nil {
 		return err
 	}
-	defer func() { conn.uncommitted = Totals{} }()
+	defer func() { conn.uncommittedTotals = Totals{} }()
 	if err := conn.exec(`BEGIN IMMEDIATE`); err != nil {
 		return err
 	}
@@ -292,11 +294,11 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	if err == nil {
 		err = c.makeDurable(t)
 	}
-	commits := err == nil && (t.raisedTo != removedTableVersion || conn.sqlite.TotalChanges() != changes)
+	commits := err == nil && (t.upgradedTo != removedTableVersion || conn.sqlite.TotalChanges() != changes)
 	if commits {
 		err = c.commit(t)
-		if err == nil && t.raisedTo != 0 && c.options.Upgraded != nil {
-			c.options.Upgraded(int(t.raisedFrom), int(t.raisedTo))
+		if err == nil && t.upgradedTo != 0 && c.options.Upgraded != nil {
+			c.options.Upgraded(int(t.upgradedFrom), int(t.upgradedTo))
 		}
 		for _, fn := range t.commitHooks {
 			if err == nil {
@@ -364,6 +366,7 @@ var ErrNewer = errors.New("the tables have a newer format")
 // ErrFull is wrapped by errors that mean the disk is full.
 var ErrFull = errors.New("disk is full")
 
+// corrupt returns a formatted error that wraps ErrCorrupt.
 func corrupt(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...))
 }

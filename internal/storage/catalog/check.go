@@ -40,7 +40,8 @@ func (v *View) CheckRows(ctx context.Context, problem func(error)) (Counts, erro
 		sound = false
 		problem(err)
 	}}
-	err := c.run(ctx, c.checkPayloads, c.checkNodes, c.checkTree, c.checkVersions, c.checkAttributes, c.checkLog, c.checkGaps, c.checkJournal, c.checkSettings, c.checkLocations)
+	err := c.run(ctx, c.checkPayloads, c.checkNodes, c.checkTree, c.checkVersions, c.checkAttributes,
+		c.checkLog, c.checkGaps, c.checkJournal, c.checkSettings, c.checkLocations)
 	if err == nil && sound { // otherwise the remaining checks would only report the same damage again
 		err = c.run(ctx, c.checkTotals, c.checkLogIsComplete)
 	}
@@ -95,6 +96,8 @@ func (c *Catalog) Sound(ctx context.Context) error {
 	return c.Read(ctx, Live, func(v *View) error { return v.FirstProblem(ctx) })
 }
 
+// run runs the given checks in order. It reports corruption as a problem and continues, and stops at any other
+// error.
 func (c *checker) run(ctx context.Context, steps ...func() error) error {
 	for _, step := range steps {
 		err := c.view.conn.interruptible(ctx, step) // checking large tables takes long

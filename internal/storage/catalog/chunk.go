@@ -160,9 +160,9 @@ func (t *Tx) putChunk(c *Chunk, digestColumn []byte) error {
 	}
 	t.addedBytes += c.Kept()
 	if t.unflushed && c.Local() {
-		t.toCarry = append(t.toCarry, *c)
+		t.unflushedChunks = append(t.unflushedChunks, *c)
 	}
-	t.conn.uncommitted.countChunk(c, 1)
+	t.conn.uncommittedTotals.countChunk(c, 1)
 	return t.conn.exec(`INSERT INTO chunk(id, digest, offset, size, crc) VALUES(?, ?, ?, ?, ?)`,
 		c.ID, digestColumn, c.Offset, c.sizeColumn(), c.checksum().sum())
 }
@@ -185,8 +185,8 @@ func (t *Tx) MoveKnownChunk(old *Chunk, offset, stored int64) error {
 	if err := t.prepareForChunk(&c); err != nil {
 		return err
 	}
-	t.conn.uncommitted.countChunk(old, -1)
-	t.conn.uncommitted.countChunk(&c, 1)
+	t.conn.uncommittedTotals.countChunk(old, -1)
+	t.conn.uncommittedTotals.countChunk(&c, 1)
 	return t.conn.exec(`UPDATE chunk SET offset = ?, size = ?, crc = ? WHERE id = ?`, offset, c.sizeColumn(), c.checksum().sum(), c.ID)
 }
 

@@ -52,7 +52,7 @@ func (c *Catalog) WorthVacuum(ctx context.Context, erase bool) (worth bool, err 
 		if err != nil {
 			return err
 		}
-		forgot, err := v.Setting(settingForgot)
+		forgot, err := v.Setting(settingHasForgottenBytes)
 		worth = sparse != 0 || erase && forgot != ""
 		return err
 	})
@@ -75,7 +75,7 @@ func (c *Catalog) Vacuum(ctx context.Context) (token string, err error) {
 }
 
 func (c *Catalog) vacuum(ctx context.Context, got *conn) (token string, _ error) {
-	forgot, err := (&View{got, Live}).Setting(settingForgot)
+	forgot, err := (&View{got, Live}).Setting(settingHasForgottenBytes)
 	if err != nil {
 		return "", err
 	}
@@ -93,7 +93,7 @@ func (c *Catalog) vacuum(ctx context.Context, got *conn) (token string, _ error)
 	}
 	if err == nil && forgot != "" {
 		token = rand.Text() // a later forget or Vacuum overwrites the stored token
-		err = c.transact(got, func(t *Tx) error { return t.SetSetting(settingForgot, token) })
+		err = c.transact(got, func(t *Tx) error { return t.SetSetting(settingHasForgottenBytes, token) })
 	}
 	return token, errors.Join(err, got.exec(`PRAGMA temp_store = MEMORY`))
 }
@@ -101,7 +101,7 @@ func (c *Catalog) vacuum(ctx context.Context, got *conn) (token string, _ error)
 // HoldsForgotten reports whether unused parts of pages may have bytes of forgotten rows.
 func (c *Catalog) HoldsForgotten(ctx context.Context) (holds bool, err error) {
 	err = c.ReadOne(ctx, Live, func(v *View) error {
-		value, err := v.Setting(settingForgot)
+		value, err := v.Setting(settingHasForgottenBytes)
 		holds = value != ""
 		return err
 	})
@@ -112,11 +112,11 @@ func (c *Catalog) HoldsForgotten(ctx context.Context) (holds bool, err error) {
 // HoldsForgotten is false afterwards, unless more was forgotten in the meantime.
 func (c *Catalog) RecordErased(ctx context.Context, token string) error {
 	return c.Write(ctx, func(t *Tx) error {
-		now, err := t.Setting(settingForgot)
+		now, err := t.Setting(settingHasForgottenBytes)
 		if err != nil || now != token {
 			return err
 		}
-		return t.SetSetting(settingForgot, "")
+		return t.SetSetting(settingHasForgottenBytes, "")
 	})
 }
 

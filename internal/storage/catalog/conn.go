@@ -22,11 +22,11 @@ type conn struct {
 	ownEnded, loggedEnded *endedVersions
 	manifestIndex         *manifestIndex // shared with the Catalog
 	// damage, if not nil, returns an error that names the page that was last found damaged.
-	damage func() error
+	lastDamagedPage func() error
 	// checkAtPath, if not nil, returns an error if the database file is missing from its path.
 	checkAtPath func() error
-	// uncommitted is the change that the connection's open Tx has made to the totals.
-	uncommitted Totals
+	// uncommittedTotals is the change that the connection's open Tx has made to the totals.
+	uncommittedTotals Totals
 	// lastCounters holds the counters of the connection's previous Tx, for the next Tx to reuse. It is nil unless
 	// the previous Tx made a log-only commit; see settingLogOnlyCommits.
 	lastCounters *counters
@@ -40,8 +40,8 @@ func (c *conn) translate(err error) error {
 			return moved
 		}
 	}
-	if errors.Is(err, sqlite3.IOERR_DATA) && c.damage != nil {
-		if page := c.damage(); page != nil {
+	if errors.Is(err, sqlite3.IOERR_DATA) && c.lastDamagedPage != nil {
+		if page := c.lastDamagedPage(); page != nil {
 			return fmt.Errorf("%w: %w", ErrCorrupt, page)
 		}
 	}

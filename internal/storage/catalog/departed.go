@@ -173,7 +173,7 @@ func (t *Tx) DropDeparted(names []string) error {
 			return err
 		}
 	}
-	return t.putSetting(settingForgot, "yes")
+	return t.putSetting(settingHasForgottenBytes, "yes")
 }
 
 // DropDepartedExcept deletes all departed rows (saved copies of deleted rows) that are not in needed.

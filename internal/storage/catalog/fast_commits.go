@@ -101,7 +101,7 @@ func (t *Tx) upgradeToFastCommits() error {
 		err = t.recount()
 	}
 	if last == 0 {
-		t.raisedTo = 0 // do not report the upgrade of a new file
+		t.upgradedTo = 0 // do not report the upgrade of a new file
 	}
 	return err
 }
@@ -117,7 +117,7 @@ func (c *Catalog) makeDurable(t *Tx) error {
 	if !mayCarry {
 		return c.dropCopies(t)
 	}
-	for _, chunk := range t.toCarry {
+	for _, chunk := range t.unflushedChunks {
 		record, err := c.options.Records.Read(&chunk)
 		if err != nil {
 			return err

@@ -39,6 +39,7 @@ func (t *Tx) Forget(f *Forgetting) error {
 	return t.endForget(entry, c)
 }
 
+// forget deletes and rewrites the rows that f lists, and records the changed transactions in c.
 func (t *Tx) forget(f *Forgetting, c *forgetChanges) error {
 	if f.extraRemovals.changesKeptRevisions() || f.dropped == nil { // no range of forgotten revisions records such a forget
 		if err := t.retireRowID(kindUnlistedForget, 1); err != nil {
@@ -48,7 +49,7 @@ func (t *Tx) forget(f *Forgetting, c *forgetChanges) error {
 	if !f.changesHistory() {
 		return t.dropContent(f)
 	}
-	if err := t.SetSetting(settingForgot, "yes"); err != nil {
+	if err := t.SetSetting(settingHasForgottenBytes, "yes"); err != nil {
 		return err
 	}
 	r := newForgetter(t, f)
@@ -122,7 +123,7 @@ func (r *forgetter) forgetNodes() (err error) {
 // purgeEntity removes every row of an entity.
 func (t *Tx) purgeEntity(entity int64) error {
 	count := func(s *sqlite3.Stmt) (bool, error) {
-		t.conn.uncommitted.countNode(s.ColumnBool(0), -1)
+		t.conn.uncommittedTotals.countNode(s.ColumnBool(0), -1)
 		return false, nil
 	}
 	return cmp.Or(
@@ -517,7 +518,7 @@ func (r *forgetter) cutVersion(v deletedVersion) error {
 		return err
 	}
 	if v.until == 0 {
-		r.conn.uncommitted.countNode(true, -1)
+		r.conn.uncommittedTotals.countNode(true, -1)
 		err = r.conn.exec(`DELETE FROM node WHERE entity = ?`, v.Entity)
 	} else {
 		err = r.conn.exec(`DELETE FROM version WHERE entity = ? AND revision = ?`, v.Entity, v.Revision)

@@ -15,7 +15,7 @@ import (
 //
 // Invariants:
 //
-//   - Every kept revision reads the same afterwards, except for the extra removals in [Also].
+//   - Every kept revision reads the same afterwards, except for Forgetting.extraRemovals.
 //   - A payload is kept while a node or a kept version references it. A chunk is kept while a payload contains it.
 //
 // Steps:

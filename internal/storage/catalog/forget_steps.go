@@ -64,8 +64,7 @@ type Steps struct {
 
 // Plan divides f, which was planned on this view, into steps of about rows rows each. A step may have more, because
 // a revision or a payload is never split. A step also never begins with a revision for which joined returns true,
-// which ties the revision to its predecessor. There is always a first step, and it includes all extra removals in
-// [Also].
+// which ties the revision to its predecessor. There is always a first step, and it includes all extra removals.
 func (v *View) Plan(f *Forgetting, rows int, joined func(revision int64) bool) (*Steps, error) {
 	s := &Steps{dropped: f.dropped, content: contentOf(f)}
 	var err error
@@ -103,10 +102,10 @@ func (s *Steps) Done(step *Forgetting, generation ForgetGeneration) {
 	s.remaining, s.dropped, s.generation = s.remaining[1:], s.dropped[len(step.dropped):], generation
 }
 
-// schedule assigns each row that a Forgetting deletes to a slot. Consecutive slots are later grouped into steps.
+// forgetSchedule assigns each row that a Forgetting deletes to a slot. Consecutive slots are later grouped into steps.
 // The first slots correspond to the dropped revisions. After them, each payload and chunk that belongs to no
 // revision has its own slot.
-type schedule struct {
+type forgetSchedule struct {
 	plan             *Forgetting
 	payloads, chunks map[int64]int // the slot of each row id
 	weights          []int         // the cost of each slot, in rows
@@ -117,13 +116,13 @@ type schedule struct {
 
 // slotFor returns the slot of a row that ends at revision until. It is the slot of the last dropped revision before
 // until.
-func (d *schedule) slotFor(until int64) int {
+func (d *forgetSchedule) slotFor(until int64) int {
 	n, _ := slices.BinarySearchFunc(d.plan.dropped, until, func(g gap, id int64) int { return cmp.Compare(g.first, id) })
 	return max(n-1, 0)
 }
 
 // addContent adds a payload or chunk row to the weight of its slot. A row that has no slot yet gets a new slot.
-func (d *schedule) addContent(slots map[int64]int, row int64) {
+func (d *forgetSchedule) addContent(slots map[int64]int, row int64) {
 	_, has := slots[row]
 	if !has {
 		slots[row] = len(d.weights)
@@ -132,8 +131,9 @@ func (d *schedule) addContent(slots map[int64]int, row int64) {
 	d.weights[slots[row]]++
 }
 
-func (v *View) buildSchedule(f *Forgetting) (*schedule, error) {
-	d := &schedule{plan: f, payloads: make(map[int64]int), chunks: make(map[int64]int), weights: make([]int, max(len(f.dropped), 1))}
+// buildSchedule assigns each row that f deletes to a slot, and estimates the cost of each slot.
+func (v *View) buildSchedule(f *Forgetting) (*forgetSchedule, error) {
+	d := &forgetSchedule{plan: f, payloads: make(map[int64]int), chunks: make(map[int64]int), weights: make([]int, max(len(f.dropped), 1))}
 	passed := 0
 	for i, g := range f.dropped {
 		// A step also reads the kept versions between the deleted versions. Reading a version costs less than
@@ -167,7 +167,7 @@ func (v *View) buildSchedule(f *Forgetting) (*schedule, error) {
 
 // addLongRecords fills d.longRecords, and adds the cost of each long record to the weight of the last slot that
 // rewrites it.
-func (d *schedule) addLongRecords(v *View) error {
+func (d *forgetSchedule) addLongRecords(v *View) error {
 	slots := make(map[int64][]int) // by transaction, the slots that rewrite its record
 	meet := func(revision, until int64) {
 		slots[revision] = append(slots[revision], d.slotFor(until))
@@ -210,7 +210,7 @@ func (v *View) recordSize(id int64) (int, error) {
 }
 
 // divide groups consecutive slots into steps of about rows rows each.
-func (d *schedule) divide(rows int, joined func(revision int64) bool) []*Forgetting {
+func (d *forgetSchedule) divide(rows int, joined func(revision int64) bool) []*Forgetting {
 	f := d.plan
 	steps := []*Forgetting{{extraRemovals: f.extraRemovals}}
 	stepOf := make([]*Forgetting, len(d.weights))
@@ -333,6 +333,7 @@ func (s *Steps) CatchUp(v *View) (busy bool, _ error) {
 	return s.usedSince.lastTransaction > before, err
 }
 
+// checkGeneration returns ErrOutdated if a different forget has committed since the plan or the last step.
 func (s *Steps) checkGeneration(v *View) error {
 	generation, err := v.ForgetGeneration()
 	if err == nil && generation != s.generation {
@@ -375,7 +376,8 @@ func (s *Steps) Confirm(t *Tx, isExempt func(payload int64) bool) (*Forgetting, 
 	planned := s.remaining[0]
 	step := &Forgetting{
 		Versions: int64(len(planned.versions)), dropped: planned.dropped, gaps: old.union(planned.dropped),
-		extraRemovals: planned.extraRemovals, versions: planned.versions, annotations: planned.annotations, isLaterStep: planned.isLaterStep, retained: newContentSet(),
+		extraRemovals: planned.extraRemovals, versions: planned.versions, annotations: planned.annotations,
+		isLaterStep: planned.isLaterStep, retained: newContentSet(),
 	}
 	for _, p := range planned.Payloads {
 		named, err := t.isStillReferenced(step, p.ID)

@@ -197,7 +197,8 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 	}
 }
 
-// checkAnnotationRanges reads all notes: each must be in a kept revision, and reach the next unless one lies between them.
+// checkAnnotationRanges reads all annotation values. Each must be in a kept revision, and must extend to the next
+// value unless a kept revision lies between them.
 func checkAnnotationRanges(t *testing.T, v *View, where string) {
 	t.Helper()
 	gaps, err := v.Gaps()

@@ -36,8 +36,8 @@ func (g *gap) checksum() *rowChecksum {
 	return newRowChecksum('f').ints(g.first, g.last, g.time.UnixNano())
 }
 
-// readable returns a *ForgottenError when the view's revision was forgotten.
-func (v *View) readable() error {
+// checkReadable returns a *ForgottenError when the view's revision was forgotten.
+func (v *View) checkReadable() error {
 	if v.at == Live {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (v *View) readable() error {
 // Readable returns a *ForgottenError when a revision was forgotten.
 func (v *View) Readable(revision int64) error {
 	past := View{v.conn, revision}
-	return past.readable()
+	return past.checkReadable()
 }
 
 // isValid reports whether the gap's row has the checksum crc and a well-formed range.

@@ -129,7 +129,7 @@ func TestPlacesHaveOneEncoding(t *testing.T) {
 }
 
 // FuzzDecodePlaces checks that any input that decodes is the canonical encoding of
-// places within their pack.
+// locations within their pack.
 func FuzzDecodePlaces(f *testing.F) {
 	f.Add(encodeLocations([]PackEntry{{5, 4, 100, 1}, {6, 104, 20, 0}}), int64(5), int64(1000))
 	f.Add([]byte{}, int64(1), int64(0))

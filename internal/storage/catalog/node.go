@@ -57,6 +57,7 @@ func payloadForChecksum(n *Node) int64 {
 	return n.Payload
 }
 
+// payloadArg returns the SQL argument for a node's payload column: the payload's row id, or nil for a directory.
 func payloadArg(n *Node) any {
 	if !n.File {
 		return nil

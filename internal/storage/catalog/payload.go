@@ -274,11 +274,11 @@ func (t *Tx) ChunkByDigest(d digest.Digest) (c Chunk, found bool, err error) {
 // temporary payload was published only to become part of another payload.
 const settingTemporary = "temporary/"
 
-func temporaryName(d digest.Digest) string { return settingTemporary + hex.EncodeToString(d[:]) }
+func temporarySettingName(d digest.Digest) string { return settingTemporary + hex.EncodeToString(d[:]) }
 
 // SetTemporary sets or clears the flag that marks a payload as temporary.
 func (t *Tx) SetTemporary(d digest.Digest, temporary bool) error {
-	name := temporaryName(d)
+	name := temporarySettingName(d)
 	if temporary {
 		return t.SetSetting(name, "1")
 	}
@@ -287,7 +287,7 @@ func (t *Tx) SetTemporary(d digest.Digest, temporary bool) error {
 
 // IsTemporary reports whether a payload is marked as temporary.
 func (v *View) IsTemporary(d digest.Digest) (bool, error) {
-	value, err := v.Setting(temporaryName(d))
+	value, err := v.Setting(temporarySettingName(d))
 	return value != "", err
 }
 

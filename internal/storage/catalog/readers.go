@@ -126,6 +126,8 @@ func (x *lookupConn) drop() (lent int64) {
 	return lent
 }
 
+// setWriting records whether the write connection is borrowed. It also ends the lookup connection's read
+// transaction, as soon as that connection is not in use.
 func (x *lookupConn) setWriting(writing bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

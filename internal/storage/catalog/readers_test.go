@@ -22,7 +22,7 @@ func (b *countedBudget) Lend(_, more int64) bool {
 
 func (b *countedBudget) Return(bytes int64) { b.lent -= bytes }
 
-// lookInTables calls fn within each of enough lookups to open the express.
+// lookInTables calls fn within each of enough lookups to open the lookup connection.
 func lookInTables(t *testing.T, c *Catalog, fn func(*View) error) {
 	t.Helper()
 	for range lookupConnPeriod {

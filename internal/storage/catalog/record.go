@@ -263,6 +263,7 @@ func (d *recordDecoder) varint() int64 {
 	return v
 }
 
+// id consumes the id of an entity or a transaction, which must be positive and less than forever.
 func (d *recordDecoder) id() int64 {
 	v := d.uvarint()
 	if v == 0 || v >= uint64(forever) {
@@ -308,11 +309,11 @@ func (d *recordDecoder) fact() Fact {
 }
 
 const (
-	// packedVersion is the first byte of a compressed record in the transaction log.
-	packedVersion = 2
-	// separatedVersion is the first byte of a compressed record whose digests were separated from its facts before
+	// recordFormatCompressed is the first byte of a compressed record in the transaction log.
+	recordFormatCompressed = 2
+	// recordFormatSeparated is the first byte of a compressed record whose digests were separated from its facts before
 	// compression.
-	separatedVersion = 3
+	recordFormatSeparated = 3
 	// minCompressedSize is the size in bytes from which a record is compressed. Shorter records do not overflow
 	// their page.
 	minCompressedSize = 4 << 10
@@ -348,10 +349,10 @@ func (p *recordCodec) compress(record []byte, separated bool) ([]byte, error) {
 		return nil, fmt.Errorf("compress a record: %w", err)
 	}
 	head, rest := splitRecord(record)
-	out := append([]byte{packedVersion}, head[1:]...)
+	out := append([]byte{recordFormatCompressed}, head[1:]...)
 	var digests []byte
 	if separated {
-		out[0] = separatedVersion
+		out[0] = recordFormatSeparated
 		rest, digests = separateDigests(rest)
 	}
 	out = encoder.EncodeAll(rest, binary.AppendUvarint(out, uint64(len(rest)+len(digests))))
@@ -385,14 +386,14 @@ func (p *recordCodec) decompress(stored []byte) ([]byte, error) {
 	if err != nil || len(out)-len(head) != int(size) {
 		return nil, corrupt("compressed transaction record: %d bytes of %d, %v", len(out)-len(head), size, err)
 	}
-	if stored[0] == separatedVersion {
+	if stored[0] == recordFormatSeparated {
 		return appendRejoined(slices.Clip(out[:len(head)]), out[len(head):])
 	}
 	return out, nil
 }
 
 func isCompressedFormat(version byte) bool {
-	return version == packedVersion || version == separatedVersion
+	return version == recordFormatCompressed || version == recordFormatSeparated
 }
 
 // splitRecord splits a record into its head (format version, id and time) and the rest. The rest is empty for a

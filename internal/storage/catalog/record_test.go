@@ -188,7 +188,7 @@ func TestLargeRecordsAreCompressedAndReadAsTheyWere(t *testing.T) {
 		}); err != nil {
 			return err
 		}
-		if len(kept) > len(want)/3 || kept[0] != separatedVersion {
+		if len(kept) > len(want)/3 || kept[0] != recordFormatSeparated {
 			t.Errorf("the log has %d bytes for a record of %d", len(kept), len(want))
 		}
 		if version, err := v.conn.version(); version != ownerFormsVersion || err != nil {
@@ -258,8 +258,8 @@ func FuzzKeptRecord(f *testing.F) {
 	}
 	f.Add(kept)
 	f.Add(record)
-	f.Add([]byte{packedVersion})
-	f.Add([]byte{packedVersion, 1, 1, 0xff, 0xff, 0xff, 0x7f, 1})
+	f.Add([]byte{recordFormatCompressed})
+	f.Add([]byte{recordFormatCompressed, 1, 1, 0xff, 0xff, 0xff, 0x7f, 1})
 	f.Add(append(bytes.Clone(kept[:len(kept)-1]), 0))
 	f.Fuzz(func(t *testing.T, kept []byte) {
 		record, err := p.decompress(kept)

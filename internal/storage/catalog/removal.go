@@ -236,7 +236,7 @@ func (t *Tx) Remove(ctx context.Context, r *Removal, to Position, add func() err
 	c := &forgetChanges{payloads: r.Payloads, chunks: r.Chunks, purge: r.Purge}
 	entry.last, entry.id, entry.through = to.Forgets, r.ID, from.Transaction
 	for _, step := range []func() error{
-		func() error { return t.SetSetting(settingForgot, "yes") },
+		func() error { return t.SetSetting(settingHasForgottenBytes, "yes") },
 		func() error { return t.AllowEqualNames(true) },
 		func() error { return t.editLog(r, c) },
 		func() error { return t.dropContent(&Forgetting{Payloads: payloads, Chunks: chunks}) },
@@ -266,7 +266,7 @@ func (t *Tx) Remove(ctx context.Context, r *Removal, to Position, add func() err
 func (t *Tx) editLog(r *Removal, c *forgetChanges) error {
 	t.lastID = 0 // disable the isNew shortcut, since the rebuilt entities are not new
 	if r.All {
-		t.conn.uncommitted.Files, t.conn.uncommitted.Directories = -t.totals.Files, -t.totals.Directories
+		t.conn.uncommittedTotals.Files, t.conn.uncommittedTotals.Directories = -t.totals.Files, -t.totals.Directories
 		return t.conn.execAll(`DELETE FROM log`, `DELETE FROM node`, `DELETE FROM version`, `DELETE FROM attribute`)
 	}
 	affected, edits := make(map[int64]bool), r.Edits
@@ -316,6 +316,7 @@ func (t *Tx) rewindChunkIDs(last int64) error {
 	return t.conn.exec(`DELETE FROM removed WHERE kind = ?`, int64(kindChunk))
 }
 
+// enforceUniqueNames checks that no two nodes share a name in a directory, and restores the unique index on names.
 func (t *Tx) enforceUniqueNames() error {
 	twice, err := t.conn.queryInt(`SELECT 1 FROM node GROUP BY parent, name HAVING count(*) > 1`)
 	if err == nil && twice != 0 {

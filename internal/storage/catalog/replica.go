@@ -254,6 +254,7 @@ func (t *Tx) MakeLive() error {
 		SELECT RAISE(ABORT, 'this file belongs to stardust replicate --live, and only release 0.7 or later can write to it'); END;`)))
 }
 
+// endLive drops the triggers that mark the file as belonging to replicate --live.
 func (t *Tx) endLive() error {
 	t.OnCommit(func() { t.isLiveFile.Store(false) })
 	return translate(t.conn.sqlite.Exec(liveTriggers(`DROP TRIGGER IF EXISTS live_%s;`)))

@@ -85,7 +85,7 @@ func (t *Tx) DropChunk(id int64) error {
 	err := t.conn.query(`SELECT offset, size FROM chunk WHERE id = ?`, func(s *sqlite3.Stmt) (bool, error) {
 		c := Chunk{Offset: s.ColumnInt64(0)}
 		c.setSizes(s.ColumnInt64(1))
-		t.conn.uncommitted.countChunk(&c, -1)
+		t.conn.uncommittedTotals.countChunk(&c, -1)
 		return false, nil
 	}, id)
 	if err != nil {
@@ -108,7 +108,7 @@ func (t *Tx) DropPayload(id int64) error {
 		return err
 	}
 	err := t.conn.query(`SELECT size FROM payload WHERE id = ?`, func(s *sqlite3.Stmt) (bool, error) {
-		t.conn.uncommitted.countPayload(s.ColumnInt64(0), -1)
+		t.conn.uncommittedTotals.countPayload(s.ColumnInt64(0), -1)
 		return false, nil
 	}, id)
 	if err != nil {

@@ -11,13 +11,13 @@ package catalog
 // While a file may lack chunks, partialFileVersion replaces shortFormsVersion. While a file has fast commits,
 // fastCommitsVersion replaces ownerFormsVersion. Only these two upgrades are ever reverted.
 const (
-	removedTableVersion   = 2
-	compressionVersion    = 3
-	shortFormsVersion     = 4
-	partialFileVersion    = 5
-	borrowedDigestVersion = 6
-	ownerFormsVersion     = 7
-	fastCommitsVersion    = 8
+	removedTableVersion   = 2 // adds the table of the largest deleted row ids
+	compressionVersion    = 3 // allows forgotten revisions, and compressed chunks and records
+	shortFormsVersion     = 4 // indexes digest prefixes, and abbreviates attribute values
+	partialFileVersion    = 5 // the file may lack chunks that its bucket has
+	borrowedDigestVersion = 6 // a chunk may borrow its payload's digest; abbreviates one attribute name
+	ownerFormsVersion     = 7 // abbreviates file metadata with an owner, and stores the totals
+	fastCommitsVersion    = 8 // adds the table of record copies for fast commits
 	newestVersion         = fastCommitsVersion
 
 	setRemovedTableVersion   = `PRAGMA user_version = 2;`

@@ -12,9 +12,9 @@ import (
 // written, and are not part of its content.
 const SettingCompression = "compression"
 
-// settingForgot names a setting that is not empty while unused parts of pages may still contain bytes of forgotten
+// settingHasForgottenBytes names a setting that is not empty while unused parts of pages may still contain bytes of forgotten
 // rows.
-const settingForgot = "forgot"
+const settingHasForgottenBytes = "forgot"
 
 func settingChecksum(name, value []byte) *rowChecksum {
 	return newRowChecksum('s').bytes(name).bytes(value)

@@ -12,7 +12,7 @@ import (
 
 // settingTotals names the setting that stores the Totals, since adding up all rows is slow in a large database.
 // Every statement that inserts, changes or deletes a node, a payload or a chunk records the difference in
-// conn.uncommitted, and the commit adds the difference to the setting. Tables before ownerFormsVersion cannot have
+// conn.uncommittedTotals, and the commit adds the difference to the setting. Tables before ownerFormsVersion cannot have
 // the setting, because older releases would change their rows without updating it.
 //
 // The totals are for information only. No decision that could lose data may rely on them.
@@ -88,7 +88,7 @@ func (v *View) Totals() (Totals, error) {
 	if !stored && (err == nil || errors.Is(err, ErrCorrupt)) {
 		return v.computeTotals()
 	}
-	totals.add(v.conn.uncommitted)
+	totals.add(v.conn.uncommittedTotals)
 	return totals, err
 }
 
@@ -134,11 +134,11 @@ func (t *Tx) loadCounters() (err error) {
 
 // commitTotals adds the Tx's changes to the stored totals.
 func (t *Tx) commitTotals() error {
-	if !t.hasTotals || t.conn.uncommitted == (Totals{}) {
+	if !t.hasTotals || t.conn.uncommittedTotals == (Totals{}) {
 		return nil
 	}
 	defer t.accountChanges(t.conn.sqlite.TotalChanges())
-	t.totals.add(t.conn.uncommitted)
+	t.totals.add(t.conn.uncommittedTotals)
 	return t.putSetting(settingTotals, t.totals.text())
 }
 
@@ -159,6 +159,8 @@ func (c *Catalog) Recount(ctx context.Context) error {
 	return c.Write(ctx, (*Tx).recount)
 }
 
+// recount stores freshly computed totals and resets the count of log-only commits, if the schema version allows
+// stored totals.
 func (t *Tx) recount() error {
 	if version, err := t.version(); err != nil || version <= borrowedDigestVersion {
 		return err
@@ -167,7 +169,7 @@ func (t *Tx) recount() error {
 	if err != nil {
 		return err
 	}
-	t.totals, t.hasTotals, t.conn.uncommitted = totals, true, Totals{}
+	t.totals, t.hasTotals, t.conn.uncommittedTotals = totals, true, Totals{}
 	return cmp.Or(t.SetSetting(settingTotals, totals.text()), t.RemoveSetting(settingLogOnlyCommits))
 }
 
@@ -177,7 +179,7 @@ func (c *checker) checkTotals() error {
 	if !found {
 		return err
 	}
-	stored.add(c.view.conn.uncommitted)
+	stored.add(c.view.conn.uncommittedTotals)
 	counted, err := c.view.computeTotals()
 	if err == nil && stored != counted {
 		return corrupt("the totals of the tables are %s, but their rows add up to %s; compact counts them again", stored.text(), counted.text())

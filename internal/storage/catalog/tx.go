@@ -17,24 +17,24 @@ type Tx struct {
 	View
 	counters
 	isLiveFile *atomic.Bool // points to the Catalog's flag
-	// raisedFrom and raisedTo are the schema versions before and after this Tx, if it upgraded the schema.
-	raisedFrom, raisedTo int64
+	// upgradedFrom and upgradedTo are the schema versions before and after this Tx, if it upgraded the schema.
+	upgradedFrom, upgradedTo int64
 	// addedBytes is the stored size of the chunks that this Tx inserted.
 	addedBytes int64
 	// countedChunks is the set of chunks that CountChunk has added to addedBytes.
 	countedChunks map[digest.Digest]bool
-	// payloadCache holds some of the payloads that this Tx has inserted or read ahead. readAhead is the row id up
+	// payloadCache holds some of the payloads that this Tx has inserted or read ahead. readAheadThrough is the row id up
 	// to which payloads have been read ahead.
-	payloadCache map[digest.Digest]Payload
-	readAhead    int64
-	expectedRows int // the rows announced through ExpectRows
-	commitHooks  []func()
-	changed      invalidation
-	digests      *digestFilter // nil in a Tx that only plans
-	// unflushed is set by SkipFlush. toCarry lists the chunks that were added after that call, whose records may
+	payloadCache     map[digest.Digest]Payload
+	readAheadThrough int64
+	expectedRows     int // the rows announced through ExpectRows
+	commitHooks      []func()
+	changed          invalidation
+	digests          *digestFilter // nil in a Tx that only plans
+	// unflushed is set by SkipFlush. unflushedChunks lists the chunks that were added after that call, whose records may
 	// not be durable.
-	unflushed bool
-	toCarry   []Chunk
+	unflushed       bool
+	unflushedChunks []Chunk
 }
 
 // counters caches numbers that a Tx reads from the tables. Each is zero until it is first read. There is only one
@@ -93,7 +93,7 @@ func (t *Tx) upgradeSchema(to int64, set string) error {
 	if err != nil || version >= to {
 		return err
 	}
-	t.schemaVersion, t.raisedFrom, t.raisedTo = 0, cmp.Or(t.raisedFrom, version), to
+	t.schemaVersion, t.upgradedFrom, t.upgradedTo = 0, cmp.Or(t.upgradedFrom, version), to
 	return translate(t.conn.sqlite.Exec(set))
 }
 
@@ -137,7 +137,7 @@ func (t *Tx) putPayload(p *Payload, entries func(yield func(ChunkRef) bool)) err
 		return err
 	}
 	t.trackRowID(kindPayload, p.ID)
-	t.conn.uncommitted.countPayload(p.Size, 1)
+	t.conn.uncommittedTotals.countPayload(p.Size, 1)
 	t.digests.add(p.Digest)
 	t.cachePayload(p)
 	return t.ExpectRows(rowsPerFile)
@@ -228,7 +228,7 @@ func (t *Tx) storedRecord(record []byte) ([]byte, error) {
 		return nil, err
 	}
 	stored, err := t.conn.codec.compress(record, version >= borrowedDigestVersion)
-	if err == nil && stored[0] == packedVersion {
+	if err == nil && stored[0] == recordFormatCompressed {
 		err = t.upgradeForCompression()
 	}
 	return stored, err
@@ -268,7 +268,7 @@ func (t *Tx) applyEntity(id, entity int64, facts []Fact) error {
 		}
 	}
 	if !touched {
-		return t.touch(id, entity)
+		return t.bumpRevision(id, entity)
 	}
 	if removed {
 		return t.removeNode(id, &old, existed)
@@ -299,8 +299,9 @@ func (t *Tx) applyNodeFact(n *Node, f *Fact) error {
 	return nil
 }
 
+// putNode writes the row of the node now. If the node existed, its old state is kept as a past version.
 func (t *Tx) putNode(old *Node, existed bool, now *Node) error {
-	t.conn.uncommitted.countNode(now.File, 1)
+	t.conn.uncommittedTotals.countNode(now.File, 1)
 	if !existed {
 		return t.conn.exec(`INSERT INTO node(entity, parent, name, payload, revision, crc) VALUES(?, ?, ?, ?, ?, ?)`,
 			now.Entity, now.Parent, []byte(now.Name), payloadArg(now), now.Revision, now.checksum().sum())
@@ -308,7 +309,7 @@ func (t *Tx) putNode(old *Node, existed bool, now *Node) error {
 	if err := t.archiveVersion(old, now.Revision, false); err != nil {
 		return err
 	}
-	t.conn.uncommitted.countNode(old.File, -1)
+	t.conn.uncommittedTotals.countNode(old.File, -1)
 	if old.Parent == now.Parent && old.Name == now.Name { // SQLite rewrites the indexes of every column that an UPDATE sets
 		return t.conn.exec(`UPDATE node SET payload = ?, revision = ?, crc = ? WHERE entity = ?`,
 			payloadArg(now), now.Revision, now.checksum().sum(), now.Entity)
@@ -324,12 +325,12 @@ func (t *Tx) removeNode(id int64, old *Node, existed bool) error {
 	if err := t.archiveVersion(old, id, true); err != nil {
 		return err
 	}
-	t.conn.uncommitted.countNode(old.File, -1)
+	t.conn.uncommittedTotals.countNode(old.File, -1)
 	return t.conn.exec(`DELETE FROM node WHERE entity = ?`, old.Entity)
 }
 
-// touch gives a node a new revision when only other attributes changed.
-func (t *Tx) touch(id, entity int64) error {
+// bumpRevision gives a node a new revision when only other attributes changed.
+func (t *Tx) bumpRevision(id, entity int64) error {
 	n, found, err := t.Node(entity)
 	if err != nil || !found {
 		return err
@@ -440,13 +441,13 @@ func (t *Tx) payloadForFact(d digest.Digest) (p Payload, found bool, err error) 
 	if p, found = t.payloadCache[d]; found {
 		return p, true, nil
 	}
-	if p, found, err = t.View.Payload(d); err != nil || !found || !t.isBulk() || p.ID <= t.readAhead {
+	if p, found, err = t.View.Payload(d); err != nil || !found || !t.isBulk() || p.ID <= t.readAheadThrough {
 		return p, found, err
 	}
-	from := max(t.readAhead, p.ID-payloadReadAhead/4)
-	t.readAhead = p.ID + payloadReadAhead
+	from := max(t.readAheadThrough, p.ID-payloadReadAhead/4)
+	t.readAheadThrough = p.ID + payloadReadAhead
 	return p, true, t.Payloads(from, func(next *Payload) bool {
 		t.cachePayload(next)
-		return next.ID < t.readAhead
+		return next.ID < t.readAheadThrough
 	})
 }
