@@ -11,36 +11,37 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Change is a list of edits, with the content that they bring.
+// Change is a list of edits to commit together, with the file content that the edits write.
 type Change struct {
 	commit.Edits
-	// Drafts has the content of each edit that brings any, and nil for the others. It may be shorter.
+	// Drafts is parallel to the list of edits. It has the content of each edit that writes content, and nil for the
+	// other edits. It may be shorter than the list.
 	Drafts []*payload.Draft
-	// Bytes, unless it is nil, is the content of the only edit. It takes the place of a draft.
+	// Bytes, if not nil, is the content of the change's only edit, and is used instead of Drafts.
 	Bytes []byte
 
-	receipt *receipt // nil unless a guest wants one
+	receipt *receipt // set if a guest has asked the holder to record that the change was committed
 }
 
-// Apply makes a change one durable commit, or nothing. It ends the drafts either way. The refusal of an
-// edit is a [*commit.EditError].
+// Apply commits a change atomically and durably. It ends the change's drafts whether or not it succeeds. If an edit
+// is refused, the error is a [*commit.EditError].
 func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err error) {
-	defer func() { c.end(&r, err) }()
-	if slices.ContainsFunc(c.Drafts, e.isForeign) {
+	defer func() { c.endDrafts(&r, err) }()
+	if slices.ContainsFunc(c.Drafts, e.isFromReplacedFile) {
 		return r, errReplaced()
 	}
 	if c.Bytes != nil && (e.guest == nil || len(c.Bytes) > payload.MaxInlineSize) {
-		if err := e.draftBytes(ctx, c); err != nil {
+		if err := e.storeBytesAsDraft(ctx, c); err != nil {
 			return r, err
 		}
 	}
-	if e.guest != nil && e.Queue.RunOf(ctx) == nil { // a run signs its commits in this process
+	if e.guest != nil && e.Queue.RunOf(ctx) == nil { // the commits of a run must be planned in the process that has the run
 		r, err = e.guest.apply(ctx, c)
 		if !errors.Is(err, errOldHolder) {
 			return r, err
 		}
 	}
-	if err := e.draftBytes(ctx, c); err != nil {
+	if err := e.storeBytesAsDraft(ctx, c); err != nil {
 		return r, err
 	}
 	write := commit.Write{Frees: c.Frees(), Plan: func(p *commit.Plan) (err error) {
@@ -52,7 +53,7 @@ func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err err
 		if d == nil {
 			continue
 		}
-		if err := e.ready(ctx, &c.Drafts[i]); err != nil {
+		if err := e.adoptDraft(ctx, &c.Drafts[i]); err != nil {
 			return r, err
 		}
 		drafts = append(drafts, c.Drafts[i])
@@ -65,8 +66,9 @@ func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err err
 	return r, err
 }
 
-// prepare is [payload.Store.Prepare], and tells the write that publishes the drafts what it must make durable.
-// Chunks that have a row are durable already. A guest does not know which those are.
+// prepare calls [payload.Store.Prepare], and records in w whether the drafts have new records that the commit must
+// sync. Chunks that already have a row are durable. A guest does not know which chunks those are, so it always asks
+// for a sync.
 func (e *Engine) prepare(ctx context.Context, w *commit.Write, drafts ...*payload.Draft) error {
 	err := e.Payloads.Prepare(ctx, drafts...)
 	for _, d := range drafts {
@@ -76,20 +78,23 @@ func (e *Engine) prepare(ctx context.Context, w *commit.Write, drafts ...*payloa
 	return err
 }
 
-// isForeign reports whether a draft, which may be nil, lies in a file that this one has replaced.
-func (e *Engine) isForeign(d *payload.Draft) bool {
-	if d == nil || d.Held() != nil || d.IsOf(e.Payloads) {
+// isFromReplacedFile reports whether a draft is stored in a database file that a restore has since replaced. d may
+// be nil.
+func (e *Engine) isFromReplacedFile(d *payload.Draft) bool {
+	if d == nil || d.Held() != nil || d.BelongsTo(e.Payloads) {
 		return false
 	}
-	return e.predecessor == nil || !d.IsOf(e.predecessor.Payloads)
+	return e.predecessor == nil || !d.BelongsTo(e.predecessor.Payloads)
 }
 
+// errReplaced returns the error for a write whose draft is in a database file that a restore has replaced.
 func errReplaced() error {
 	return &status.Error{Status: status.Unavailable, Code: status.CodeNotWritten, Message: "the database was restored during this write; make it again"}
 }
 
-// draftBytes stores the change's Bytes, if it has any.
-func (e *Engine) draftBytes(ctx context.Context, c *Change) error {
+// storeBytesAsDraft stores c.Bytes, if not nil, and makes the resulting draft the content of the change's only
+// edit.
+func (e *Engine) storeBytesAsDraft(ctx context.Context, c *Change) error {
 	if c.Bytes == nil {
 		return nil
 	}
@@ -102,13 +107,14 @@ func (e *Engine) draftBytes(ctx context.Context, c *Change) error {
 	return nil
 }
 
-// Bring makes a draft the content of an edit.
+// Bring makes a draft the content of an edit, by setting the edit's digest and size.
 func Bring(edit *commit.Edit, d *payload.Draft) {
 	edit.Digest, edit.Size, edit.Brings = d.Digest(), d.Size(), true
 }
 
-// ready makes a draft one of this engine. One in memory, or from before this engine took over, is replaced by a copy.
-func (e *Engine) ready(ctx context.Context, d **payload.Draft) error {
+// adoptDraft makes *d a draft that is stored by this engine. An in-memory draft, or a draft of the guest that this
+// engine took over from, is replaced by a copy.
+func (e *Engine) adoptDraft(ctx context.Context, d **payload.Draft) error {
 	if (*d).Held() != nil {
 		stored, err := e.Payloads.DraftOf(ctx, (*d).Held())
 		if err != nil {
@@ -117,11 +123,11 @@ func (e *Engine) ready(ctx context.Context, d **payload.Draft) error {
 		(*d).Abandon()
 		*d = stored
 	}
-	if (*d).IsOf(e.Payloads) {
+	if (*d).BelongsTo(e.Payloads) {
 		return nil
 	}
 	own := e.Payloads.NewGuestDraft()
-	err := e.predecessor.guest.copies.each((*d).Number(), func(m *message) error {
+	err := e.predecessor.guest.copies.eachMessage((*d).Number(), func(m *message) error {
 		_, err := addToDraft(ctx, own, m)
 		return err
 	})
@@ -135,7 +141,7 @@ func (c *Change) plan(p *commit.Plan) (commit.Result, error) {
 	if err != nil {
 		return r, err
 	}
-	named := namedContent(&r)
+	named := referencedDigests(&r)
 	for _, d := range c.Drafts {
 		if d == nil || !named(d.Digest()) {
 			continue
@@ -151,9 +157,9 @@ func (c *Change) plan(p *commit.Plan) (commit.Result, error) {
 	return r, err
 }
 
-// namedContent returns a test for the content that the files of a result have. A later edit may
-// have replaced or removed what an earlier one brought.
-func namedContent(r *commit.Result) func(digest.Digest) bool {
+// referencedDigests returns a function that reports whether a file in result r has a digest. A draft may be
+// unreferenced, since a later edit may replace or remove the content of an earlier edit.
+func referencedDigests(r *commit.Result) func(digest.Digest) bool {
 	if len(r.Nodes) == 1 {
 		return func(d digest.Digest) bool { return d == r.Nodes[0].Digest }
 	}
@@ -164,22 +170,23 @@ func namedContent(r *commit.Result) func(digest.Digest) bool {
 	return func(d digest.Digest) bool { return named[d] }
 }
 
-// end ends the drafts of a change whose commit returned err.
-func (c *Change) end(r *commit.Result, err error) {
-	named := namedContent(r)
+// endDrafts ends the drafts of a change whose commit returned r and err. Drafts that no file references are
+// abandoned.
+func (c *Change) endDrafts(r *commit.Result, err error) {
+	named := referencedDigests(r)
 	for _, d := range c.Drafts {
 		switch {
 		case d == nil:
 		case named(d.Digest()):
-			settle(d, err)
+			endDraft(d, err)
 		default:
 			d.Abandon()
 		}
 	}
 }
 
-// settle ends a draft whose commit returned err.
-func settle(d *payload.Draft, err error) {
+// endDraft ends a draft after its commit: as published if err is nil, and otherwise as abandoned.
+func endDraft(d *payload.Draft, err error) {
 	if err == nil {
 		d.EndPublished()
 	} else {
@@ -187,17 +194,17 @@ func settle(d *payload.Draft, err error) {
 	}
 }
 
-// Publish makes a draft's payload readable, atomically and durably. After an error
-// the draft may be published again.
+// Publish commits a draft's payload, atomically and durably, without linking it to a file in the tree. After an
+// error the draft may be published again.
 func (e *Engine) Publish(ctx context.Context, d *payload.Draft) error {
-	if e.isForeign(d) {
+	if e.isFromReplacedFile(d) {
 		return errReplaced()
 	}
-	if !d.IsOf(e.Payloads) {
+	if !d.BelongsTo(e.Payloads) {
 		return e.predecessor.Publish(ctx, d)
 	}
 	write := commit.Write{Local: true, Plan: func(p *commit.Plan) error {
-		if err := e.notePublished(p, d.Digest(), e.scratchOf(ctx)); err != nil {
+		if err := e.trackUnnamedPayload(p, d.Digest(), e.scratchOf(ctx)); err != nil {
 			return err
 		}
 		return d.Publish(p.Tx())

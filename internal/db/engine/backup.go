@@ -17,23 +17,23 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/heap"
 )
 
-// The chunks of a backup become durable in batches, of at most so many chunks and about so many bytes.
+// A backup makes its chunks durable in batches of at most backupChunks chunks and about backupBytes bytes.
 const (
 	backupChunks = 16_000
 	backupBytes  = 256 << 20
 )
 
-// Backup copies the database as it is now to a new file, and verifies every chunk on the
-// way. Progress, which may be nil, gets one call at a time.
+// Backup copies the current state of the database to a new file, and verifies every chunk that it copies. progress
+// may be nil, and is never called concurrently.
 func (e *Engine) Backup(ctx context.Context, path string, progress func(ChunkProgress)) error {
-	if err := cmp.Or(checkNew(path, "a backup"), ctx.Err()); err != nil {
+	if err := cmp.Or(checkNotExist(path, "a backup"), ctx.Err()); err != nil {
 		return err
 	}
 	b := backup{engine: e, report: progress}
-	return writeDraft(path, e.options.Logger, e.Container.Sealing(), func(target *File) error { return b.write(ctx, target) })
+	return writeNewFile(path, e.options.Logger, e.Container.Sealing(), func(target *File) error { return b.write(ctx, target) })
 }
 
-// backup is one backup under way.
+// backup holds the state of one call of Engine.Backup.
 type backup struct {
 	engine *Engine
 	report func(ChunkProgress)
@@ -42,14 +42,14 @@ type backup struct {
 	progress ChunkProgress
 }
 
-// write fills the new file.
+// write copies the tables, the list of remotes, and the chunks into target.
 func (b *backup) write(ctx context.Context, target *File) error {
-	// They must be of states that the copy has been through.
+	// Read the bookmarks before the tables, so that they refer only to states that the copy includes.
 	bookmarks, err := b.engine.Container.Bookmarks()
 	if err != nil {
 		return err
 	}
-	unpin, err := b.engine.pinAllOf(ctx, func(v *catalog.View) error {
+	unpin, err := b.engine.pinAllAndRead(ctx, func(v *catalog.View) error {
 		totals, err := v.ChunkTotals()
 		if err != nil {
 			return err
@@ -71,7 +71,8 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	if err != nil {
 		return err
 	}
-	pragmas := append(container.Pragmas(), `PRAGMA secure_delete = ON`) // for the departed rows
+	// So that dropping the departed rows leaves no trace of them.
+	pragmas := append(container.Pragmas(), `PRAGMA secure_delete = ON`)
 	copied, err := catalog.Open(target.Container.DSN(), catalog.Options{Pragmas: pragmas})
 	if err != nil {
 		return err
@@ -85,20 +86,20 @@ func (b *backup) write(ctx context.Context, target *File) error {
 		}
 		return b.copyChunks(ctx, copied, target)
 	})
-	if err == nil { // what the file lacked came from the bucket
+	if err == nil { // the copy has every chunk, since the missing ones were fetched from the bucket
 		err = copied.Write(ctx, (*catalog.Tx).MakeWhole)
 	}
 	return errors.Join(err, copied.Close())
 }
 
-// whileChecking runs work beside a check of the tables as they were before it. With small files
-// the two take equally long. A problem of the tables ends the work, and is the error.
+// whileChecking runs work, and concurrently checks a snapshot of the tables from before work began. With small
+// files the two take equally long. If the check finds a problem, work is canceled and the problem is returned.
 func whileChecking(ctx context.Context, tables *catalog.Catalog, work func(context.Context) error) error {
 	workCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	var working errgroup.Group
 	problem := tables.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		_, err := v.LastRevision() // the snapshot begins with its first query
+		_, err := v.LastRevision() // a read transaction takes its snapshot at the first query
 		if err != nil {
 			return err
 		}
@@ -111,8 +112,8 @@ func whileChecking(ctx context.Context, tables *catalog.Catalog, work func(conte
 	return cmp.Or(problem, working.Wait())
 }
 
-// copyChunks copies the chunks that the copied rows name, in batches, and
-// points the rows at the copies.
+// copyChunks copies the chunk of each row in the backup's catalog, in batches, and updates each row to the chunk's
+// location in target.
 func (b *backup) copyChunks(ctx context.Context, to *catalog.Catalog, target *File) error {
 	for after := int64(0); ; {
 		var batch []catalog.Chunk
@@ -147,14 +148,14 @@ func (b *backup) copyChunks(ctx context.Context, to *catalog.Catalog, target *Fi
 	}
 }
 
-// copyBatch copies chunks, and returns where each copy is.
+// copyBatch copies chunks to target in parallel, syncs target, and returns the location of each copy.
 func (b *backup) copyBatch(ctx context.Context, batch []catalog.Chunk, target *File) ([]heap.Location, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	plan := b.engine.Payloads.NewPlan(ctx)
 	defer plan.Close()
 	reads := plan.AddMissing(batch)
 	copies := make([]heap.Location, len(batch))
-	var taken atomic.Int64 // the workers take the chunks in order, as the plan needs
+	var taken atomic.Int64 // the workers take the chunks in order, as payload.Plan requires
 	for range runtime.GOMAXPROCS(0) {
 		group.Go(func() (err error) {
 			for err == nil {
@@ -174,7 +175,7 @@ func (b *backup) copyBatch(ctx context.Context, batch []catalog.Chunk, target *F
 	return copies, target.Heap.Sync()
 }
 
-// copyChunk copies one chunk. planned is nil unless that is on its way from the bucket.
+// copyChunk copies one chunk to target. planned is nil unless the chunk is being fetched from the bucket.
 func (b *backup) copyChunk(ctx context.Context, c *catalog.Chunk, planned *payload.PlannedRead, target *File) (heap.Location, error) {
 	err := cmp.Or(ctx.Err(), payload.CheckSize(c))
 	if err != nil {
@@ -194,6 +195,6 @@ func (b *backup) copyChunk(ctx context.Context, c *catalog.Chunk, planned *paylo
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.progress.step(location.Size, b.report)
+	b.progress.addChunk(location.Size, b.report)
 	return location, nil
 }

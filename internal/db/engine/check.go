@@ -15,95 +15,97 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/chunk"
 )
 
-// CheckOptions has the callbacks of [Engine.Check], which get one call at a time.
+// CheckOptions has the callbacks of [Engine.Check], which are never called concurrently.
 type CheckOptions struct {
 	Progress func(ChunkProgress) // may be nil
 	Problem  func(error)
 }
 
-// CheckReport is what a check saw.
+// CheckReport has the counts and the findings of a check.
 type CheckReport struct {
 	ChunkProgress
 	Payloads, Nodes, Versions, Transactions int64
 	// Missing counts the chunks that only a bucket has.
 	Missing int64
-	// DamagedPayloads are those with a damaged chunk.
+	// DamagedPayloads lists the payloads that have a damaged chunk.
 	DamagedPayloads []catalog.Payload
 }
 
-// Check verifies the tables and every chunk, at the same time and on one snapshot. Damage goes to options.Problem; the error
-// says what ended the check early, and the report is valid then, too.
+// Check verifies the tables and every chunk, concurrently and on one snapshot. It reports damage to
+// options.Problem. The returned error is whatever ended the check early; the report is valid even then.
 func (e *Engine) Check(ctx context.Context, options CheckOptions) (CheckReport, error) {
-	c := checking{engine: e, options: options}
+	c := checkJob{engine: e, options: options}
 	err := c.run(ctx)
 	return c.report, err
 }
 
-// rowsAhead is how many rows wait for the workers, so that small chunks do not each wake one.
-const rowsAhead = 256
+// checkQueueRows is how many chunk rows are queued for a check's workers, so that not every small chunk has to wake
+// a worker.
+const checkQueueRows = 256
 
-// checking is one check under way.
-type checking struct {
+// checkJob holds the state of one call of Engine.Check.
+type checkJob struct {
 	engine  *Engine
 	options CheckOptions
 
-	mu     sync.Mutex
-	report CheckReport
-	bad    map[int64]bool // damaged chunks, by row
+	mu      sync.Mutex
+	report  CheckReport
+	damaged map[int64]bool // the row ids of the damaged chunks
 }
 
-// run checks everything. Damage is not returned as an error.
-func (c *checking) run(ctx context.Context) error {
-	// A check nests one read in another. Running one check at a time leaves enough
-	// connections for that.
-	release, err := acquire(ctx, c.engine.checking)
+// run checks the pages, the rows and the chunks concurrently. Damage goes to options.Problem, and is not returned
+// as an error.
+func (c *checkJob) run(ctx context.Context) error {
+	// A check nests one read transaction in another. Running one check at a time leaves enough SQLite connections
+	// for that.
+	release, err := acquire(ctx, c.engine.checkLock)
 	if err != nil {
 		return err
 	}
 	defer release()
-	// Damage ends only the job that meets it. Any other error ends all three.
+	// Damage ends only the job that finds it. Any other error cancels all three jobs.
 	inner, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	job := func(check func(context.Context, *catalog.View) error) func(*catalog.View) {
-		return func(v *catalog.View) { c.ended(check(inner, v), end) }
+		return func(v *catalog.View) { c.handleJobError(check(inner, v), end) }
 	}
-	c.ended(c.engine.Catalog.ReadTogether(ctx, job(c.pages), job(c.rows), job(c.chunks)), end)
+	c.handleJobError(c.engine.Catalog.ReadTogether(ctx, job(c.checkPages), job(c.checkRows), job(c.checkChunks)), end)
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	return context.Cause(inner)
 }
 
-// ended reports a job's error as a problem if it is damage, and otherwise ends the check with it.
-func (c *checking) ended(err error, end context.CancelCauseFunc) {
+// handleJobError reports err as a problem if err is damage. Any other error cancels the whole check.
+func (c *checkJob) handleJobError(err error, end context.CancelCauseFunc) {
 	if payload.IsDamage(err) {
-		c.problem(err)
+		c.reportProblem(err)
 	} else if err != nil {
 		end(err)
 	}
 }
 
-func (c *checking) pages(ctx context.Context, v *catalog.View) error {
-	return v.CheckPages(ctx, c.problem)
+func (c *checkJob) checkPages(ctx context.Context, v *catalog.View) error {
+	return v.CheckPages(ctx, c.reportProblem)
 }
 
-func (c *checking) rows(ctx context.Context, v *catalog.View) error {
-	counts, err := v.CheckRows(ctx, c.problem)
+func (c *checkJob) checkRows(ctx context.Context, v *catalog.View) error {
+	counts, err := v.CheckRows(ctx, c.reportProblem)
 	c.report.Payloads, c.report.Nodes = counts.Payloads, counts.Nodes
 	c.report.Versions, c.report.Transactions = counts.Versions, counts.Transactions
 	return err
 }
 
-// chunks reads every chunk and checks it against its digest.
-func (c *checking) chunks(ctx context.Context, v *catalog.View) error {
+// checkChunks reads every chunk in the database file, and checks it against its digest.
+func (c *checkJob) checkChunks(ctx context.Context, v *catalog.View) error {
 	totals, err := v.ChunkTotals()
 	if err != nil {
 		return err
 	}
 	c.report.Missing = totals.Missing
 	c.report.TotalChunks, c.report.TotalBytes = totals.Chunks-totals.Missing, totals.Bytes-totals.MissingBytes
-	work := make(chan catalog.Chunk, rowsAhead)
-	group, inner := errgroup.WithContext(ctx) // which ends with the group
+	work := make(chan catalog.Chunk, checkQueueRows)
+	group, inner := errgroup.WithContext(ctx) // inner is canceled when group.Wait returns
 	for range runtime.GOMAXPROCS(0) {
 		group.Go(func() error { return c.verify(inner, work) })
 	}
@@ -121,14 +123,14 @@ func (c *checking) chunks(ctx context.Context, v *catalog.View) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	if err := ctx.Err(); err != nil || len(c.bad) == 0 {
+	if err := ctx.Err(); err != nil || len(c.damaged) == 0 {
 		return err
 	}
-	return c.payloads(ctx, v)
+	return c.findDamagedPayloads(ctx, v)
 }
 
-// payloads finds out which payloads have damaged chunks.
-func (c *checking) payloads(ctx context.Context, v *catalog.View) error {
+// findDamagedPayloads adds each payload that has a damaged chunk to the report.
+func (c *checkJob) findDamagedPayloads(ctx context.Context, v *catalog.View) error {
 	var list []catalog.Payload
 	if err := v.Payloads(0, func(p *catalog.Payload) bool {
 		list = append(list, *p)
@@ -141,12 +143,12 @@ func (c *checking) payloads(ctx context.Context, v *catalog.View) error {
 		for at := int64(0); at < p.Size; {
 			segment, err := v.Segment(p, at)
 			if payload.IsDamage(err) {
-				break // it has been reported
+				break // checkRows reports the damaged manifest
 			}
 			if err != nil {
 				return err
 			}
-			if slices.ContainsFunc(segment.Entries, func(e catalog.ChunkRef) bool { return c.bad[e.Chunk] }) {
+			if slices.ContainsFunc(segment.Entries, func(e catalog.ChunkRef) bool { return c.damaged[e.Chunk] }) {
 				c.report.DamagedPayloads = append(c.report.DamagedPayloads, *p)
 				break
 			}
@@ -156,18 +158,19 @@ func (c *checking) payloads(ctx context.Context, v *catalog.View) error {
 	return ctx.Err()
 }
 
-// damagedChunk reports a chunk.
-func (c *checking) damagedChunk(row int64, err error) {
-	c.problem(err)
+// reportDamagedChunk reports err as a problem, and records the chunk's row id for findDamagedPayloads.
+func (c *checkJob) reportDamagedChunk(row int64, err error) {
+	c.reportProblem(err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.bad == nil {
-		c.bad = make(map[int64]bool)
+	if c.damaged == nil {
+		c.damaged = make(map[int64]bool)
 	}
-	c.bad[row] = true
+	c.damaged[row] = true
 }
 
-func (c *checking) verify(ctx context.Context, work <-chan catalog.Chunk) error {
+// verify is a worker of checkChunks. It verifies each chunk that it receives from work.
+func (c *checkJob) verify(ctx context.Context, work <-chan catalog.Chunk) error {
 	buffer, err := c.engine.Payloads.Buffer(ctx, chunk.Max, "the check's reading buffer")
 	if err != nil {
 		return err
@@ -179,63 +182,66 @@ func (c *checking) verify(ctx context.Context, work <-chan catalog.Chunk) error 
 			err = c.engine.Payloads.Verify(ctx, &row, buffer.Data[:row.Size])
 		}
 		if errors.Is(err, payload.ErrNotLocal) {
-			err = nil // it left the file since the check began
+			err = nil // the chunk was evicted from the file after the check began
 		}
 		if payload.IsDamage(err) {
-			c.damagedChunk(row.ID, err)
+			c.reportDamagedChunk(row.ID, err)
 		} else if err != nil {
 			return err
 		}
-		c.step(row.Size)
+		c.countChunk(row.Size)
 	}
 	return nil
 }
 
-func (c *checking) problem(err error) {
+func (c *checkJob) reportProblem(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.options.Problem(err)
 }
 
-func (c *checking) step(size int64) {
+func (c *checkJob) countChunk(size int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.report.step(size, c.options.Progress)
+	c.report.addChunk(size, c.options.Progress)
 }
 
-// With one page out of date, a tag could seem absent, and content in use could pass for free. So a forget
-// needs tables that have passed the full check, which reads every row.
+// If one page of the tables is outdated, a tag could seem absent, and content in use could seem unreferenced. So a
+// forget needs tables that have passed the full check, which reads every row.
 //
-// The holder's container notices any page that goes back after that (container/ledger.go). So the holder
-// checks before its first forget, and then only to find damage in pages that nobody reads. A guest has no
-// such memory: the holder reads again what it has decided by, or it checks all tables itself.
+// After that check, the holder's container notices any page that reverts to an older version (see container.ledger).
+// So the holder checks before its first forget, and afterwards only to find damage in pages that nobody reads. A
+// guest's container does not track pages. So either the holder rereads the rows on which the guest's decision is
+// based, or the guest checks all tables itself.
 
-// recheckAfter is how long the holder relies on a check.
+// recheckAfter is how long the holder relies on a successful check of the tables.
 const recheckAfter = 24 * time.Hour
 
-// needSound returns nil if the tables are sound. Writes go on meanwhile.
-func (e *Engine) needSound(ctx context.Context) error {
-	release, err := acquire(ctx, e.proving)
+// requireSoundTables checks all tables for damage, and returns the first problem. It skips the check if the holder
+// has a recent successful one. Writes continue during the check.
+func (e *Engine) requireSoundTables(ctx context.Context) error {
+	release, err := acquire(ctx, e.soundnessLock)
 	if err != nil {
 		return err
 	}
 	defer release()
 	now := e.options.Now()
-	recent := !e.soundAt.IsZero() && now.Sub(e.soundAt).Abs() < recheckAfter
+	recent := !e.soundnessCheckedAt.IsZero() && now.Sub(e.soundnessCheckedAt).Abs() < recheckAfter
 	if recent && e.Container.Damage() == nil {
 		return nil
 	}
-	e.soundAt = time.Time{}
+	e.soundnessCheckedAt = time.Time{}
 	err = e.Catalog.Sound(ctx)
 	if err == nil && !e.Container.ReadOnly() {
-		e.soundAt = now
+		e.soundnessCheckedAt = now
 	}
 	return err
 }
 
-// vouchFor returns nil if a guest has made a decision from sound tables.
-func (e *Engine) vouchFor(ctx context.Context, d *decision) error {
-	if err := e.needSound(ctx); err != nil {
+// verifyDecisionInputs checks, in the holder, that a guest made its forget decision from undamaged tables. It
+// rereads the rows on which the decision is based.
+func (e *Engine) verifyDecisionInputs(ctx context.Context, d *decision) error {
+	if err := e.requireSoundTables(ctx); err != nil {
 		return err
 	}
 	return e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
@@ -247,7 +253,7 @@ func (e *Engine) vouchFor(ctx context.Context, d *decision) error {
 	})
 }
 
-// acquire waits for the one token of a channel.
+// acquire locks a channel of capacity one as a mutex, or fails when ctx ends.
 func acquire(ctx context.Context, token chan struct{}) (release func(), _ error) {
 	select {
 	case token <- struct{}{}:

@@ -12,37 +12,36 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// compactStep bounds how many holes are made while writes wait.
-const compactStep = 256
+// holesPerStep limits how many holes a compaction punches in one step, during which writes wait.
+const holesPerStep = 256
 
-// briefPages is the size of the largest tables that a compaction which nobody watches rewrites. Writes wait
-// meanwhile. Larger tables keep their free pages, and use them again.
-const briefPages = 256
+// maxUnattendedPages is the size, in pages, of the largest tables that a background compaction rewrites, since
+// writes wait during the rewrite. Larger tables keep their free pages, and reuse them.
+const maxUnattendedPages = 256
 
-// compactOptions say how much a compaction does.
+// compactOptions limit how much work a compaction does.
 type compactOptions struct {
-	quick      bool // it does not erase
-	unattended bool // it does nothing for which writes would wait long
+	quick      bool // do not erase the remains of deleted content and rows
+	unattended bool // skip any work that would block writes for long
 }
 
-// CompactProgress says how many bytes of free space were examined.
+// CompactProgress reports how many bytes of free space a compaction has examined.
 type CompactProgress struct{ Bytes, TotalBytes int64 }
 
-// CompactReport says what a compaction did; the root package's CompactReport documents
-// the fields.
+// CompactReport describes what a compaction did. The root package's CompactReport documents the fields.
 type CompactReport struct {
 	SizeBefore, SizeAfter     int64
 	StoredBefore, StoredAfter int64
 	FreeBytes                 int64
 	Holes, Tables, Waiting    bool
 	Unerased                  bool
-	// Blocked says that forgotten records stay because a reader keeps the log.
+	// Blocked is true if the records of deleted chunks could not be freed, because a reader prevents a checkpoint
+	// of SQLite's WAL.
 	Blocked bool
 }
 
-// Compact gives the file's free space back to the file system, between commits.
-// Unless it is quick, it also erases what is left of forgotten content and rows. Progress
-// may be nil.
+// Compact returns the database file's free space to the file system, in steps between other commits. Unless quick
+// is set, it also erases the remains of deleted content and rows. progress may be nil.
 func (e *Engine) Compact(ctx context.Context, quick bool, progress func(CompactProgress)) (CompactReport, error) {
 	return e.compact(ctx, compactOptions{quick: quick}, progress)
 }
@@ -51,8 +50,9 @@ func (e *Engine) compact(ctx context.Context, o compactOptions, progress func(Co
 	if e.guest != nil {
 		return e.guest.compact(ctx, o, progress)
 	}
-	// One at a time, so that one rewrite of the tables serves all the erases that have waited for it.
-	release, err := acquire(ctx, e.compacting)
+	// Run one compaction at a time, so that one rewrite of the tables serves all the erases that have waited for
+	// it.
+	release, err := acquire(ctx, e.compactLock)
 	if err != nil {
 		return CompactReport{}, err
 	}
@@ -62,23 +62,24 @@ func (e *Engine) compact(ctx context.Context, o compactOptions, progress func(Co
 	if c.erase {
 		run = c.wipe
 	}
-	err = e.withRoom(func() error { return run(ctx) })
+	err = e.retryWithReserve(func() error { return run(ctx) })
 	return c.report, err
 }
 
-// KeepReserve has the file's holder keep room for withRoom, as much as the volume has, until it ends or calls
-// DropReserve. Call it now and then.
+// KeepReserve makes the file's holder reserve disk space for writes that free space, as far as the volume allows;
+// see retryWithReserve. The reserve lasts until the holder exits or calls DropReserve. Call KeepReserve
+// periodically to refill the reserve.
 func (e *Engine) KeepReserve() {
 	if e.guest != nil {
-		e.guest.link.tell(&message{Op: opReserve})
+		e.guest.link.sendOneWay(&message{Op: opKeepReserve})
 		return
 	}
 	e.Container.KeepReserve()
 }
 
-// withRoom calls a write that frees space. If the disk is full, it calls it again with the room of
-// the reserve and of the log.
-func (e *Engine) withRoom(write func() error) error {
+// retryWithReserve calls write, which must be a write that frees space. If the disk is full, it releases the disk
+// reserve, empties SQLite's WAL, and calls write again.
+func (e *Engine) retryWithReserve(write func() error) error {
 	err := write()
 	if !errors.Is(err, catalog.ErrFull) && !system.IsFull(err) {
 		return err
@@ -88,24 +89,25 @@ func (e *Engine) withRoom(write func() error) error {
 		return err
 	}
 	defer takeBack()
-	emptyLog := func() { _, _ = e.Catalog.WithEmptyLog(context.Background(), func() error { return nil }) } // or it stays as long
+	// On failure, the WAL just keeps its size.
+	emptyLog := func() { _, _ = e.Catalog.WithEmptyLog(context.Background(), func() error { return nil }) }
 	emptyLog()
 	defer emptyLog()
 	return write()
 }
 
-// compaction is one compaction under way.
+// compaction holds the state of one compaction.
 type compaction struct {
-	engine     *Engine
-	erase      bool
-	unattended bool
-	progress   func(CompactProgress)
-	report     CompactReport
-	punched    map[container.Extent]bool
-	examined   int64    // bytes of these
-	withheld   bool     // forgotten records are still in use
-	departed   []string // the names of those rows
-	unread     []string // the ones that nobody needs
+	engine          *Engine
+	erase           bool
+	unattended      bool
+	progress        func(CompactProgress)
+	report          CompactReport
+	punched         map[container.Extent]bool
+	examinedBytes   int64    // total size of the extents in punched
+	hasRecordsInUse bool     // some records of deleted chunks are still in use
+	departedRows    []string // the names of all departed rows, the copies of deleted rows kept for open readers
+	unneededRows    []string // the names of the departed rows that no reader needs
 }
 
 func (c *compaction) run(ctx context.Context) (err error) {
@@ -117,13 +119,13 @@ func (c *compaction) run(ctx context.Context) (err error) {
 		return err
 	}
 	c.report.Holes = true
-	// Rewriting the tables takes room, so a full disk first gets back what takes none.
-	_, err = c.whenSettled(ctx, c.reuse)
-	if err = cmp.Or(err, c.giveBack(ctx)); err != nil { // both run
+	// Rewriting the tables needs free disk space. So first return the space that can be freed without a rewrite.
+	_, err = c.afterCheckpoint(ctx, c.freeRecords)
+	if err = cmp.Or(err, c.returnFreeSpace(ctx)); err != nil { // returnFreeSpace runs even if err is not nil
 		return err
 	}
-	err = c.dropUnread(ctx)
-	if err != nil && !errors.Is(err, catalog.ErrFull) { // the rows then stay, and the report says so
+	err = c.dropUnneededRows(ctx)
+	if err != nil && !errors.Is(err, catalog.ErrFull) { // on a full disk the rows remain, which the report shows
 		return err
 	}
 	if err = c.engine.Catalog.Shorten(ctx); err != nil {
@@ -133,25 +135,25 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	mark, err := c.rewriteTables(ctx)
+	token, err := c.rewriteTables(ctx)
 	if err != nil {
 		return err
 	}
-	settled, err := c.whenSettled(ctx, c.settle)
-	if err == nil && settled && mark != "" {
-		err = c.noteErased(ctx, mark)
+	checkpointed, err := c.afterCheckpoint(ctx, c.freeRecordsAndPages)
+	if err == nil && checkpointed && token != "" {
+		err = c.recordErased(ctx, token)
 	}
 	if err != nil {
 		return err
 	}
-	c.withheld = c.withheld || len(c.unread) > 0 // their reader ended too late for this compaction
-	c.report.Waiting = !settled || c.withheld
-	c.report.Blocked = !settled && f.Heap.HasRetired()
-	c.report.Unerased = c.withheld || c.report.Blocked || !settled && forgotRows
+	c.hasRecordsInUse = c.hasRecordsInUse || len(c.unneededRows) > 0 // their readers closed too late for this compaction
+	c.report.Waiting = !checkpointed || c.hasRecordsInUse
+	c.report.Blocked = !checkpointed && f.Heap.HasRetired()
+	c.report.Unerased = c.hasRecordsInUse || c.report.Blocked || !checkpointed && forgotRows
 	if err := c.lowerTrailer(ctx); err != nil {
 		return err
 	}
-	if err := c.giveBack(ctx); err != nil {
+	if err := c.returnFreeSpace(ctx); err != nil {
 		return err
 	}
 	c.report.FreeBytes = f.Heap.FreeBytes()
@@ -159,11 +161,12 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	return err
 }
 
-// rewriteTables counts the totals again, and rewrites the tables if that is worth it. The mark is that of Catalog.Vacuum.
-func (c *compaction) rewriteTables(ctx context.Context) (mark string, err error) {
+// rewriteTables recounts the catalog's totals, and vacuums the tables if that is worth the cost. token comes from
+// Catalog.Vacuum, and is passed to recordErased.
+func (c *compaction) rewriteTables(ctx context.Context) (token string, err error) {
 	tables := c.engine.Catalog
 	pages, err := tables.UsedPages(ctx)
-	if err != nil || c.unattended && pages > briefPages {
+	if err != nil || c.unattended && pages > maxUnattendedPages {
 		return "", err
 	}
 	err = tables.Recount(ctx)
@@ -174,28 +177,30 @@ func (c *compaction) rewriteTables(ctx context.Context) (mark string, err error)
 	if err != nil || !worth {
 		return "", err
 	}
-	err = c.engine.needSound(ctx)
+	err = c.engine.requireSoundTables(ctx)
 	if err != nil {
 		return "", err
 	}
-	mark, err = tables.Vacuum(ctx)
+	token, err = tables.Vacuum(ctx)
 	c.report.Tables = err == nil
-	return mark, err
+	return token, err
 }
 
-// noteErased is Catalog.NoteErased, and empties the log again unless a reader keeps it.
-func (c *compaction) noteErased(ctx context.Context, mark string) error {
-	err := c.engine.Catalog.RecordErased(ctx, mark)
+// recordErased records that the vacuum with the given token has erased the deleted rows. It then empties SQLite's
+// WAL again, unless a reader prevents that.
+func (c *compaction) recordErased(ctx context.Context, token string) error {
+	err := c.engine.Catalog.RecordErased(ctx, token)
 	if err == nil {
 		_, err = c.engine.Catalog.WithEmptyLog(ctx, func() error { return nil })
 	}
 	return err
 }
 
-// whenSettled is Catalog.Settle for reuse and settle. It lists the departed rows first, while writes go on.
-func (c *compaction) whenSettled(ctx context.Context, fn func() error) (settled bool, err error) {
+// afterCheckpoint checkpoints SQLite's WAL, and calls fn while nobody can write. It reports false, without calling
+// fn, if a reader prevents the checkpoint. It first lists the departed rows for fn, while writes can still run.
+func (c *compaction) afterCheckpoint(ctx context.Context, fn func() error) (checkpointed bool, err error) {
 	err = c.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
-		c.departed, err = v.DepartedExcept(catalog.Departed{})
+		c.departedRows, err = v.DepartedExcept(catalog.Departed{})
 		return err
 	})
 	if err != nil {
@@ -204,30 +209,31 @@ func (c *compaction) whenSettled(ctx context.Context, fn func() error) (settled 
 	return c.engine.Catalog.WithEmptyLog(ctx, fn)
 }
 
-// reuse runs when all of the tables are in the file and no write is in progress. From
-// here on, a file copy that began earlier is detectable, so the free space may change.
-func (c *compaction) reuse() error {
+// freeRecords frees the records of deleted chunks that no reader or draft needs. It must run through
+// afterCheckpoint, when the WAL is empty and no write is in progress. From then on, a copy of the file that began
+// earlier can be detected as torn, so the free space may be overwritten.
+func (c *compaction) freeRecords() error {
 	return c.engine.Catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
-		needed, err := c.engine.stillRead(v)
+		needed, err := c.engine.departedInUse(v)
 		if err == nil {
-			c.unread = slices.DeleteFunc(c.departed, needed.Has)
-			c.withheld = c.engine.Payloads.FreeForgottenRecords(needed.Chunks)
+			c.unneededRows = slices.DeleteFunc(c.departedRows, needed.Has)
+			c.hasRecordsInUse = c.engine.Payloads.FreeForgottenRecords(needed.Chunks)
 		}
 		return err
 	})
 }
 
-// dropUnread drops the departed rows whose records reuse has freed.
-func (c *compaction) dropUnread(ctx context.Context) error {
-	names := c.unread
-	c.unread = nil
+// dropUnneededRows deletes the departed rows whose records freeRecords has freed.
+func (c *compaction) dropUnneededRows(ctx context.Context) error {
+	names := c.unneededRows
+	c.unneededRows = nil
 	return c.engine.dropDeparted(ctx, names)
 }
 
-// settle is reuse, and also frees the pages that the tables no longer need.
-func (c *compaction) settle() error {
+// freeRecordsAndPages calls freeRecords, and also frees the pages that the tables no longer need.
+func (c *compaction) freeRecordsAndPages() error {
 	f := c.engine.File
-	if err := c.reuse(); err != nil {
+	if err := c.freeRecords(); err != nil {
 		return err
 	}
 	gone, err := f.Container.TrimPages()
@@ -237,34 +243,34 @@ func (c *compaction) settle() error {
 	return f.Heap.Shorten(f.Container, append(gone, f.Container.Leftovers()...)...)
 }
 
-// step runs fn between two commits.
-func (c *compaction) step(ctx context.Context, fn func() error) error {
+// betweenCommits runs fn in the commit queue, so that no other write runs at the same time.
+func (c *compaction) betweenCommits(ctx context.Context, fn func() error) error {
 	_, err := c.engine.Queue.Commit(ctx, commit.Write{Local: true, Plan: func(*commit.Plan) error { return fn() }})
 	return err
 }
 
-// lowerTrailer moves the trailer to the lowest possible offset, since the file cannot
-// be truncated below it.
+// lowerTrailer moves the container's trailer to the lowest possible offset, since the file cannot be truncated
+// below the trailer.
 func (c *compaction) lowerTrailer(ctx context.Context) error {
 	f := c.engine.File
-	return c.step(ctx, func() error { return f.Heap.Shorten(f.Container) })
+	return c.betweenCommits(ctx, func() error { return f.Heap.Shorten(f.Container) })
 }
 
-// giveBack cuts off the free space at the end, and turns the other free ranges into
-// holes, a few at a time, unless that was done before.
-func (c *compaction) giveBack(ctx context.Context) error {
-	if err := c.step(ctx, c.engine.Heap.CutEnd); err != nil {
+// returnFreeSpace truncates the free space at the end of the file, and punches holes for the other free ranges,
+// holesPerStep at a time. It skips the ranges that are already punched.
+func (c *compaction) returnFreeSpace(ctx context.Context) error {
+	if err := c.betweenCommits(ctx, c.engine.Heap.CutEnd); err != nil {
 		return err
 	}
 	list := c.engine.Heap.NewHoles
-	if c.erase { // the edges of a hole may still have bytes
+	if c.erase { // also revisit old holes, whose edges may still have bytes to erase
 		list = c.engine.Heap.Holes
 	}
 	holes := slices.DeleteFunc(list(), func(h container.Extent) bool { return c.punched[h] })
-	all := c.examined + total(holes)
+	all := c.examinedBytes + totalSize(holes)
 	for len(holes) > 0 && (c.report.Holes || c.erase) {
-		n := min(compactStep, len(holes))
-		err := c.step(ctx, func() error {
+		n := min(holesPerStep, len(holes))
+		err := c.betweenCommits(ctx, func() error {
 			for _, h := range holes[:n] {
 				can, err := c.engine.Heap.Punch(h, c.erase)
 				if err != nil {
@@ -278,23 +284,24 @@ func (c *compaction) giveBack(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		c.examined += total(holes[:n])
+		c.examinedBytes += totalSize(holes[:n])
 		if c.progress != nil {
-			c.progress(CompactProgress{c.examined, all})
+			c.progress(CompactProgress{c.examinedBytes, all})
 		}
 		holes = holes[n:]
 	}
 	return nil
 }
 
-func total(holes []container.Extent) (n int64) {
+func totalSize(holes []container.Extent) (n int64) {
 	for _, h := range holes {
 		n += h.Size
 	}
 	return n
 }
 
-// wipe runs the compaction, and records how far the last purge is wiped, so that another process can finish that.
+// wipe runs an erasing compaction. It records in the tables when the erasing of the last purge's bytes has begun
+// and ended, so that another process can finish an interrupted wipe.
 func (c *compaction) wipe(ctx context.Context) error {
 	e := c.engine
 	var pending catalog.PendingWipe
@@ -305,7 +312,7 @@ func (c *compaction) wipe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A full disk must get its room back first, so this error waits.
+	// beginWipe fails on a full disk, so ignore its error until c.run has freed space.
 	errBegin := c.beginWipe(ctx, pending)
 	err = c.run(ctx)
 	if err == nil && errBegin != nil {
@@ -319,7 +326,7 @@ func (c *compaction) wipe(ctx context.Context) error {
 	}
 	err = e.Catalog.Write(ctx, func(tx *catalog.Tx) error { return tx.EndWipe(pending) })
 	if err == nil {
-		_, err = e.Catalog.WithEmptyLog(ctx, func() error { return nil }) // so that the log is empty again
+		_, err = e.Catalog.WithEmptyLog(ctx, func() error { return nil }) // empty SQLite's WAL again after that write
 	}
 	return err
 }

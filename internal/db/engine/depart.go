@@ -12,30 +12,31 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/heap"
 )
 
-// An open payload must stay readable in any process, whatever removes it: a forget, a purge or a
-// pull. A pull cannot spare its rows, since replicas have equal tables. Opening must not wait.
+// An open payload must stay readable in any process, even if a forget, a purge or a pull deletes the payload. A
+// pull cannot retain the payload's rows, since replicas must have equal tables. Opening a payload must not wait. So
+// a commit keeps copies of the rows that it deletes, called departed rows.
 //
-// Invariant: a removed chunk can be found for as long as its record is not reused, and the record
-// is not reused while a payload with that chunk is pinned.
+// Invariant: a deleted chunk can be found for as long as its record is not reused. The record is not reused while
+// any payload with that chunk is pinned.
 //
 // Steps:
 //
-//  1. A reader pins its payload within the read transaction that finds it, or finds it in the
-//     cache and sees afterwards that nothing was removed (payload.NewReader, catalog.Look).
-//  2. A commit that removes payloads keeps departed copies of their rows, on which readers fall
-//     back. It keeps all of them, because an older transaction may yet pin any.
-//  3. A compaction waits for the older transactions, and so sees all pins. It frees the records
-//     and drops the departed rows that no pin needs.
-//  4. The next writer does the same with what it inherits.
+//  1. A reader pins its payload within the read transaction that finds the payload. Or the reader finds the payload
+//     in the cache, and then checks that nothing was deleted (payload.NewReader, catalog.Look).
+//  2. A commit that deletes payloads keeps departed copies of their rows, on which readers fall back. It copies all
+//     of the rows, because an older transaction may yet pin any of the payloads.
+//  3. A compaction waits for the older transactions, and so sees all pins. It frees the records and drops the
+//     departed rows that no pin needs.
+//  4. The next writer likewise frees the records and drops the departed rows that it inherits and no pin needs.
 
-// Depart prepares the removal of payloads and chunks by a transaction: their open readers go on,
-// and their records are given up once it is committed. Nothing reuses those before the next open or
-// compaction, since file copies and other processes may still read them.
+// Depart prepares for transaction tx to delete payloads and chunks. It keeps copies of their rows, so that open
+// readers can continue, and retires their records once tx commits. The records are not reused before the next open
+// or compaction, since other processes, and copies of the file in progress, may still read them.
 func (e *Engine) Depart(tx *catalog.Tx, payloads []catalog.Payload, chunks []catalog.Chunk) error {
 	if len(payloads)+len(chunks) == 0 {
 		return nil
 	}
-	if err := e.dropInherited(tx); err != nil {
+	if err := e.dropInheritedRows(tx); err != nil {
 		return err
 	}
 	gone := recordsOf(chunks)
@@ -43,44 +44,45 @@ func (e *Engine) Depart(tx *catalog.Tx, payloads []catalog.Payload, chunks []cat
 	tx.OnCommit(func() {
 		e.Heap.Retire(gone)
 		e.Payloads.Uncache(chunks)
-		e.compacted.Store(false)
+		e.isCompacted.Store(false)
 	})
 	return tx.Depart(payloads, chunks)
 }
 
-// dropInherited drops the departed rows that earlier writers left, unless a reader needs them. So
-// they do not pile up in a file that is never compacted.
-func (e *Engine) dropInherited(tx *catalog.Tx) error {
-	if e.hasDeparted.Swap(true) {
+// dropInheritedRows drops the departed rows that earlier writers have left, except those that a reader needs. So the
+// rows do not accumulate in a file that is never compacted. Only the first call does anything.
+func (e *Engine) dropInheritedRows(tx *catalog.Tx) error {
+	if e.hasDroppedInherited.Swap(true) {
 		return nil
 	}
-	needed, err := e.stillRead(&tx.View)
+	needed, err := e.departedInUse(&tx.View)
 	if err != nil {
 		return err
 	}
 	return tx.DropDepartedExcept(needed)
 }
 
-// dropInheritedAhead does the work of dropInherited in short commits.
-func (e *Engine) dropInheritedAhead(ctx context.Context) error {
-	if e.hasDeparted.Load() {
+// dropInheritedRowsInSteps drops the departed rows that earlier writers have left, like dropInheritedRows, but in several
+// short commits.
+func (e *Engine) dropInheritedRowsInSteps(ctx context.Context) error {
+	if e.hasDroppedInherited.Load() {
 		return nil
 	}
 	var names []string
 	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		needed, err := e.stillRead(v)
+		needed, err := e.departedInUse(v)
 		if err == nil {
 			names, err = v.DepartedExcept(needed)
 		}
 		return err
 	})
-	if err != nil || e.hasDeparted.Swap(true) { // some of the names may be this writer's own by now
+	if err != nil || e.hasDroppedInherited.Swap(true) { // if Depart ran meanwhile, some of the rows may be this writer's own
 		return err
 	}
-	return e.withRoom(func() error { return e.dropDeparted(ctx, names) })
+	return e.retryWithReserve(func() error { return e.dropDeparted(ctx, names) })
 }
 
-// dropDeparted removes departed rows, a few in each commit.
+// dropDeparted deletes the departed rows with the given names, in commits of limited size.
 func (e *Engine) dropDeparted(ctx context.Context, names []string) error {
 	const rowsAtOnce = 2000
 	for some := range slices.Chunk(names, rowsAtOnce) {
@@ -92,18 +94,19 @@ func (e *Engine) dropDeparted(ctx context.Context, names []string) error {
 	return nil
 }
 
-// withholdInherited keeps a new writer from reusing the records that readers still need.
-func (e *Engine) withholdInherited(v *catalog.View) error {
+// protectInheritedRecords keeps a new writer from reusing the records of deleted chunks that readers still need.
+func (e *Engine) protectInheritedRecords(v *catalog.View) error {
 	if e.options.ReadOnly {
 		return nil
 	}
-	needed, err := e.stillRead(v)
+	needed, err := e.departedInUse(v)
 	e.Heap.Withhold(recordsOf(needed.Chunks))
 	return err
 }
 
-// stillRead returns the departed rows of the payloads that any process has open.
-func (e *Engine) stillRead(v *catalog.View) (catalog.Departed, error) {
+// departedInUse returns the departed rows (retained copies of deleted rows) of the payloads that any process has
+// open.
+func (e *Engine) departedInUse(v *catalog.View) (catalog.Departed, error) {
 	pins, err := e.Container.Pins(container.PinOpen)
 	if err != nil {
 		return catalog.Departed{}, err
@@ -117,7 +120,7 @@ func (e *Engine) stillRead(v *catalog.View) (catalog.Departed, error) {
 	return v.DepartedOf(open)
 }
 
-// recordsOf returns where the file has chunks.
+// recordsOf returns the record locations of the given chunks, skipping chunks that are not in the database file.
 func recordsOf(chunks []catalog.Chunk) (records []heap.Location) {
 	for i := range chunks {
 		if chunks[i].Local() {
@@ -127,16 +130,16 @@ func recordsOf(chunks []catalog.Chunk) (records []heap.Location) {
 	return records
 }
 
-// DepartForOthers is Depart for a forget that another machine has made. That machine could not know
-// which content was just uploaded here and still waits for its name. Such content is published again
-// ahead of the next write, as if it had been uploaded after the forget.
+// DepartForOthers works like Depart, for a forget that another machine has made. That machine could not know which
+// payloads were just uploaded here, and are not linked to a file yet. Those payloads are published again before the
+// next write, as if they had been uploaded after the forget.
 func (e *Engine) DepartForOthers(tx *catalog.Tx, payloads []catalog.Payload, chunks []catalog.Chunk) error {
-	scratched, err := e.scratched(&tx.View)
+	scratched, err := e.scratchPayloads(&tx.View)
 	if err != nil {
 		return err
 	}
 	for i := range payloads {
-		waits, temporary, err := e.inUse.awaits(&tx.View, &payloads[i], scratched[payloads[i].Digest])
+		waits, temporary, err := e.uploads.isAwaitingName(&tx.View, &payloads[i], scratched[payloads[i].Digest])
 		if err == nil && waits {
 			err = e.republish(tx, &payloads[i], temporary)
 		}
@@ -147,10 +150,11 @@ func (e *Engine) DepartForOthers(tx *catalog.Tx, payloads []catalog.Payload, chu
 	return e.Depart(tx, payloads, chunks)
 }
 
-// awaits reports whether a payload waits for a name or is held by a scratch, and whether only the latter.
-func (u *inUse) awaits(v *catalog.View, p *catalog.Payload, held bool) (waits, temporary bool, err error) {
+// isAwaitingName reports in waits whether payload p must be retained: because it was recently uploaded and no file
+// references it yet, or because a Scratch holds it (held). temporary is true if only the Scratch retains it.
+func (u *uploadTracker) isAwaitingName(v *catalog.View, p *catalog.Payload, held bool) (waits, temporary bool, err error) {
 	u.mu.Lock()
-	since := cmp.Or(u.fresh[p.Digest], u.older[p.Digest])
+	since := cmp.Or(u.recent[p.Digest], u.older[p.Digest])
 	u.mu.Unlock()
 	if since == 0 {
 		return held, true, nil
@@ -159,6 +163,7 @@ func (u *inUse) awaits(v *catalog.View, p *catalog.Payload, held bool) (waits, t
 	return held || !named, named, err
 }
 
+// republish publishes payload p again, in a commit that directly follows tx, which deletes p.
 func (e *Engine) republish(tx *catalog.Tx, p *catalog.Payload, temporary bool) error {
 	redraft, err := e.Payloads.PrepareRepublish(&tx.View, p)
 	if err != nil {
@@ -172,7 +177,7 @@ func (e *Engine) republish(tx *catalog.Tx, p *catalog.Payload, temporary bool) e
 			}
 			return d.Publish(p.Tx())
 		}}
-		e.Queue.Ahead(write, func(err error) { settle(d, err) })
+		e.Queue.Ahead(write, func(err error) { endDraft(d, err) })
 	})
 	return nil
 }

@@ -1,16 +1,14 @@
-// Package engine puts the parts of one database together, and does the work that
-// needs several of them. The root package checks arguments, calls it, and gives its
-// errors their statuses.
+// Package engine assembles the parts of one database, and implements the operations that need several of the parts.
+// The root package validates arguments, calls this package, and maps its errors to statuses.
 //
-// Its nouns:
+// The main types are:
 //
-//   - A [File] is a container and the heap of chunks in it.
-//   - An [Engine] is an open database: its File, catalog, payloads and commit queue.
-//     It checks, backs up, forgets and compacts.
-//   - A draft is a new file that gets its name only when it is complete; a backup and
-//     [Salvage] write one.
-//   - An [ImportTarget] is an Engine as an import sees it.
+//   - A [File] is the database file: a container, and the heap of chunks in the container.
+//   - An [Engine] is an open database: its File, catalog, payloads and commit queue. It checks, backs up, forgets
+//     and compacts.
+//   - An [ImportTarget] adapts an Engine to package importer.
 //
-// Methods may be called concurrently, except Close: the caller waits for all other
-// calls first.
+// A backup and [Salvage] write a temporary file, which gets its final name only when it is complete.
+//
+// Methods may be called concurrently, except Close: the caller must first wait for all other calls.
 package engine

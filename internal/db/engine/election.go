@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// holderPoll is the pause between two looks for a file's holder.
+	// holderPoll is the pause between two attempts to lock the file or to join its holder.
 	holderPoll = 5 * time.Millisecond
 	// SharedLockTimeout replaces a lock timeout of zero when a file is shared. Processes that start
 	// together need a moment to agree on their holder.
 	SharedLockTimeout = 5 * time.Second
-	// TakeoverTimeout is how long a write waits at least for the next holder, which may have to
-	// recover a large file first.
+	// TakeoverTimeout is the minimum time for which a guest's write waits for the next holder. That holder may
+	// first have to recover a large file.
 	TakeoverTimeout = 30 * time.Second
 )
 
@@ -32,7 +32,8 @@ type Election struct {
 	Path string
 	// Rank is the rank that the process has as a guest.
 	Rank container.Rank
-	// LockTimeout is how long to wait for a holder that does not admit the process.
+	// LockTimeout is how long to wait for the write lock if the current holder does not accept this process as a
+	// guest.
 	LockTimeout time.Duration
 	// Hold opens the file for writing. Its error wraps container.ErrLocked if another process
 	// keeps the lock for longer than lockTimeout.
@@ -40,24 +41,25 @@ type Election struct {
 	// Join opens the file as a guest. Its error wraps holder.ErrNoHolder if the holder does not answer
 	// within patience. Join is nil if the process must not be a guest.
 	Join func(patience time.Duration) error
-	// Holds says that a call of Hold has succeeded.
+	// Holds is true once a call of Hold has succeeded.
 	Holds bool
 }
 
 // Run returns nil once Hold or Join has succeeded, and otherwise the error of the last try.
 func (el *Election) Run() error {
-	// The wait begins after the first try, which may derive a key for seconds and lose the file to another process.
+	// The timeout begins after the first attempt, which may spend seconds deriving a key, and then lose the file to
+	// another process.
 	if el.LockTimeout > 0 {
 		err := el.tryToHold(false)
 		if !isWorthWaiting(err) {
 			return err
 		}
 	}
-	// A holder that is stopped takes the connection and never answers, so joining has a time limit.
+	// A suspended holder accepts the connection but never answers, so joining has a time limit.
 	patience := max(cmp.Or(el.LockTimeout, SharedLockTimeout), time.Second)
 	joinable, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	var unanswered error // why a holder that admits this process has not taken it
+	var unanswered error // the error of joining a holder that should have accepted this process
 	err := whileLocked(context.Background(), el.LockTimeout, func(last bool) error {
 		if el.Join != nil && joinable.Err() == nil && container.AcceptsGuests(el.Path, el.Rank) {
 			err := el.Join(patience)
@@ -92,7 +94,7 @@ func (el *Election) ReplaceHolder(ctx context.Context, guest *Engine, dial func(
 		if err == nil || el.Holds {
 			return err
 		}
-		if err := guest.Container.CheckAtPath(); err != nil { // another file may have the path by now
+		if err := guest.Container.CheckAtPath(); err != nil { // another file may have replaced the database at this path
 			return err
 		}
 		if err := el.tryToHold(last); err != nil {
@@ -102,8 +104,9 @@ func (el *Election) ReplaceHolder(ctx context.Context, guest *Engine, dial func(
 	})
 }
 
-// tryToHold calls Hold, which waits for one poll at most. Only the last try finds out who else has
-// the file, since that takes the file's key, which is slow to derive.
+// tryToHold calls Hold with a lock timeout of at most holderPoll. Except on the last attempt, it skips Hold if the
+// file has a writer. Hold would find out who has the file, which needs the file's key, and the key is slow to
+// derive.
 func (el *Election) tryToHold(last bool) error {
 	if !last && container.HasWriter(el.Path) {
 		return container.ErrLocked
@@ -113,12 +116,13 @@ func (el *Election) tryToHold(last bool) error {
 	return err
 }
 
-// isWorthWaiting reports whether an error says that the file is in use, and may be free later.
+// isWorthWaiting reports whether an error means that the file is locked, and may be free later.
 func isWorthWaiting(err error) bool {
 	return errors.Is(err, container.ErrLocked) && !container.RefusedAtOnce(err)
 }
 
-// whileLocked repeats try for as long as try finds the file in use, and a last time after the timeout.
+// whileLocked calls try repeatedly while try reports that the file is locked. After the timeout it calls try one
+// last time.
 func whileLocked(ctx context.Context, timeout time.Duration, try func(last bool) error) error {
 	patience, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -128,7 +132,7 @@ func whileLocked(ctx context.Context, timeout time.Duration, try func(last bool)
 		if last || !isWorthWaiting(err) {
 			return err
 		}
-		_ = clock.Sleep(patience, holderPoll) // the next round looks at both contexts
+		_ = clock.Sleep(patience, holderPoll) // the next iteration checks both contexts
 	}
 	return context.Cause(ctx)
 }

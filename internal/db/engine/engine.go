@@ -16,18 +16,19 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// Options say how an [Engine] runs. The root package fills in the defaults.
+// Options configure an [Engine]. The root package fills in the defaults.
 type Options struct {
 	ReadOnly     bool
 	MemoryBudget int64  // in bytes
-	Compression  string // of new chunks; empty keeps the file's setting
+	Compression  string // for new chunks; empty keeps the file's setting
 	Logger       *slog.Logger
 	Now          func() time.Time
-	// Shared says that the file's guests take over from its holder.
+	// Shared is true if a guest takes over as the holder when the file's holder exits.
 	Shared bool
-	// AcceptMissingChunks opens a file that looks like a torn copy because it lacks chunks.
+	// AcceptMissingChunks allows opening a file that lacks chunks of its last commits, as a copy made during a
+	// write may.
 	AcceptMissingChunks bool
-	// Upgraded, if not nil, is told when a commit has raised the tables' version.
+	// Upgraded, if not nil, is called when a commit has raised the schema version of the tables.
 	Upgraded func(from, to int)
 }
 
@@ -38,33 +39,36 @@ type Engine struct {
 	Payloads *payload.Store
 	Queue    *commit.Queue // nil when read-only
 
-	// Pace is that of its forgets. Tests change it before they make one.
+	// Pace controls how forgets are divided into commits. Tests change it before they call Forget.
 	Pace Pace
-	// Consistent says that its reads catch up with its own upstream first.
+	// Consistent is true if reads first catch up with the bucket that is attached to this engine.
 	Consistent atomic.Bool
-	// WarnStale is the function of replica.DB.AllowStaleReads, or nil.
+	// WarnStale, if set, allows stale reads while no holder has been reached, and is called for each such read.
+	// replica.DB.AllowStaleReads sets it.
 	WarnStale atomic.Pointer[func()]
 
-	options    Options
-	checking   chan struct{} // holds a token while a check is under way
-	compacting chan struct{} // the same for a compaction
-	proving    chan struct{} // the same for needSound
-	soundAt    time.Time     // when its last check began, or zero
-	switching  sync.Mutex    // held while fast commits are turned on or off
+	options            Options
+	checkLock          chan struct{} // holds a token while Check runs
+	compactLock        chan struct{} // holds a token while a compaction runs
+	soundnessLock      chan struct{} // holds a token while requireSoundTables runs
+	soundnessCheckedAt time.Time     // when the last successful check of the tables began, or zero
+	fastCommitsMu      sync.Mutex    // held while fast commits are turned on or off
 
-	guest       *guest       // nil unless another process holds the file
-	content     *heldContent // nil unless the file is live, and open for reading
-	predecessor *Engine      // nil unless it has taken over from a guest of this process, and shares the next two with that
-	inUse       *inUse
-	needs       *needs
-	loans       loans
-	forgets     atomic.Int64 // counts the commits of forgets
-	compacted   atomic.Bool  // Expire has nothing to give back
-	hasDeparted atomic.Bool  // some departed rows may be this writer's own
+	guest          *guest          // nil unless this process writes through another process, the holder
+	holderUpstream *holderUpstream // nil unless the database is live and this engine is read-only
+	// predecessor is the guest engine of this process that this engine has taken over from, or nil. The two engines
+	// share uploads and needs.
+	predecessor         *Engine
+	uploads             *uploadTracker
+	needs               *needRegistry
+	lentTurns           lentTurns
+	forgetCommits       atomic.Int64 // counts the commits of forgets; see forgetPinStride
+	isCompacted         atomic.Bool  // no space was freed since Expire last compacted
+	hasDroppedInherited atomic.Bool  // earlier writers' departed rows were dropped, so new ones may be this writer's own
 }
 
-// Open starts the database in a container that was opened tentatively. It takes the
-// container over, and after an error has closed it without changing a byte.
+// Open opens the database in a container that was opened tentatively, and so is still unmodified. The engine takes
+// ownership of the container. After an error the container is closed, and no byte has changed.
 func Open(c *container.Container, o Options) (*Engine, error) {
 	f := newFile(c)
 	tables, err := catalog.Open(c.DSN(), catalog.Options{
@@ -72,20 +76,20 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		Readers:  max(4, 2*runtime.GOMAXPROCS(0)),
 		Pragmas:  container.Pragmas(),
 		Begin:    c.Begin, Made: setCompression(cmp.Or(o.Compression, defaultCompression)),
-		Damage: c.Damage, CheckAtPath: c.CheckAtPath, Stamp: c.Stamp, EraseFailed: c.EraseFailed, Upgraded: o.Upgraded, Records: records{f.Heap},
+		Damage: c.Damage, CheckAtPath: c.CheckAtPath, Stamp: c.Stamp, EraseFailed: c.EraseFailed, Upgraded: o.Upgraded, Records: heapRecords{f.Heap},
 	})
 	if err != nil {
 		return nil, errors.Join(err, f.close())
 	}
 	e := &Engine{
 		File: f, Catalog: tables, Payloads: payload.New(tables, f.Heap, o.MemoryBudget, o.Logger),
-		Pace: Pace{StepRows: stepRows}, options: o, inUse: new(inUse), needs: new(needs),
-		checking: make(chan struct{}, 1), compacting: make(chan struct{}, 1), proving: make(chan struct{}, 1),
+		Pace: Pace{StepRows: stepRows}, options: o, uploads: new(uploadTracker), needs: new(needRegistry),
+		checkLock: make(chan struct{}, 1), compactLock: make(chan struct{}, 1), soundnessLock: make(chan struct{}, 1),
 	}
 	e.Payloads.SetPinCounter(func(row int64, change int) { c.CountPin(container.PinOpen, row, change) })
 	if o.ReadOnly && tables.IsLive() {
-		e.content = newHeldContent(c)
-		e.Payloads.SetUpstream(e.content)
+		e.holderUpstream = newHolderUpstream(c)
+		e.Payloads.SetUpstream(e.holderUpstream)
 	}
 	if err := e.start(context.Background()); err != nil {
 		return nil, errors.Join(err, e.Close())
@@ -93,8 +97,8 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 	return e, nil
 }
 
-// start gives the heap its live records, and a writer its queue. The file is
-// changed only after every check has passed.
+// start validates the database and tells the heap which records are in use. For a writer it also starts the commit
+// queue. The file is changed only after every check has passed.
 func (e *Engine) start(ctx context.Context) error {
 	var last int64
 	var compression string
@@ -103,23 +107,23 @@ func (e *Engine) start(ctx context.Context) error {
 			return err
 		}
 		if compression, err = Compression(v); payload.IsDamage(err) {
-			// The setting says nothing about what is stored, so nothing is lost with it.
+			// The setting applies only to new chunks, so no stored content is lost with it.
 			e.options.Logger.Warn("storing new content uncompressed", "error", err)
 			err = nil
 		}
 		if err != nil {
 			return err
 		}
-		if err := e.findCopies(v); err != nil {
+		if err := e.loadCopyEnds(v); err != nil {
 			return err
 		}
-		if err := e.proof(ctx, v); err != nil {
+		if err := e.checkAfterCrash(ctx, v); err != nil {
 			return err
 		}
-		if err := e.withholdInherited(v); err != nil {
+		if err := e.protectInheritedRecords(v); err != nil {
 			return err
 		}
-		return e.adopt(v, e.Catalog, e.options.ReadOnly)
+		return e.initHeap(v, e.Catalog, e.options.ReadOnly)
 	})
 	if err != nil || e.options.ReadOnly {
 		return err
@@ -128,35 +132,35 @@ func (e *Engine) start(ctx context.Context) error {
 		return err
 	}
 	e.Container.FlushFirstLogPosition(e.Catalog.HasFastCommits())
-	e.dropCopies()
-	if err := e.compress(ctx, compression); err != nil {
+	e.dropFastCommitCopies()
+	if err := e.applyCompression(ctx, compression); err != nil {
 		return err
 	}
 	e.Queue = commit.Start(e.Catalog, e.Heap.Sync, e.options.Now, last)
-	e.Queue.WithReserve, e.Queue.CheckFence = e.withRoom, e.checkFence
+	e.Queue.WithReserve, e.Queue.CheckFence = e.retryWithReserve, e.checkFence
 	e.inheritTurn()
 	return nil
 }
 
-// Close commits what is queued and closes the file.
+// Close commits the queued writes, and closes the database file.
 func (e *Engine) Close() error {
 	if e.Queue != nil {
 		e.Queue.Close()
-		e.dropCopies()
+		e.dropFastCommitCopies()
 	}
-	e.loans.close()
+	e.lentTurns.close()
 	if e.guest != nil {
 		e.guest.link.close()
 	}
-	if e.content != nil {
-		e.content.link.close()
+	if e.holderUpstream != nil {
+		e.holderUpstream.link.close()
 	}
 	e.stopListing()
-	e.Heap.Close() // it may be reading the tables
+	e.Heap.Close() // first, since the heap's background work may be reading the tables
 	return errors.Join(e.Catalog.Close(), e.close())
 }
 
-// OpenError says which file could not be opened.
+// OpenError wraps the error of opening a file, and records the file's path.
 type OpenError struct {
 	Path string
 	Err  error
@@ -168,19 +172,20 @@ func (e *OpenError) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e *OpenError) Unwrap() error { return e.Err }
 
-// ExistsError reports that an existing file has the name that a new one needs. That
-// file was left as it is.
+// ExistsError reports that a file already exists at the path that a new file needs. The existing file was not
+// changed.
 type ExistsError struct{ Message string }
 
 // Error implements error.
 func (e *ExistsError) Error() string { return e.Message }
 
 var (
-	// ErrNothingLeft says that a salvage found no trace of a database.
+	// ErrNothingLeft means that a salvage found no trace of a database.
 	ErrNothingLeft = errors.New("nothing of a Stardust database is left in it")
-	// ErrPartial says that a repair would drop the content that a file left to its bucket.
+	// ErrPartial means that a repair was refused because some content is only in the database's bucket, and would
+	// be dropped.
 	ErrPartial = errors.New("has only a part of its content, and a repair would drop the rest")
-	// ErrOvertaken says that a forget removed a chunk before a backup could copy it.
+	// ErrOvertaken means that a forget deleted a chunk before a backup could copy the chunk.
 	ErrOvertaken = errors.New("was forgotten before it was copied; make the backup again")
 )
 
@@ -188,7 +193,7 @@ var (
 const (
 	compressionNone    = "none"
 	compressionZstd    = "zstd"
-	defaultCompression = compressionZstd // of new files
+	defaultCompression = compressionZstd // for new database files
 )
 
 // Compression returns the compression used for a file's new chunks. Files that predate
@@ -205,9 +210,9 @@ func setCompression(value string) func(*catalog.Tx) error {
 	return func(tx *catalog.Tx) error { return tx.SetSetting(catalog.SettingCompression, value) }
 }
 
-// compress turns compression on if the options ask for it, or else the file's setting
-// does. What the options say becomes the setting.
-func (e *Engine) compress(ctx context.Context, setting string) error {
+// applyCompression enables compression if Options.Compression, or else the file's stored setting, asks for it. A
+// non-empty Options.Compression becomes the stored setting.
+func (e *Engine) applyCompression(ctx context.Context, setting string) error {
 	if want := e.options.Compression; want != "" && want != setting {
 		if err := e.Catalog.Write(ctx, setCompression(want)); err != nil {
 			return err
@@ -215,7 +220,7 @@ func (e *Engine) compress(ctx context.Context, setting string) error {
 		setting = want
 	}
 	if setting != compressionZstd {
-		return nil // none, or one that a newer version knows
+		return nil // "none", or a codec that only a newer release knows
 	}
 	return e.Payloads.Compress()
 }
@@ -226,8 +231,8 @@ type ChunkProgress struct {
 	Bytes, TotalBytes   int64
 }
 
-// step counts a chunk of a size and tells report, which may be nil.
-func (p *ChunkProgress) step(size int64, report func(ChunkProgress)) {
+// addChunk counts one chunk of size bytes, and passes the progress to report, which may be nil.
+func (p *ChunkProgress) addChunk(size int64, report func(ChunkProgress)) {
 	p.Chunks++
 	p.Bytes += size
 	if report != nil {

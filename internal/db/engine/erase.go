@@ -15,24 +15,26 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Erasure is the purge of one literal path. Its fields are those of a [tree.Selection].
+// Erasure is a request to purge one literal path from all revisions. Its fields have the same meaning as in
+// [tree.Selection].
 type Erasure struct {
 	Path    string
 	Expired bool
 }
 
-// Erased says what the purge of one path took, or would take.
+// Erased describes what the purge of one path deleted, or would delete in a dry run.
 type Erased struct {
-	// Paths, Namesakes and Policies are those of the [tree.Purge].
+	// Paths, Namesakes and Policies are copied from the fields of the same names in the [tree.Purge].
 	Paths, Namesakes, Policies []string
 	Remnants                   []Remnant
 	ChunkBytes                 int64
 }
 
-// Erase is [Engine.Forget] that only purges one literal path, which begins with a slash. It costs the
-// history of what it takes. The file's holder plans it.
+// Erase purges one literal path, which begins with a slash, and forgets nothing else. Its cost is proportional to
+// the history of the purged files. The process that holds the database file plans the purge.
 func (e *Engine) Erase(ctx context.Context, of Erasure, dryRun bool) (Erased, error) {
-	if e.guest != nil && !dryRun && e.Queue.RunOf(ctx) == nil { // only this process can sign for its run
+	// The commits of a run must be planned in the process that has the run.
+	if e.guest != nil && !dryRun && e.Queue.RunOf(ctx) == nil {
 		erased, err := e.guest.erase(ctx, of)
 		if !errors.Is(err, errOldHolder) {
 			return erased, err
@@ -41,7 +43,8 @@ func (e *Engine) Erase(ctx context.Context, of Erasure, dryRun bool) (Erased, er
 	return e.erase(ctx, of, dryRun, nil)
 }
 
-// Purge is [Engine.Forget] that only purges a selection, which need not match anything.
+// Purge deletes the selected paths from all revisions, and forgets nothing else. It is not an error if the
+// selection matches nothing.
 func (e *Engine) Purge(ctx context.Context, of *tree.Selection) error {
 	_, err := e.Forget(ctx, ForgetOptions{Purge: of})
 	if tree.ReasonOf(err) == tree.Missing {
@@ -50,12 +53,13 @@ func (e *Engine) Purge(ctx context.Context, of *tree.Selection) error {
 	return err
 }
 
-// erase plans in this process. If planned is not nil, it gets the plan before the commit.
+// erase plans and commits an erasure from this process. If planned is not nil, it is called with the plan before
+// the commit.
 func (e *Engine) erase(ctx context.Context, of Erasure, dryRun bool, planned func(Erased)) (Erased, error) {
-	f := forgetting{engine: e, options: ForgetOptions{Purge: &tree.Selection{Path: of.Path, Expired: of.Expired, All: true}, DryRun: dryRun}}
-	f.keepsAll = dryRun || e.guest == nil // a holder of an earlier release wants a list of the revisions
+	f := forgetJob{engine: e, options: ForgetOptions{Purge: &tree.Selection{Path: of.Path, Expired: of.Expired, All: true}, DryRun: dryRun}}
+	f.keepsAll = dryRun || e.guest == nil // a guest must list the revisions, since a holder of an earlier release needs the list
 	if planned != nil {
-		f.planned = func() { planned(f.report.erased()) }
+		f.onPurgePlanned = func() { planned(f.report.erased()) }
 	}
 	if err := f.run(ctx); err != nil {
 		return Erased{}, err
@@ -67,35 +71,36 @@ func (r *ForgetReport) erased() Erased {
 	return Erased{r.Purge.Paths, r.Purge.Namesakes, r.Purge.Policies, r.Remnants, r.ChunkBytes}
 }
 
-// erase is the holder's side of an opErase.
-func (v *visit) erase(ctx context.Context, call *holder.Call[message], m *message) (Erased, error) {
+// erase handles a guest's opErase in the holder. It sends the plan to the guest before it commits.
+func (v *guestSession) erase(ctx context.Context, call *holder.Call[message], m *message) (Erased, error) {
 	ctx, cancel := withDeadline(commit.WithAuthor(ctx, m.Author), m.Deadline)
 	defer cancel()
 	return v.engine.erase(ctx, Erasure{m.Path, m.Expired}, false, func(plan Erased) { call.Send(&message{Erased: plan}) })
 }
 
-// erase has the holder erase a path. Its error is errOldHolder if that cannot.
+// erase asks the holder to erase a path. It returns errOldHolder if the holder's release cannot do that.
 func (g *guest) erase(ctx context.Context, of Erasure) (erased Erased, err error) {
 	if err := commit.CheckOwner(ctx); err != nil {
 		return erased, err
 	}
 	m := &message{Op: opErase, Path: of.Path, Expired: of.Expired, Author: commit.AuthorOf(ctx)}
 	m.Deadline, _ = ctx.Deadline()
-	g.engine.compacted.Store(false)
+	g.engine.isCompacted.Store(false)
 	holders := 0
-	err = g.link.use(ctx, func(to *peer) error {
+	err = g.link.withHolder(ctx, func(to *holderConn) error {
 		holders++
 		return askToErase(ctx, to, m, &erased)
 	})
 	refused, _ := errors.AsType[*tree.RefusedError](err)
 	if holders > 1 && erased.Paths != nil && refused != nil && refused.Reason == tree.Missing {
-		return erased, nil // a holder has ended between its commit and its answer
+		return erased, nil // an earlier holder committed the erasure, but exited before it answered
 	}
-	return erased, ofSentWrite(err)
+	return erased, sentWriteError(err)
 }
 
-// askToErase sets erased to the plan, and then to the result.
-func askToErase(ctx context.Context, to *peer, m *message, erased *Erased) error {
+// askToErase sends the opErase message m to one holder. It sets *erased first to the holder's plan, and then to the
+// result.
+func askToErase(ctx context.Context, to *holderConn, m *message, erased *Erased) error {
 	if !to.hello.Cuts {
 		return errOldHolder
 	}
@@ -116,8 +121,9 @@ func askToErase(ctx context.Context, to *peer, m *message, erased *Erased) error
 	}
 }
 
-// checkHolder refuses a forget that a holder of an earlier release would carry out wrongly.
-func checkHolder(to *peer, cuts bool) error {
+// checkHolderCanCut returns an error if a forget deletes only some versions of a file (cuts), and the holder's
+// release would execute that wrongly.
+func checkHolderCanCut(to *holderConn, cuts bool) error {
 	if cuts && !to.hello.Cuts {
 		return &status.Error{
 			Status: status.Unavailable, Message: "the process that holds the database is of a release before 0.8, which cannot take only some " +
@@ -127,8 +133,8 @@ func checkHolder(to *peer, cuts bool) error {
 	return nil
 }
 
-// Remnant is content of purged files that another payload keeps. The root package's Remnant
-// documents the fields.
+// Remnant describes content of purged files that remains stored, because another payload has it too. The root
+// package's Remnant documents the fields.
 type Remnant struct {
 	Digest        digest.Digest
 	Path          string
@@ -137,7 +143,8 @@ type Remnant struct {
 	Moved         bool
 }
 
-// findRemnants says who keeps chunks of the files that a purge takes, and where versions of those files stay.
+// findRemnants lists the payloads that still have chunks of purged files, and the other paths at which versions of
+// those files remain.
 func findRemnants(v *catalog.View, gone *catalog.Forgetting, purge *tree.Purge) (list []Remnant, err error) {
 	if purge == nil {
 		return nil, nil
@@ -170,15 +177,15 @@ func findRemnants(v *catalog.View, gone *catalog.Forgetting, purge *tree.Purge) 
 		if kept.Until != catalog.Live {
 			r.Revision = gone.KeptFrom(kept.Since)
 		}
-		if r.Revision < kept.Until { // or else the same forget takes it
+		if r.Revision < kept.Until { // otherwise the same forget deletes this version
 			list = append(list, r)
 		}
 	}
 	return list, nil
 }
 
-// findName returns the path of a file that keeps a payload, or none. The revision is a kept one that
-// has it there, or zero if it is there now.
+// findName returns the path of a retained file that references a payload, or "" if there is none. revision is a
+// retained revision that has the file at that path, or zero if the latest state has it.
 func findName(v *catalog.View, gone *catalog.Forgetting, payload int64) (path string, revision int64, err error) {
 	version, found, err := v.Namer(gone, payload)
 	if err != nil || !found {

@@ -36,23 +36,26 @@ type ExportedTree interface {
 
 // ExportSource implements [exporter.Source]. Its methods may be called concurrently.
 type ExportSource struct {
-	ctx    context.Context //nolint:containedctx // that of the one export
+	ctx    context.Context //nolint:containedctx // the context of the export, which the source does not outlive
 	engine *Engine
 	tree   ExportedTree
-	plan   *payload.Plan // nil if the file has all content
-	// unplanned is held during a read with a plan of its own, since each plan takes memory.
-	unplanned sync.Mutex
+	plan   *payload.Plan // prefetches content from the bucket; nil if there is nothing to prefetch
+	// extraPlanMu is held during a read that needs a payload.Plan of its own. It limits such plans to one, since
+	// each plan takes memory.
+	extraPlanMu sync.Mutex
 }
 
-// NewExportSource returns the source of one export, which ends with ctx. The caller closes the source.
+// NewExportSource returns the source for one export, whose reads stop when ctx ends. The caller must close the
+// source.
 func (e *Engine) NewExportSource(ctx context.Context, from ExportedTree) *ExportSource {
 	return &ExportSource{ctx: ctx, engine: e, tree: from, plan: e.Payloads.NewPlan(ctx)}
 }
 
-// Close frees the memory of the content that was fetched ahead.
+// Close stops the prefetching, and frees the memory of prefetched content.
 func (s *ExportSource) Close() { s.plan.Close() }
 
-// Expect returns the function that adds files to the plan, if there is one.
+// Expect returns the function through which the exporter announces the files that it will write, so that their
+// content is prefetched. It returns nil if the database does not prefetch.
 func (s *ExportSource) Expect() exporter.ExpectFunc {
 	if s.plan == nil {
 		return nil
@@ -76,16 +79,16 @@ func (s *ExportSource) Expect() exporter.ExpectFunc {
 	}
 }
 
-// describedAtOnce is how many nodes of an export get their attributes and their chunks from one read
-// transaction, which costs more than its queries.
-const describedAtOnce = 64
+// nodesPerRead is the number of nodes whose attributes and chunks an export looks up in one read transaction.
+// Beginning a transaction costs more than its queries.
+const nodesPerRead = 64
 
 // Walk implements [exporter.Source].
 func (s *ExportSource) Walk(entity int64) iter.Seq2[exporter.Node, error] {
 	return func(yield func(exporter.Node, error) bool) {
 		var steps []tree.Step
 		for step, err := range s.tree.Walk(entity) {
-			if err != nil || len(steps) == describedAtOnce {
+			if err != nil || len(steps) == nodesPerRead {
 				if !s.describe(steps, yield) {
 					return
 				}
@@ -101,8 +104,8 @@ func (s *ExportSource) Walk(entity int64) iter.Seq2[exporter.Node, error] {
 	}
 }
 
-// describe yields nodes with their attributes, and reports whether more are wanted. The hint of a
-// file of one chunk is that chunk's row.
+// describe yields the node of each step, with its attributes, and returns false if yield has asked to stop. For a
+// file of one chunk, Node.Hint is that chunk's row.
 func (s *ExportSource) describe(steps []tree.Step, yield func(exporter.Node, error) bool) bool {
 	nodes, payloads := make([]exporter.Node, len(steps)), make([]int64, len(steps))
 	for i, step := range steps {
@@ -125,7 +128,7 @@ func (s *ExportSource) describe(steps []tree.Step, yield func(exporter.Node, err
 	})
 	for _, node := range nodes {
 		var err error
-		if failed != nil { // it may concern only one
+		if failed != nil { // the error may concern only one node, so read each node separately
 			node.Attributes, err = s.attributesOf(node.Entity)
 		}
 		if !yield(node, lostIfDamaged(err)) {
@@ -135,7 +138,7 @@ func (s *ExportSource) describe(steps []tree.Step, yield func(exporter.Node, err
 	return true
 }
 
-// attributesOf reads the stored metadata of a single node. The root gets none.
+// attributesOf reads the stored metadata of a single node. For the root it returns no metadata.
 func (s *ExportSource) attributesOf(entity int64) (stored attributes.File, err error) {
 	if entity == catalog.Root {
 		return stored, nil
@@ -147,6 +150,7 @@ func (s *ExportSource) attributesOf(entity int64) (stored attributes.File, err e
 	return stored, err
 }
 
+// lostIfDamaged wraps an error that reports damage in an exporter.LostError. Other errors are returned unchanged.
 func lostIfDamaged(err error) error {
 	if errors.Is(err, status.EvaluationFailed) || payload.IsDamage(err) {
 		return &exporter.LostError{Err: err}
@@ -162,13 +166,13 @@ func (s *ExportSource) Names(ctx context.Context, directory int64) iter.Seq2[str
 // Committed implements [exporter.Source].
 func (s *ExportSource) Committed(n *exporter.Node) (time.Time, error) {
 	at, err := s.tree.RevisionTime(n.Revision)
-	if errors.Is(err, status.NotFound) { // its transaction is forgotten or lost
+	if errors.Is(err, status.NotFound) { // the revision's transaction was forgotten or lost
 		return time.Unix(0, 0), nil
 	}
 	return at, err
 }
 
-// Owns reports whether a file is the database itself.
+// Owns reports whether a local file is the database file or one of its auxiliary files.
 func (s *ExportSource) Owns(info fs.FileInfo) bool { return s.engine.Owns(info) }
 
 // WriteContent implements [exporter.Source].
@@ -181,16 +185,16 @@ func (s *ExportSource) WriteContent(n *exporter.Node, to io.Writer) error {
 }
 
 func (s *ExportSource) writeContent(n *exporter.Node, to io.Writer) (err error) {
-	if n.Present && n.Old != nil { // it only seemed to be there
-		s.unplanned.Lock()
-		defer s.unplanned.Unlock()
+	if n.Present && n.Old != nil { // the local file was expected to have the content but does not, so it is in no plan
+		s.extraPlanMu.Lock()
+		defer s.extraPlanMu.Unlock()
 		done, err := s.engine.WriteReusing(s.ctx, to, n.Digest, n.Old)
 		if err == nil {
 			_, err = s.tree.WriteFrom(to, n.Digest, done)
 		}
 		return err
 	}
-	var done int64 // bytes
+	var done int64 // bytes written so far
 	read, isPlanned := n.Coming.(*payload.PlannedRead)
 	if isPlanned {
 		done, err = read.WriteTo(to)

@@ -14,7 +14,8 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/heap"
 )
 
-// SetFastCommits turns that option on or off, in whichever process holds the file. It waits for no turn.
+// SetFastCommits turns fast commits on or off, in whichever process holds the file. It does not wait for another
+// transaction's turn.
 func (e *Engine) SetFastCommits(ctx context.Context, on bool) error {
 	var was bool
 	err := e.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
@@ -35,8 +36,8 @@ func (e *Engine) SetFastCommits(ctx context.Context, on bool) error {
 }
 
 func (e *Engine) switchFastCommits(ctx context.Context, on bool) error {
-	e.switching.Lock()
-	defer e.switching.Unlock()
+	e.fastCommitsMu.Lock()
+	defer e.fastCommitsMu.Unlock()
 	defer e.Container.AdmitEarlier()
 	return e.Queue.Aside(ctx, false, func(tx *catalog.Tx) error {
 		tx.OnCommit(func() { e.Container.FlushFirstLogPosition(on) })
@@ -49,7 +50,7 @@ func (e *Engine) switchFastCommits(ctx context.Context, on bool) error {
 }
 
 func (g *guest) setFastCommits(ctx context.Context, on bool) error {
-	return g.link.use(ctx, func(to *peer) error {
+	return g.link.withHolder(ctx, func(to *holderConn) error {
 		if !to.hello.KnowsFastCommits {
 			return container.ErrEarlierRelease
 		}
@@ -58,8 +59,9 @@ func (g *guest) setFastCommits(ctx context.Context, on bool) error {
 	})
 }
 
-// dropCopies is for a writer that opens or closes the file. After an error the copies stay, and lose nothing.
-func (e *Engine) dropCopies() {
+// dropFastCommitCopies makes the records of fast commits durable, and deletes their copies from the tables. A writer calls it
+// when it opens or closes the file. After an error the copies remain, and no data is lost.
+func (e *Engine) dropFastCommitCopies() {
 	if !e.Catalog.HasFastCommits() {
 		return
 	}
@@ -68,8 +70,9 @@ func (e *Engine) dropCopies() {
 	}
 }
 
-// findCopies sets copyEnds. Damage to the table of copies is no error: checkEnd then requires the records themselves.
-func (f *File) findCopies(v *catalog.View) error {
+// loadCopyEnds fills f.copyEnds from the table of fast-commit copies. Damage to that table is not an error: checkEnd
+// then requires the records themselves.
+func (f *File) loadCopyEnds(v *catalog.View) error {
 	copies, err := v.Copies(0, math.MaxInt64)
 	f.copyEnds = make(map[int64]int64)
 	for _, c := range copies {
@@ -81,7 +84,8 @@ func (f *File) findCopies(v *catalog.View) error {
 	return err
 }
 
-// checkEnd refuses a truncated file, unless each missing record has a copy. end is the offset at which the last record ends.
+// checkEnd refuses a truncated file, unless each missing record has a fast-commit copy in the tables. end is the
+// offset at which the last record ends.
 func (f *File) checkEnd(v *catalog.View, end int64) error {
 	short := f.Container.CheckEnd(end)
 	if short == nil || len(f.copyEnds) == 0 {
@@ -97,22 +101,22 @@ func (f *File) checkEnd(v *catalog.View, end int64) error {
 	return errors.Join(err, f.Container.CheckEnd(end))
 }
 
-// records implements catalog.Records.
-type records struct{ heap *heap.Heap }
+// heapRecords implements catalog.Records, through which fast commits read and restore the heap's records.
+type heapRecords struct{ heap *heap.Heap }
 
-func (r records) Read(c *catalog.Chunk) ([]byte, error) {
+func (r heapRecords) Read(c *catalog.Chunk) ([]byte, error) {
 	return r.heap.Record(payload.RecordLocation(c), c.Digest)
 }
 
-func (r records) Carried(c *catalog.Chunk) { r.heap.Copied(payload.RecordLocation(c)) }
+func (r heapRecords) Carried(c *catalog.Chunk) { r.heap.Copied(payload.RecordLocation(c)) }
 
-func (r records) Flush(copies []catalog.Copy) error {
+func (r heapRecords) Flush(copies []catalog.Copy) error {
 	byOffset := make(map[int64][]byte)
 	for _, c := range copies {
 		byOffset[c.Offset] = c.Record
 	}
 	err := r.heap.Restore(byOffset)
-	if system.IsFull(err) { // so that a write which frees space gets the reserve
+	if system.IsFull(err) { // ErrFull lets a write that frees space retry with the disk reserve
 		return fmt.Errorf("%w: %w", catalog.ErrFull, err)
 	}
 	return err

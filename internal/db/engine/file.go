@@ -21,20 +21,21 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/heap"
 )
 
-// A process appends its first smallJob bytes at the end of the file without looking for free
-// space, unless the file has so few chunks that looking costs next to nothing.
+// A process appends its first appendOnlyBytes at the end of the database file, without searching for free space. If
+// the file has at most fewChunks chunks, the search is nearly free, so it is not put off.
 const (
-	smallJob  = 4 << 20
-	fewChunks = 2048
+	appendOnlyBytes = 4 << 20
+	fewChunks       = 2048
 )
 
-// File is the one file of a database: the container, and the heap of chunks in it.
+// File is the single file of a database: the container, and the heap of chunks in the container.
 type File struct {
 	Container *container.Container
 	Heap      *heap.Heap
 
-	stopListing context.CancelFunc // of the live records
-	// copyEnds has the ends of the records that had copies when the file was opened, by their offsets.
+	stopListing context.CancelFunc // cancels the background listing of the records that are in use
+	// copyEnds maps a record's offset to its end, for the records that had a fast-commit copy in the tables when
+	// the file was opened.
 	copyEnds map[int64]int64
 }
 
@@ -63,18 +64,18 @@ func (f *File) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-// adopt tells the heap which records are live, so that it may use the rest, and
-// refuses a file that is shorter than its records reach.
+// initHeap tells the heap which records are in use, so that the heap may reuse the other space. It refuses a file
+// that ends before its last record does.
 //
-// The rows are read only when that is worth it, since it takes time in proportion to the chunks.
-// Until then new records go after the file's end, which is safe once no row names anything there.
-// After a clean close the superblock says so. After a kill only the rows do.
-func (f *File) adopt(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
-	settled := f.Container.WasClosedCleanly()
+// Listing the records reads every chunk row, so it is put off until it is worth the time. Until then new records
+// are appended after the end of the file. That is safe once no row is known to point there. After a clean close the
+// superblock guarantees this. After a crash only the rows can show it.
+func (f *File) initHeap(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
+	closedCleanly := f.Container.WasClosedCleanly()
 	var end int64
 	var err error
-	if !settled {
-		end, err = f.lastRecord(v)
+	if !closedCleanly {
+		end, err = f.lastRecordEnd(v)
 		if err == nil {
 			err = f.checkEnd(v, end)
 		}
@@ -89,13 +90,13 @@ func (f *File) adopt(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
 	if err != nil {
 		return err
 	}
-	if !settled && (!many || !f.mayKeepTail(end)) {
+	if !closedCleanly && (!many || !f.mayKeepTail(end)) {
 		now := func(fn func(*catalog.View) error) error { return fn(v) }
 		return f.Heap.SetLive(liveRecords(context.Background(), now))
 	}
 	patience := int64(0)
 	if many {
-		patience = smallJob
+		patience = appendOnlyBytes
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	f.stopListing = cancel
@@ -104,18 +105,18 @@ func (f *File) adopt(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
 	return nil
 }
 
-// mayKeepTail reports whether a file that was not closed may keep what follows its last record, which
-// ends at end. Cutting that off takes all rows, since a page that is out of date may hide one. It is
-// worth it after a large upload, and in a file that has lost commits.
+// mayKeepTail reports whether a file that was not closed cleanly may keep the bytes after its last record, which
+// ends at end. Truncating those bytes requires reading all chunk rows, since an outdated page may hide a row. That
+// cost is worth paying after a large interrupted upload, and in a file that has lost commits.
 func (f *File) mayKeepTail(end int64) bool {
 	c := f.Container
 	for _, e := range c.Reserved() {
 		end = max(end, e.End())
 	}
-	return c.Tail()-end <= smallJob && c.Accepted() == nil && !c.WithoutLastCommit()
+	return c.Tail()-end <= appendOnlyBytes && c.Accepted() == nil && !c.WithoutLastCommit()
 }
 
-// liveRecords yields the locations that the rows of chunks name, until ctx ends.
+// liveRecords yields the location of each record that a chunk row references, until ctx ends.
 func liveRecords(ctx context.Context, read tree.Reader) iter.Seq2[heap.Location, error] {
 	return func(yield func(heap.Location, error) bool) {
 		more := true
@@ -131,8 +132,8 @@ func liveRecords(ctx context.Context, read tree.Reader) iter.Seq2[heap.Location,
 	}
 }
 
-// lastRecord returns where the last record that a row names ends.
-func (f *File) lastRecord(v *catalog.View) (int64, error) {
+// lastRecordEnd returns the file offset at which the last record that a chunk row references ends.
+func (f *File) lastRecordEnd(v *catalog.View) (int64, error) {
 	last, found, err := v.LastChunk()
 	if err != nil || !found || !last.Local() {
 		return 0, err
@@ -140,29 +141,30 @@ func (f *File) lastRecord(v *catalog.View) (int64, error) {
 	return f.Heap.End(payload.RecordLocation(&last)), nil
 }
 
-// NewSpool returns a spool beside the file, where there must be room for its content anyway.
+// NewSpool returns a spool in the database file's directory, whose volume needs free space for the content anyway.
 func (f *File) NewSpool() *spool.Spool { return spool.In(filepath.Dir(f.Container.Path())) }
 
-// Owns reports whether a file is this one, or its log or shared memory, by whatever
-// name it was opened.
+// Owns reports whether info describes the database file or one of its auxiliary files (FILE-wal, FILE-shm), under
+// any name.
 func (f *File) Owns(info fs.FileInfo) bool { return f.ownFiles().has(info) }
 
-// ownFiles are the files of an open database. It keeps them open, so those that it has stay the same.
+// ownFiles identifies the database file and its auxiliary files. The database keeps the files open, so the
+// identities of the existing ones do not change.
 type ownFiles struct {
-	there []fs.FileInfo
-	later []string // paths of side files that it does not have yet
+	existing []fs.FileInfo
+	missing  []string // paths of the auxiliary files that do not exist yet
 }
 
 func (f *File) ownFiles() (own ownFiles) {
 	if main, err := f.Container.Stat(); err == nil {
-		own.there = append(own.there, main)
+		own.existing = append(own.existing, main)
 	}
 	for _, path := range f.Container.Beside() {
-		side, err := system.Stat(path)
+		auxiliary, err := system.Stat(path)
 		if err == nil {
-			own.there = append(own.there, side)
+			own.existing = append(own.existing, auxiliary)
 		} else {
-			own.later = append(own.later, path)
+			own.missing = append(own.missing, path)
 		}
 	}
 	return own
@@ -172,12 +174,12 @@ func (o ownFiles) has(info fs.FileInfo) bool {
 	if !system.IsRegular(info) {
 		return false
 	}
-	for _, own := range o.there {
+	for _, own := range o.existing {
 		if system.MayBeSame(own, info) {
 			return true
 		}
 	}
-	for _, path := range o.later {
+	for _, path := range o.missing {
 		own, err := system.Stat(path)
 		if err == nil && system.MayBeSame(own, info) {
 			return true
@@ -186,9 +188,8 @@ func (o ownFiles) has(info fs.FileInfo) bool {
 	return false
 }
 
-// checkNew rejects a path that exists. The what argument names the operation, such as
-// "a backup".
-func checkNew(path, what string) error {
+// checkNotExist returns an ExistsError if path exists. what names the operation in the message, such as "a backup".
+func checkNotExist(path, what string) error {
 	switch _, err := os.Lstat(path); {
 	case err == nil:
 		return &ExistsError{path + " already exists; " + what + " makes a new file"}
@@ -199,11 +200,11 @@ func checkNew(path, what string) error {
 	}
 }
 
-// writeDraft fills a new file beside a path, and gives it that name when it is whole.
-// After an error it is gone, and after a kill the next call removes it. It is encrypted
-// unless sealing is nil.
-func writeDraft(path string, log *slog.Logger, sealing *container.Sealing, fill func(*File) error) error {
-	return fillDraft(path, container.Options{Logger: log, Seal: sealing}, fill, func(c *container.Container) error {
+// writeNewFile creates a database file at path. fill writes a temporary file next to path, which is renamed once it
+// is complete. The temporary file is removed after an error, or by the next call after a crash. The file is
+// encrypted unless sealing is nil.
+func writeNewFile(path string, log *slog.Logger, sealing *container.Sealing, fill func(*File) error) error {
+	return writeTempFile(path, container.Options{Logger: log, Seal: sealing}, fill, func(c *container.Container) error {
 		err := c.CloseAs(path)
 		if errors.Is(err, fs.ErrExist) {
 			err = &ExistsError{path + " appeared while the copy was written, and was not replaced"}
@@ -212,8 +213,9 @@ func writeDraft(path string, log *slog.Logger, sealing *container.Sealing, fill 
 	})
 }
 
-// fillDraft is writeDraft with finish to close and name the file.
-func fillDraft(path string, o container.Options, fill func(*File) error, finish func(*container.Container) error) error {
+// writeTempFile creates the temporary database file path+".partial", and calls fill on it. finish then closes and
+// renames the file. After an error the temporary file is removed.
+func writeTempFile(path string, o container.Options, fill func(*File) error, finish func(*container.Container) error) error {
 	partial := path + ".partial"
 	const advice = "its name is needed for the copy: move it away, or choose another name"
 	switch err := container.RemoveDraft(partial); {
@@ -229,11 +231,11 @@ func fillDraft(path string, o container.Options, fill func(*File) error, finish 
 	if err != nil {
 		return &OpenError{partial, err}
 	}
-	draft := newFile(c)
-	if err = fill(draft); err != nil {
-		_ = draft.close() // what matters is why it failed
+	temp := newFile(c)
+	if err = fill(temp); err != nil {
+		_ = temp.close() // fill's error is the one to report
 	} else {
-		err = draft.closeWith(finish)
+		err = temp.closeComplete(finish)
 	}
 	if err != nil {
 		err = errors.Join(err, container.RemoveDraft(partial))
@@ -241,8 +243,8 @@ func fillDraft(path string, o container.Options, fill func(*File) error, finish 
 	return err
 }
 
-// closeWith is close for a draft that is complete.
-func (f *File) closeWith(finish func(*container.Container) error) error {
+// closeComplete closes a completely written temporary file. It calls finish instead of Container.Close.
+func (f *File) closeComplete(finish func(*container.Container) error) error {
 	f.Heap.Close()
 	if err := f.Heap.CutEnd(); err != nil {
 		return errors.Join(err, f.Container.Close())
@@ -250,19 +252,19 @@ func (f *File) closeWith(finish func(*container.Container) error) error {
 	return finish(f.Container)
 }
 
-// After a crash the records of the newest chunks are examined before the file
-// is changed: in a copy that was made while somebody wrote, they may be
-// missing.
+// After a crash, the records of the newest chunks are probed before the file is changed, up to these limits. The
+// records may be missing if the file is a copy that was made during a write.
 const (
-	proofChunks = 20_000
-	proofBytes  = 256 << 20
-	// To examine so many takes about as long as to find out which were acknowledged.
-	proofBlindly = 256
+	maxProbedChunks = 20_000
+	maxProbedBytes  = 256 << 20
+	// The first alwaysProbedChunks are probed without finding out which commits were acknowledged, since finding
+	// out takes about as long.
+	alwaysProbedChunks = 256
 )
 
-// proof checks a file that was not closed cleanly for missing chunks of its last
-// commits, and, where the log is missing, tables from different points in time.
-func (e *Engine) proof(ctx context.Context, v *catalog.View) error {
+// checkAfterCrash checks a file that was not closed cleanly. It looks for missing chunks of the last commits. If
+// SQLite's WAL is missing, it also checks that the tables do not mix different points in time.
+func (e *Engine) checkAfterCrash(ctx context.Context, v *catalog.View) error {
 	if lacking := e.Container.Accepted(); lacking != nil {
 		if err := v.FirstProblem(ctx); err != nil {
 			return fmt.Errorf("its tables are from different points in time (%w); salvage what is left: %w", lacking, err)
@@ -270,27 +272,28 @@ func (e *Engine) proof(ctx context.Context, v *catalog.View) error {
 		return nil
 	}
 	if e.Container.WithoutLastCommit() {
-		return e.proofWithoutLastCommit(ctx, v)
+		return e.checkWithoutLastCommit(ctx, v)
 	}
 	if !e.Container.Unacknowledged() || e.options.AcceptMissingChunks {
 		return nil
 	}
 	chunks, bytes := 0, int64(0)
 	var missing error
-	// This chunk and all older ones were durable before any copy began: they can have only plain damage.
+	// Chunks up to this id were durable before any copy of the file began. Damage to them does not indicate a torn
+	// copy.
 	acknowledged := sync.OnceValue(func() int64 { return e.lastAcknowledgedChunk(ctx) })
 	err := v.NewestChunks(func(c *catalog.Chunk) bool {
 		if !c.Local() || e.copyEnds[c.Offset] != 0 {
 			return true
 		}
-		if chunks >= proofBlindly && c.ID <= acknowledged() {
+		if chunks >= alwaysProbedChunks && c.ID <= acknowledged() {
 			return false
 		}
 		chunks++
 		bytes += min(c.Size, heap.BlockSize)
 		err := e.Heap.Probe(payload.RecordLocation(c), c.Digest)
 		if err == nil || !payload.IsDamage(err) {
-			return chunks < proofChunks && bytes < proofBytes
+			return chunks < maxProbedChunks && bytes < maxProbedBytes
 		}
 		if c.ID > acknowledged() {
 			missing = fmt.Errorf("%w: chunk %v of its last commits is not there: %w", container.ErrTornCopy, c.Digest, err)
@@ -300,10 +303,11 @@ func (e *Engine) proof(ctx context.Context, v *catalog.View) error {
 	return errors.Join(err, missing)
 }
 
-// proofWithoutLastCommit makes sure that an earlier writer has gone on without the log's last commit. It
-// has then cut the file exactly where the state before ends, and no checkpoint has mixed the two states.
-func (e *Engine) proofWithoutLastCommit(ctx context.Context, v *catalog.View) error {
-	end, err := e.lastRecord(v)
+// checkWithoutLastCommit verifies that an earlier writer has already continued without the last commit in SQLite's
+// WAL. In that case the writer has truncated the file exactly at the end of the previous state, and no checkpoint
+// has mixed the two states.
+func (e *Engine) checkWithoutLastCommit(ctx context.Context, v *catalog.View) error {
+	end, err := e.lastRecordEnd(v)
 	if err != nil {
 		return err
 	}
@@ -313,10 +317,10 @@ func (e *Engine) proofWithoutLastCommit(ctx context.Context, v *catalog.View) er
 	return v.FirstProblem(ctx)
 }
 
-// lastAcknowledgedChunk returns the id of the newest chunk of the commits that the file
-// itself records, or zero when that cannot be told.
+// lastAcknowledgedChunk returns the id of the newest chunk as of the last commit that the container's control
+// record acknowledges. It returns zero if that is unknown.
 func (f *File) lastAcknowledgedChunk(ctx context.Context) (id int64) {
-	_ = f.Container.Acknowledged(func(dsn string) error { // unreadable tables vouch for no chunk
+	_ = f.Container.Acknowledged(func(dsn string) error { // if the tables are unreadable, id stays zero
 		tables, err := catalog.Open(dsn, catalog.Options{ReadOnly: true, Readers: 1})
 		if err != nil {
 			return err

@@ -13,65 +13,70 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Grace is how long a revision stays after the next one while the engine has clients: a call
-// may take several looks at the revision that was the latest when it began.
+// Grace is how long a revision is retained after the next revision is committed, while the engine has clients. A
+// call may read several times from the revision that was the latest when the call began.
 const Grace = time.Second
 
 // ForgetOptions are the options of [Engine.Forget].
 type ForgetOptions struct {
-	// Policy says what to keep. If it is empty, all revisions stay, unless Stored is set.
+	// Policy selects the revisions to retain. If it is empty, all revisions are retained, unless Stored is set.
 	Policy retain.Policy
-	// Stored applies the stored rules in place of an empty Policy.
+	// Stored applies the retention rules that are stored in the database, if Policy is empty.
 	Stored bool
-	// In, if not empty, is the path at and beneath which runs may go.
+	// In, if not empty, limits the policy to the runs at or beneath this path.
 	In string
-	// Zone says when a day begins; nil means UTC.
+	// Zone is the time zone in which days begin; nil means UTC.
 	Zone    *time.Location
-	Unnamed bool // payloads that no file ever named go, too
+	Unnamed bool // also delete the payloads that no file has ever referenced
 	DryRun  bool
-	// Revisions go whatever the policy says.
+	// Revisions are forgotten regardless of the policy.
 	Revisions []int64
-	// Purge, if not nil, selects the paths that go from every revision.
+	// Purge, if not nil, selects the paths to delete from every revision.
 	Purge *tree.Selection
-	// Versions go from every revision.
+	// Versions are file versions to delete from every revision.
 	Versions map[catalog.VersionID]bool
-	// Grace keeps the revisions that were the latest within this time.
+	// Grace retains the revisions that were the latest at any time within this duration before now.
 	Grace time.Duration
-	// Detach also makes the file forget its replicas, and so keeps nothing for them.
+	// Detach also removes all remotes from the database, so that no revision is retained for them.
 	Detach bool
-	// DetachFrom, if not empty, is Detach for the one place with this name.
+	// DetachFrom, if not empty, removes only the remote with this name.
 	DetachFrom string
-	// Patient waits a while for a moment without a push or backup, which would keep all earlier revisions.
+	// Patient makes the forget wait a while until no push or backup is running, since either would retain all
+	// earlier revisions.
 	Patient bool
-	// EndSeries has the ids of series that end.
+	// EndSeries has the ids of the series to end. An ended series no longer retains its runs.
 	EndSeries []string
 
-	unattended bool         // see Expire
-	pins       []retain.Pin // besides those that the file tells of
+	unattended bool         // the forget is a background pass; see Engine.Expire
+	pins       []retain.Pin // pins to honor in addition to those found in the database file
 }
 
-// ForgetReport says what a forget did, or would do.
+// ForgetReport describes what a forget did, or would do in a dry run.
 type ForgetReport struct {
-	// Choice has all revisions that were readable before.
+	// Choice lists all revisions that were readable before the forget, with the reasons to retain each.
 	*Choice
 	Freed
-	// Purge is nil unless paths were purged. Remnants is what then stays of their content.
+	// Purge is nil unless paths were purged. Remnants lists the content of the purged files that other payloads
+	// still have.
 	Purge    *tree.Purge
 	Remnants []Remnant
-	// Deleted has what findDeleted returns for the Series, and LostPuts what findLostPuts does. Expire leaves Deleted nil.
+	// Deleted has, for each of Choice.Series, the path of a deleted file that only the series retains, or ""; see
+	// Choice.findDeleted. Expire leaves it nil. LostPuts has the paths of deleted files that were put only once,
+	// and whose last version was forgotten.
 	Deleted, LostPuts []string
-	// LeftChunks and LeftBytes count the chunks still stored. Expire leaves them zero.
+	// LeftChunks and LeftBytes count the chunks that are still stored after the forget. Expire leaves them zero.
 	LeftChunks, LeftBytes int64
 }
 
-// Freed counts what was removed along with the forgotten revisions; see [catalog.Forgetting].
+// Freed counts the rows and bytes that were deleted along with the forgotten revisions; see [catalog.Forgetting].
+// Spared counts the payloads that were retained only because they are in use.
 type Freed struct {
 	Versions, Payloads, PayloadBytes, Chunks, ChunkBytes int64
 	Shared, Spared                                       int64
-	ContentBytes                                         int64 // of the Chunks, before compression
+	ContentBytes                                         int64 // the size of the deleted chunks before compression
 }
 
-func freedBy(f *catalog.Forgetting) Freed {
+func countFreed(f *catalog.Forgetting) Freed {
 	content := int64(0)
 	for i := range f.Chunks {
 		content += f.Chunks[i].Size
@@ -87,54 +92,58 @@ func (f Freed) plus(more Freed) Freed {
 	}
 }
 
-// Forget drops the revisions that package retain does not keep. A dry run only reports them.
-// It may take several commits (forget_steps.go), so after an error some may be gone. The report's
-// Freed then counts at least a part of what went.
+// Forget deletes the revisions that package retain does not keep. A dry run only reports them. Forget may take
+// several commits (see runInSteps), so after an error some revisions may already be deleted. The report's Freed
+// then counts at least a part of what was deleted.
 func (e *Engine) Forget(ctx context.Context, o ForgetOptions) (*ForgetReport, error) {
-	f := forgetting{engine: e, options: o}
+	f := forgetJob{engine: e, options: o}
 	err := f.run(ctx)
 	if err == nil && !o.DryRun {
-		err = f.report.detaching.clear(e.Container)
+		err = f.report.detached.clear(e.Container)
 	}
 	return &f.report, err
 }
 
-// mayTakeSteps reports whether others may commit between the plan and its end. A purge must see the
-// latest state to take all of a path. A series that has ended cannot be named in a second
-// try. The others override pins, which the steps respect.
+// mayTakeSteps reports whether the forget may be divided into steps, between which others commit. A purge may not,
+// since it must see the latest state to delete all versions of a path. Neither may EndSeries, since a second
+// decision could not name a series that has ended. Revisions and the detach options override pins, which the steps
+// respect.
 func (o *ForgetOptions) mayTakeSteps() bool {
 	return o.Purge == nil && o.EndSeries == nil && o.Revisions == nil && !o.Detach && o.DetachFrom == ""
 }
 
-// forgetting is one forget under way.
-type forgetting struct {
+// forgetJob holds the state of one forget.
+type forgetJob struct {
 	engine  *Engine
 	options ForgetOptions
 	report  ForgetReport
-	// keepsAll says that no revision goes, and the report needs no list of them.
+	// keepsAll is true if no revision is forgotten, and the report needs no list of the revisions.
 	keepsAll bool
-	// planned, if not nil, is called when a purge has its plan in the report.
-	planned func()
-	purge   *tree.Purge // that plan
-	gone    *catalog.Forgetting
-	keep    []int64 // the revisions that stay, with all after the last of them
-	also    catalog.Also
-	unnamed bool
-	origin  bool // the file forgets its origin
-	cuts    bool // it cuts versions out of a history, or may meet one with an interruption
-	// spared has the rows of payloads that the clients of a guest's holder need.
-	spared map[int64]digest.Digest
-	// temporary has the payloads whose mark changes.
-	temporary map[digest.Digest]bool
+	// onPurgePlanned, if not nil, is called once the report has the plan of a purge.
+	onPurgePlanned func()
+	purge          *tree.Purge // the plan that planPurge has made on a snapshot
+	toDelete       *catalog.Forgetting
+	keep           []int64 // the revisions to retain; all revisions after the last of these are retained too
+	// also has the versions and annotations to delete or rewrite even though retained revisions show them.
+	also           catalog.Also
+	deletesUnnamed bool
+	removesOrigin  bool // the forget also removes the database's origin remote
+	// cutsVersions is true if the forget deletes only some versions of a file, or may meet a file whose history
+	// already has such a gap. Holders before release 0.8 cannot do that.
+	cutsVersions bool
+	// holderPayloads is set in a guest. It has the payloads that the holder's clients still need, by row id.
+	holderPayloads map[int64]digest.Digest
+	// temporaryFlags has the new value of the temporary flag, for each payload whose flag the forget changes.
+	temporaryFlags map[digest.Digest]bool
 }
 
-func (f *forgetting) run(ctx context.Context) error {
+func (f *forgetJob) run(ctx context.Context) error {
 	e := f.engine
 	if f.options.DryRun {
-		return e.Catalog.Read(ctx, catalog.Live, f.look)
+		return e.Catalog.Read(ctx, catalog.Live, f.evaluate)
 	}
 	if e.guest == nil {
-		if err := e.needSound(ctx); err != nil {
+		if err := e.requireSoundTables(ctx); err != nil {
 			return err
 		}
 	}
@@ -150,18 +159,18 @@ func (f *forgetting) run(ctx context.Context) error {
 	if f.options.mayTakeSteps() {
 		return f.runInSteps(ctx)
 	}
-	err := f.runAtOnce(ctx)
+	err := f.runInOneCommit(ctx)
 	if err == nil && f.report.Purge != nil && f.report.Purge.Rules != nil {
 		e.options.Logger.Warn("a file had moved into the purged directory and out again; from now on, forgets, purges and policies of this database need release 0.8 or later")
 	}
 	return err
 }
 
-// runAtOnce plans within the one commit, while all other writes wait. A purge has a plan by then, from which it
-// finds its nodes again.
-func (f *forgetting) runAtOnce(ctx context.Context) error {
+// runInOneCommit plans and deletes within a single commit, while all other writes wait. A purge is first planned on
+// a snapshot; the commit uses that plan to find the nodes again.
+func (f *forgetJob) runInOneCommit(ctx context.Context) error {
 	e := f.engine
-	if err := e.needSound(ctx); err != nil {
+	if err := e.requireSoundTables(ctx); err != nil {
 		return err
 	}
 	if f.options.Purge != nil {
@@ -171,7 +180,7 @@ func (f *forgetting) runAtOnce(ctx context.Context) error {
 	}
 	keepsFrom := int64(0)
 	if f.options.Policy.Empty() && !f.options.Stored && f.options.Revisions == nil {
-		keepsFrom = 1 // without rules every revision stays, so no reader of one has to wait
+		keepsFrom = 1 // without rules every revision is retained, so no reader has to wait
 	}
 	announce, end := e.forgetAnnouncer(keepsFrom)
 	defer end()
@@ -188,25 +197,26 @@ func (f *forgetting) runAtOnce(ctx context.Context) error {
 	return err
 }
 
-// planPurge looks at a snapshot, which makes no write wait.
-func (f *forgetting) planPurge(ctx context.Context) error {
+// planPurge plans a purge on a snapshot, so that no write has to wait for the planning.
+func (f *forgetJob) planPurge(ctx context.Context) error {
 	e := f.engine
-	err := e.Catalog.Read(ctx, catalog.Live, f.look)
+	err := e.Catalog.Read(ctx, catalog.Live, f.evaluate)
 	if err == nil {
 		f.purge = f.report.Purge
-		if f.planned != nil {
-			f.planned()
+		if f.onPurgePlanned != nil {
+			f.onPurgePlanned()
 		}
 	}
 	if tree.Refused(err) && (e.Queue.HasUpstream() || e.Catalog.IsLive()) {
-		return nil // the bucket may be ahead, so only the commit can refuse
+		return nil // the bucket may have newer commits, so only the commit itself can refuse the purge
 	}
 	return err
 }
 
-// plan determines what to remove, and plans the revision of a purge.
-func (f *forgetting) plan(p *commit.Plan) error {
-	err := f.look(&p.Tx().View)
+// plan determines, within the commit, what to delete. For a purge it also adds the annotations that record the
+// purge.
+func (f *forgetJob) plan(p *commit.Plan) error {
+	err := f.evaluate(&p.Tx().View)
 	purge := f.report.Purge
 	if err != nil || purge == nil {
 		return err
@@ -219,9 +229,9 @@ func (f *forgetting) plan(p *commit.Plan) error {
 	return nil
 }
 
-// remove removes the rows of what is gone.
-func (f *forgetting) remove(tx *catalog.Tx) error {
-	gone := f.gone
+// remove deletes the rows in f.toDelete, and makes the forget's other changes, in transaction tx.
+func (f *forgetJob) remove(tx *catalog.Tx) error {
+	gone := f.toDelete
 	if err := tx.ExpectRows(int(gone.Versions) + len(gone.Payloads) + len(gone.Chunks)); err != nil {
 		return err
 	}
@@ -230,18 +240,18 @@ func (f *forgetting) remove(tx *catalog.Tx) error {
 	}
 	tx.OnCommit(func() {
 		if !gone.Empty() {
-			f.engine.compacted.Store(false)
+			f.engine.isCompacted.Store(false)
 		}
 	})
-	for d, temporary := range f.temporary {
+	for d, temporary := range f.temporaryFlags {
 		if err := tx.SetTemporary(d, temporary); err != nil {
 			return err
 		}
 	}
-	if err := f.engine.endLeases(tx); err != nil {
+	if err := f.engine.deleteExpiredLeases(tx); err != nil {
 		return err
 	}
-	if f.origin {
+	if f.removesOrigin {
 		if err := tx.RemoveOrigin(); err != nil {
 			return err
 		}
@@ -249,21 +259,21 @@ func (f *forgetting) remove(tx *catalog.Tx) error {
 	return tx.Forget(gone)
 }
 
-// look determines what to remove, and reports it.
-func (f *forgetting) look(v *catalog.View) error {
+// evaluate determines what the forget would delete in view v, and fills in the report. It writes nothing.
+func (f *forgetJob) evaluate(v *catalog.View) error {
 	r := &f.report
 	err := f.decide(v)
 	if err == nil {
-		err = f.findGone(v)
+		err = f.findDeletions(v)
 	}
 	if err != nil {
 		return err
 	}
-	r.Freed = freedBy(f.gone)
+	r.Freed = countFreed(f.toDelete)
 	if f.options.unattended {
 		return nil
 	}
-	r.Remnants, err = findRemnants(v, f.gone, r.Purge)
+	r.Remnants, err = findRemnants(v, f.toDelete, r.Purge)
 	if err != nil {
 		return err
 	}
@@ -272,8 +282,8 @@ func (f *forgetting) look(v *catalog.View) error {
 	return err
 }
 
-// decide determines what to take from the history.
-func (f *forgetting) decide(v *catalog.View) (err error) {
+// decide determines which revisions to retain, and which other versions and annotations to delete or rewrite.
+func (f *forgetJob) decide(v *catalog.View) (err error) {
 	f.report = ForgetReport{}
 	r := &f.report
 	if f.keepsAll {
@@ -281,8 +291,8 @@ func (f *forgetting) decide(v *catalog.View) (err error) {
 	} else if r.Choice, err = f.engine.choose(v, &f.options); err != nil {
 		return err
 	}
-	f.keep, f.unnamed = r.kept(), f.options.Unnamed
-	f.origin = r.detaching.takesOrigin()
+	f.keep, f.deletesUnnamed = r.kept(), f.options.Unnamed
+	f.removesOrigin = r.detached.includesOrigin()
 	f.also = catalog.Also{Versions: f.options.Versions, Notes: make(map[catalog.AnnotationID][]byte)}
 	if f.options.Purge != nil {
 		r.Purge, err = tree.FindPurge(v, f.options.Purge, f.purge)
@@ -291,9 +301,9 @@ func (f *forgetting) decide(v *catalog.View) (err error) {
 		}
 		f.also = r.Purge.Also()
 	}
-	stored, _ := tree.StoredRules(v) // a forget without rules does not need them
-	f.cuts = stored.Interrupted || len(f.also.Cut) > 0
-	if err := r.remark(v, f.also.Notes); err != nil {
+	stored, _ := tree.StoredRules(v) // ignore the error: a forget that applies no rules must not fail on unreadable rules
+	f.cutsVersions = stored.Interrupted || len(f.also.Cut) > 0
+	if err := r.updateRunInfos(v, f.also.Notes); err != nil {
 		return err
 	}
 	if len(f.also.Versions) > 0 {
@@ -308,52 +318,56 @@ func (f *forgetting) decide(v *catalog.View) (err error) {
 	return err
 }
 
-// findGone finds what goes when only some revisions are kept. That includes the temporary payloads
-// that no scratch holds. Payloads in use are spared.
-func (f *forgetting) findGone(v *catalog.View) error {
-	spared, err := f.engine.findSpared(v, nil)
+// findDeletions sets f.toDelete to the rows that are deleted if only the revisions in f.keep are retained. That
+// includes the temporary payloads that no Scratch holds. Payloads in use are retained.
+func (f *forgetJob) findDeletions(v *catalog.View) error {
+	protected, err := f.engine.findProtected(v, nil)
 	if err != nil {
 		return err
 	}
-	maps.Copy(spared.waiting, f.spared)
-	except := catalog.Exceptions{Unnamed: f.unnamed, Loose: f.unnamed && !spared.copying, Keep: spared.has}
-	if except.Release, err = f.release(v); err != nil {
+	maps.Copy(protected.awaitingName, f.holderPayloads)
+	except := catalog.Exceptions{Unnamed: f.deletesUnnamed, Loose: f.deletesUnnamed && !protected.isCopying, Keep: protected.has}
+	if except.Release, err = f.releaseTemporaries(v); err != nil {
 		return err
 	}
-	f.gone, err = v.Forgetting(f.keep, except, f.also)
+	f.toDelete, err = v.Forgetting(f.keep, except, f.also)
 	if err != nil {
 		return err
 	}
-	return f.markSpared(v, f.gone.Exempt, spared)
+	return f.markProtectedTemporary(v, f.toDelete.Exempt, protected)
 }
 
-// sparedPayloads are those that must stay although nothing names them.
-type sparedPayloads struct {
-	held, waiting map[int64]digest.Digest // by row; see awaited
-	copying       bool
-	lastCopied    int64
+// protectedPayloads are the payloads that a forget must retain even if no file references them. While a backup or
+// push is copying, that includes all rows up to lastCopied.
+type protectedPayloads struct {
+	inScratch, awaitingName map[int64]digest.Digest // by row id; see Engine.pendingPayloads
+	isCopying               bool
+	lastCopied              int64
 }
 
-// findSpared finds them. If among is not nil, it may leave out those that are not in it.
-func (e *Engine) findSpared(v *catalog.View, among map[digest.Digest]bool) (s sparedPayloads, err error) {
-	s.held, s.waiting, err = e.awaited(v, among)
+// findProtected returns the payloads that a forget must retain because they are in use. If among is not nil, the
+// result may omit payloads that are not in among.
+func (e *Engine) findProtected(v *catalog.View, among map[digest.Digest]bool) (s protectedPayloads, err error) {
+	s.inScratch, s.awaitingName, err = e.pendingPayloads(v, among)
 	if err != nil {
 		return s, err
 	}
-	s.lastCopied, s.copying, err = e.lastPinnedPayload()
+	s.lastCopied, s.isCopying, err = e.lastPinnedPayload()
 	return s, err
 }
 
-func (s sparedPayloads) has(row int64) bool {
-	_, isHeld := s.held[row]
-	_, waits := s.waiting[row]
+func (s protectedPayloads) has(row int64) bool {
+	_, isHeld := s.inScratch[row]
+	_, waits := s.awaitingName[row]
 	return isHeld || waits || row <= s.lastCopied
 }
 
-// markSpared has spared payloads go once their scratch or their reader has ended.
-func (f *forgetting) markSpared(v *catalog.View, rows []int64, spared sparedPayloads) error {
+// markProtectedTemporary flags the payloads in rows, which were retained only because they are in use, as
+// temporary. A later forget then deletes them once their Scratch or reader has ended. Payloads that await a name
+// are not flagged.
+func (f *forgetJob) markProtectedTemporary(v *catalog.View, rows []int64, protected protectedPayloads) error {
 	for _, row := range rows {
-		_, waits := spared.waiting[row]
+		_, waits := protected.awaitingName[row]
 		if waits {
 			continue
 		}
@@ -361,15 +375,16 @@ func (f *forgetting) markSpared(v *catalog.View, rows []int64, spared sparedPayl
 		if err != nil {
 			return err
 		}
-		f.temporary[p.Digest] = true
+		f.temporaryFlags[p.Digest] = true
 	}
 	return nil
 }
 
-// release returns the rows of the temporary payloads that no scratch holds, and ends their marks.
-func (f *forgetting) release(v *catalog.View) (rows []int64, err error) {
-	f.temporary = make(map[digest.Digest]bool)
-	released, err := f.engine.released(v)
+// releaseTemporaries returns the row ids of the temporary payloads that no Scratch holds. It records in
+// f.temporaryFlags that their flags are to be cleared.
+func (f *forgetJob) releaseTemporaries(v *catalog.View) (rows []int64, err error) {
+	f.temporaryFlags = make(map[digest.Digest]bool)
+	released, err := f.engine.releasedTemporaries(v)
 	if err != nil {
 		return nil, err
 	}
@@ -381,7 +396,7 @@ func (f *forgetting) release(v *catalog.View) (rows []int64, err error) {
 		if found {
 			rows = append(rows, p.ID)
 		}
-		f.temporary[d] = false
+		f.temporaryFlags[d] = false
 	}
 	return rows, nil
 }

@@ -16,107 +16,118 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// A forget must not stop a service, however long its history is. Package catalog divides it into
-// short commits, and keeps the content that is used meanwhile. This file keeps the revisions.
+// A forget must not block a service, however long the history is. Package catalog divides the forget into short
+// commits, called steps, and retains the content that comes into use meanwhile. The code below protects the
+// revisions that come into use.
 //
 // Invariants:
 //
-//   - A forget takes what the rules did not keep at one moment. Revisions after that moment stay.
-//   - No step takes a revision that is tagged or pinned when the step is committed.
-//   - No step is made under another policy than that of the decision.
+//   - A forget deletes the revisions that the rules did not retain at one moment. Revisions after that moment are
+//     retained.
+//   - No step deletes a revision that is tagged or pinned when the step is committed.
+//   - No step is committed once the stored policy differs from the one that the decision used.
 //
 // Steps:
 //
 //  1. The caller's process decides on a snapshot, by its own clock and time zone.
-//  2. The file's holder finds the rows on another snapshot, and commits them step by step.
-//  3. If a reader pins a revision that is to go, the next step waits for that to end: a second, or 30 if it is patient.
-//  4. If it does not, or there is a new tag, policy or forget, the caller decides again.
-//  5. After the third decision, a pass leaves the rest to the next. Any other forget plans within its commit.
+//  2. The file's holder finds the rows to delete on another snapshot, and deletes them step by step.
+//  3. If a reader pins a revision that is to be deleted, the next step waits for the pin to end: for one second, or
+//     for 30 with ForgetOptions.Patient.
+//  4. If the pin remains, or there is a new tag, policy or forget, the caller decides again.
+//  5. After the third decision, a background pass leaves the rest to the next pass. Any other forget then plans and
+//     deletes in a single commit.
 
 const (
-	stepRows  = 400                  // about twenty puts' time
-	stepRest  = 5 * time.Millisecond // between two steps, if others are writing
-	pinPolls  = 100                  // of forgetPoll each
-	decisions = 3
+	stepRows     = 400                  // rows per step; a step takes about as long as twenty small writes
+	stepPause    = 5 * time.Millisecond // between two steps, if others are writing
+	pinPolls     = 100                  // how many times a step waits forgetPoll for a reader's pin to end
+	maxDecisions = 3
 )
 
-// Pace says how a forget is divided.
+// Pace controls how a forget is divided into commits.
 type Pace struct {
-	// StepRows is about how many rows one commit removes.
+	// StepRows is about how many rows one commit of a forget deletes.
 	StepRows int
 	// BeforeStep, if not nil, is called before each try of a step, outside of any transaction.
 	BeforeStep func()
 }
 
-// decision is what a forget takes from the history that a snapshot showed.
+// decision describes what a forget deletes from the history, as decided on one snapshot. A guest sends it to the
+// holder.
 type decision struct {
+	// Keep lists the revisions to retain. All revisions after the last of these are retained too.
 	Keep []int64
-	// Joined has the revisions that show the same tree as the one before. Without that one, they would count as runs.
+	// Joined lists the revisions to forget that have the same tree as their predecessor. They must be forgotten in
+	// the same step as the predecessor, since without it they would count as runs of their own.
 	Joined  []int64
 	Also    catalog.Also
 	Unnamed bool
-	Patient bool // see ForgetOptions
-	Mark    catalog.ForgetGeneration
-	Policy  int64 // the revision that stored it, or zero
-	// Rules and Skim say what was read for it.
+	Patient bool // see ForgetOptions.Patient
+	// Mark is the forget generation of the snapshot. Another forget changes the generation, and so outdates the
+	// decision.
+	Mark   catalog.ForgetGeneration
+	Policy int64 // the revision that stored the retention policy, or zero
+	// Rules and Skim determine which rows were read for the decision, so that the holder can read the same rows
+	// again.
 	Rules retain.Rules
 	Skim  catalog.Skim
 
-	cuts bool // as in forgetting; it is not sent
+	cutsVersions bool // see forgetJob.cutsVersions; not sent
 }
 
-// carriedOut says how far a decision was carried out.
-type carriedOut struct {
+// decisionResult describes how much of a forget decision was committed.
+type decisionResult struct {
 	Freed    Freed
-	Outdated bool // steps are left
+	Outdated bool // the decision became invalid, or stayed blocked by a pin, before its last step
 }
 
-// runInSteps returns catalog.ErrOutdated if it leaves the rest of a pass to the next.
-func (f *forgetting) runInSteps(ctx context.Context) error {
+// runInSteps decides and commits a forget in short steps, and decides again if the decision becomes outdated. A
+// background pass returns catalog.ErrOutdated if it leaves work to the next pass.
+func (f *forgetJob) runInSteps(ctx context.Context) error {
 	e := f.engine
-	_ = e.BeforeDecision(ctx) // the commit reports a failure
+	_ = e.BeforeDecision(ctx) // if the bucket is unreachable, the commit reports that
 	var earlier ForgetReport
 	made := 0
-	for ; made < decisions; made++ {
+	for ; made < maxDecisions; made++ {
 		d, err := f.newDecision(ctx)
 		if err != nil {
 			f.report = earlier
 			return err
 		}
-		result, err := e.carryOut(ctx, d)
+		result, err := e.executeDecision(ctx, d)
 		if errors.Is(err, errOldHolder) {
 			break
 		}
 		f.report.Freed = result.Freed
-		f.report.include(&earlier)
+		f.report.mergeEarlier(&earlier)
 		switch {
 		case err != nil:
 			return err
 		case !result.Outdated:
-			return e.Catalog.Read(context.WithoutCancel(ctx), catalog.Live, f.countLeft)
+			return e.Catalog.Read(context.WithoutCancel(ctx), catalog.Live, f.countRemaining)
 		}
 		earlier = f.report
 	}
-	if f.options.unattended && made == decisions {
+	if f.options.unattended && made == maxDecisions {
 		return catalog.ErrOutdated
 	}
-	err := f.runAtOnce(ctx)
+	err := f.runInOneCommit(ctx)
 	if err != nil {
 		f.report = earlier
 		return err
 	}
-	f.report.include(&earlier)
+	f.report.mergeEarlier(&earlier)
 	return nil
 }
 
-func (f *forgetting) newDecision(ctx context.Context) (d *decision, err error) {
-	f.engine.awaitCopies(ctx, &f.options)
+func (f *forgetJob) newDecision(ctx context.Context) (d *decision, err error) {
+	f.engine.awaitPushesAndBackups(ctx, &f.options)
 	err = f.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		err = f.decide(v)
 		if err != nil {
 			return err
 		}
-		d = &decision{Keep: f.keep, Also: f.also, Unnamed: f.unnamed, Patient: f.options.Patient, Rules: f.report.Rules, Skim: f.report.skim, cuts: f.cuts}
+		d = &decision{Keep: f.keep, Also: f.also, Unnamed: f.deletesUnnamed, Patient: f.options.Patient, Rules: f.report.Rules, Skim: f.report.skim, cutsVersions: f.cutsVersions}
 		for i, commit := range f.report.Commits {
 			if commit.Same && f.report.Reasons[i] == nil {
 				d.Joined = append(d.Joined, commit.ID)
@@ -132,12 +143,13 @@ func (f *forgetting) newDecision(ctx context.Context) (d *decision, err error) {
 	return d, err
 }
 
+// policyRevision returns the revision that stored the current retention policy, or zero.
 func policyRevision(v *catalog.View) (int64, error) {
-	note, err := v.Annotation(tree.AttributePolicy)
-	return note.Revision, err
+	annotation, err := v.Annotation(tree.AttributePolicy)
+	return annotation.Revision, err
 }
 
-func (f *forgetting) countLeft(v *catalog.View) error {
+func (f *forgetJob) countRemaining(v *catalog.View) error {
 	if f.options.unattended {
 		return nil
 	}
@@ -146,8 +158,8 @@ func (f *forgetting) countLeft(v *catalog.View) error {
 	return err
 }
 
-// include adds to a report what went after an earlier decision of the same forget.
-func (r *ForgetReport) include(earlier *ForgetReport) {
+// mergeEarlier adds to report r what an earlier decision of the same forget has already deleted.
+func (r *ForgetReport) mergeEarlier(earlier *ForgetReport) {
 	if earlier.Choice == nil {
 		return
 	}
@@ -167,38 +179,39 @@ func (r *ForgetReport) include(earlier *ForgetReport) {
 	r.Commits, r.Reasons = append(commits, r.Commits[now:]...), append(reasons, r.Reasons[now:]...)
 }
 
-// carryOut has the file's holder commit a decision step by step.
-func (e *Engine) carryOut(ctx context.Context, d *decision) (carriedOut, error) {
+// executeDecision commits a forget decision step by step, in whichever process holds the file.
+func (e *Engine) executeDecision(ctx context.Context, d *decision) (decisionResult, error) {
 	if e.guest != nil {
-		return e.guest.carryOut(ctx, d)
+		return e.guest.executeDecision(ctx, d)
 	}
-	s := stepper{engine: e, decision: d}
+	s := steppedForget{engine: e, decision: d}
 	err := s.run(ctx)
 	if errors.Is(err, catalog.ErrOutdated) || errors.Is(err, errPinned) {
-		return carriedOut{s.freed, true}, nil
+		return decisionResult{s.freed, true}, nil
 	}
-	if err != nil && s.begun {
+	if err != nil && s.hasCommitted {
 		err = fmt.Errorf("a part is forgotten, and the next forget takes the rest: %w", err)
 	}
-	return carriedOut{Freed: s.freed}, err
+	return decisionResult{Freed: s.freed}, err
 }
 
-// errPinned says that a reader is using what a step is to remove.
+// errPinned means that a reader is using a revision or chunk that a step of a forget would delete.
 var errPinned = errors.New("a reader uses what is to be forgotten")
 
-// stepper is the holder's side of a decision.
-type stepper struct {
-	engine   *Engine
-	decision *decision
-	steps    *catalog.Steps
-	loose    bool // chunks of no payload go
-	// released has the temporary payloads that no scratch held when the steps were planned, and whether each is to go.
-	released map[digest.Digest]bool
-	begun    bool
-	freed    Freed
+// steppedForget holds the holder's state while it commits one forget decision step by step.
+type steppedForget struct {
+	engine             *Engine
+	decision           *decision
+	steps              *catalog.Steps
+	deletesLooseChunks bool // also delete the chunks that belong to no payload
+	// released has the temporary payloads that no Scratch held when the steps were planned. The value is true if
+	// the payload is to be deleted.
+	released     map[digest.Digest]bool
+	hasCommitted bool
+	freed        Freed
 }
 
-func (s *stepper) run(ctx context.Context) error {
+func (s *steppedForget) run(ctx context.Context) error {
 	e := s.engine
 	err := e.Catalog.Read(ctx, catalog.Live, s.plan)
 	if err != nil {
@@ -223,31 +236,32 @@ func (s *stepper) run(ctx context.Context) error {
 	return nil
 }
 
-// plan finds the rows. It spares no payload, since each step asks what is in use by then.
-func (s *stepper) plan(v *catalog.View) error {
+// plan finds the rows to delete, and divides them into steps. It exempts no payload, since each step checks what is
+// in use at that time.
+func (s *steppedForget) plan(v *catalog.View) error {
 	e, d := s.engine, s.decision
-	mark, err := v.ForgetGeneration()
+	generation, err := v.ForgetGeneration()
 	if err != nil {
 		return err
 	}
-	if mark != d.Mark {
+	if generation != d.Mark {
 		return catalog.ErrOutdated
 	}
 	_, copying, err := e.lastPinnedPayload()
 	if err != nil {
 		return err
 	}
-	s.loose = d.Unnamed && !copying
-	f := forgetting{engine: e}
-	release, err := f.release(v)
+	s.deletesLooseChunks = d.Unnamed && !copying
+	f := forgetJob{engine: e}
+	release, err := f.releaseTemporaries(v)
 	if err != nil {
 		return err
 	}
-	gone, err := v.Forgetting(d.Keep, catalog.Exceptions{Unnamed: d.Unnamed, Loose: s.loose, Release: release}, d.Also)
+	gone, err := v.Forgetting(d.Keep, catalog.Exceptions{Unnamed: d.Unnamed, Loose: s.deletesLooseChunks, Release: release}, d.Also)
 	if err != nil {
 		return err
 	}
-	s.released = f.temporary
+	s.released = f.temporaryFlags
 	for i := range gone.Payloads {
 		_, released := s.released[gone.Payloads[i].Digest]
 		if released {
@@ -259,7 +273,8 @@ func (s *stepper) plan(v *catalog.View) error {
 		return err
 	}
 	rows := e.Pace.StepRows
-	// In a bucket, one batch can be undone as one. In a partial file, each commit writes all places anew.
+	// Use a single step. With a bucket, one batch can be undone as a whole. In a file that has only part of its
+	// content, each commit rewrites all chunk locations.
 	if e.Queue.HasUpstream() || partial {
 		rows = math.MaxInt
 	}
@@ -271,7 +286,7 @@ func (s *stepper) plan(v *catalog.View) error {
 }
 
 // step commits the next step.
-func (s *stepper) step(ctx context.Context) error {
+func (s *steppedForget) step(ctx context.Context) error {
 	e := s.engine
 	err := s.prepare(ctx)
 	if err != nil {
@@ -279,9 +294,9 @@ func (s *stepper) step(ctx context.Context) error {
 	}
 	announce, end := e.forgetAnnouncer(s.steps.KeepsFrom())
 	defer end()
-	f := forgetting{engine: e}
-	var mark catalog.ForgetGeneration
-	var refusal error // which costs the other writes of its group nothing
+	f := forgetJob{engine: e}
+	var generation catalog.ForgetGeneration
+	var refusal error // kept apart from err, so that it does not fail the other writes in the same group commit
 	_, err = e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) (err error) {
 		announce()
 		refusal = nil
@@ -294,23 +309,23 @@ func (s *stepper) step(ctx context.Context) error {
 			err = f.remove(p.Tx())
 		}
 		if err == nil {
-			mark, err = p.Tx().ForgetGeneration()
+			generation, err = p.Tx().ForgetGeneration()
 		}
 		return err
 	}})
 	if err != nil || refusal != nil {
 		return errors.Join(err, refusal)
 	}
-	s.steps.Done(f.gone, mark)
-	s.begun, s.freed = true, s.freed.plus(freedBy(f.gone))
+	s.steps.Done(f.toDelete, generation)
+	s.hasCommitted, s.freed = true, s.freed.plus(countFreed(f.toDelete))
 	return nil
 }
 
-// prepare does what a step can do while others write.
-func (s *stepper) prepare(ctx context.Context) error {
+// prepare does the part of a step's work that needs no write transaction, so that others can write meanwhile.
+func (s *steppedForget) prepare(ctx context.Context) error {
 	e := s.engine
 	if len(s.steps.Next()) > 0 {
-		err := e.dropInheritedAhead(ctx)
+		err := e.dropInheritedRowsInSteps(ctx)
 		if err != nil {
 			return err
 		}
@@ -320,8 +335,8 @@ func (s *stepper) prepare(ctx context.Context) error {
 		busy, err = s.steps.CatchUp(v)
 		return err
 	})
-	if err == nil && busy && s.begun {
-		err = clock.Sleep(ctx, stepRest)
+	if err == nil && busy && s.hasCommitted {
+		err = clock.Sleep(ctx, stepPause)
 	}
 	if err != nil {
 		return err
@@ -332,16 +347,17 @@ func (s *stepper) prepare(ctx context.Context) error {
 	return e.UpdateNeeds(ctx)
 }
 
-// confirm sets what f is to remove in a transaction. It writes nothing.
-func (s *stepper) confirm(tx *catalog.Tx, f *forgetting) error {
+// confirm checks, within the step's transaction, which of the step's rows can still be deleted, and records them in
+// f. It writes nothing.
+func (s *steppedForget) confirm(tx *catalog.Tx, f *forgetJob) error {
 	v := &tx.View
 	err := s.checkRevisions(v)
 	if err != nil {
 		return err
 	}
-	f.temporary = make(map[digest.Digest]bool)
+	f.temporaryFlags = make(map[digest.Digest]bool)
 	among := make(map[digest.Digest]bool)
-	adopted := make(map[int64]bool) // temporary payloads that somebody has published for good since
+	adopted := make(map[int64]bool) // temporary payloads that have since been published as permanent
 	for _, p := range s.steps.Next() {
 		among[p.Digest] = true
 		if !s.released[p.Digest] {
@@ -351,30 +367,31 @@ func (s *stepper) confirm(tx *catalog.Tx, f *forgetting) error {
 		if err != nil {
 			return err
 		}
-		f.temporary[p.Digest], adopted[p.ID] = false, !temporary
+		f.temporaryFlags[p.Digest], adopted[p.ID] = false, !temporary
 	}
 	for d, goes := range s.released {
-		if !goes && !s.begun {
-			f.temporary[d] = false
+		if !goes && !s.hasCommitted {
+			f.temporaryFlags[d] = false
 		}
 	}
-	spared, err := s.engine.findSpared(v, among)
+	protected, err := s.engine.findProtected(v, among)
 	if err != nil {
 		return err
 	}
-	if s.loose && spared.copying {
+	if s.deletesLooseChunks && protected.isCopying {
 		return errPinned
 	}
-	f.gone, err = s.steps.Confirm(tx, func(row int64) bool { return adopted[row] || spared.has(row) })
+	f.toDelete, err = s.steps.Confirm(tx, func(row int64) bool { return adopted[row] || protected.has(row) })
 	if err != nil {
 		return err
 	}
-	f.gone.Exempt = slices.DeleteFunc(f.gone.Exempt, func(row int64) bool { return adopted[row] })
-	return f.markSpared(v, f.gone.Exempt, spared)
+	f.toDelete.Exempt = slices.DeleteFunc(f.toDelete.Exempt, func(row int64) bool { return adopted[row] })
+	return f.markProtectedTemporary(v, f.toDelete.Exempt, protected)
 }
 
-// checkRevisions returns nil if all that is left of the decision still holds.
-func (s *stepper) checkRevisions(v *catalog.View) error {
+// checkRevisions returns nil if the rest of the decision is still valid: the policy is unchanged, and no tag or pin
+// needs a revision that is yet to be deleted.
+func (s *steppedForget) checkRevisions(v *catalog.View) error {
 	policy, err := policyRevision(v)
 	if err != nil {
 		return err
@@ -382,7 +399,7 @@ func (s *stepper) checkRevisions(v *catalog.View) error {
 	if policy != s.decision.Policy {
 		return catalog.ErrOutdated
 	}
-	pins, err := s.engine.pins(v, s.engine.options.Now(), new(detaching))
+	pins, err := s.engine.collectPins(v, s.engine.options.Now(), new(detachedRemotes))
 	if err != nil {
 		return err
 	}

@@ -14,11 +14,12 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// The guards of an import or export look for signs that it would delete by mistake. The methods in this
-// file tell them what the database knows. Most ignore damage, which the transfer itself will report.
+// An import or export has guards, which look for signs that it would delete files by mistake. The methods below
+// give the guards what they need from the database. Most methods ignore damage, which the transfer itself will
+// report.
 
-// ImportIdentity returns the host and the series name that an import records: those of the run that
-// ctx carries, or else the given ones. An empty host means this machine.
+// ImportIdentity returns the host and the series name that an import records. They come from the run in ctx, if
+// there is one, and otherwise from the arguments. An empty host means this machine.
 func (e *Engine) ImportIdentity(ctx context.Context, host, series string) (string, string) {
 	run := e.Queue.RunOf(ctx)
 	if run != nil {
@@ -28,8 +29,8 @@ func (e *Engine) ImportIdentity(ctx context.Context, host, series string) (strin
 	return cmp.Or(host, own), series
 }
 
-// ImportJobs returns the imports of all machines, for [importer.Guard.Jobs]. The series with the
-// given name counts as the given host's, on whatever machine it ran.
+// ImportJobs returns the import jobs of all machines, for [importer.Guard.Jobs]. The series with the given name is
+// attributed to the given host, whichever machine it ran on.
 func (e *Engine) ImportJobs(ctx context.Context, host, name string) (jobs []importer.Job, _ error) {
 	add := func(job importer.Job, series, path string) {
 		if name != "" && series == name {
@@ -98,7 +99,8 @@ func (e *Engine) ImportTimes(ctx context.Context) map[string]time.Time {
 	return times
 }
 
-// OwnDirectories returns the given directories and those of the file's local buckets, as far as they exist.
+// OwnDirectories returns the local directories among given and among the database's remotes. It skips those that do
+// not exist.
 func (e *Engine) OwnDirectories(ctx context.Context, given []string) (dirs []string) {
 	var origin catalog.Origin
 	_ = e.Catalog.Read(ctx, catalog.Live, func(view *catalog.View) (err error) {

@@ -19,36 +19,37 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// guestChunks bounds the chunks that the holder has in memory for one guest.
-const guestChunks = 4
+// maxChunksInFlight limits the chunks that one guest sends concurrently, and so the holder's memory for that guest.
+const maxChunksInFlight = 4
 
-// guest is the connection to the process that holds the file.
+// guest sends an engine's writes to the holder, the process that has the database file open for writing. It
+// implements payload.Holder and commit.Holder.
 type guest struct {
-	engine   *Engine
-	link     link
-	copies   *draftCopies  // nil if the guest ends with its holder
-	receipts receipts      // only with copies
-	sending  chan struct{} // has a token for each chunk under way
-	forgets  atomic.Int32  // under way
+	engine         *Engine
+	link           holderLink
+	copies         *draftCopies     // nil unless the guest reconnects to the next holder
+	receipts       receiptAllocator // used only if copies is not nil
+	chunksInFlight chan struct{}    // holds a token for each chunk that is being sent
+	activeForgets  atomic.Int32     // number of forgets that runAsGuest is running
 
-	numbering sync.Mutex
-	lastTurn  commit.TurnID // the last NewTurn
+	lastTurnMu sync.Mutex
+	lastTurn   commit.TurnID // the last number that was sent in message.NewTurn
 
-	planning sync.Mutex // held while a plan runs, which uses these two
-	turn     *turn
-	write    *guestWrite
+	planMu      sync.Mutex // held while a plan runs; guards holderNeeds and write
+	holderNeeds *neededByHolder
+	write       *guestWrite
 }
 
-// Join lets a read-only engine write through the process that holds its file, if that admits a rank. If either of
-// the two has Options.Shared, find is called when that process has ended; it must return once the engine is to be
-// closed. Call Join before anything else. Its errors wrap holder.ErrNoHolder. With Shared, it joins a
-// live file even if that has no holder.
+// Join makes a read-only engine a guest: it then writes through the process that holds its file. That holder must
+// accept guests of the given rank. If this engine or the holder has Options.Shared, find is called when the holder
+// has exited; find must return once the engine is about to be closed. Call Join before any other method. Its errors
+// wrap holder.ErrNoHolder. With Options.Shared, Join succeeds for a live database even if there is no holder.
 func (e *Engine) Join(ctx context.Context, rank container.Rank, find FindHolder) error {
-	g := &guest{engine: e, sending: make(chan struct{}, guestChunks)}
+	g := &guest{engine: e, chunksInFlight: make(chan struct{}, maxChunksInFlight)}
 	g.link.dial = g.dial
 	first, err := g.dial(ctx, rank)
 	if err != nil && e.options.Shared && e.Catalog.IsLive() {
-		first, err = noPeer(), nil
+		first, err = endedHolderConn(), nil
 	}
 	if err != nil {
 		return err
@@ -59,22 +60,22 @@ func (e *Engine) Join(ctx context.Context, rank container.Rank, find FindHolder)
 	e.Queue = commit.StartGuest(e.Catalog, g)
 	if e.options.Shared || first.hello.Shared {
 		g.copies = &draftCopies{newSpool: e.NewSpool, drafts: make(map[uint64]*draftCopy)}
-		g.receipts.lease, _ = e.newLease() // it ends with the file
+		g.receipts.lease, _ = e.newLease() // the lease ends when the file is closed
 		g.link.find = find
 		g.link.watch(first)
 	}
 	return nil
 }
 
-// dial connects to the present holder, and greets it.
-func (g *guest) dial(ctx context.Context, rank container.Rank) (*peer, error) {
+// dial connects to the current holder, and exchanges opHello messages to learn the holder's capabilities.
+func (g *guest) dial(ctx context.Context, rank container.Rank) (*holderConn, error) {
 	e := g.engine
-	conn, err := holder.Dial[message](ctx, e.Container, rank, e.version())
+	conn, err := holder.Dial[message](ctx, e.Container, rank, e.protocolVersion())
 	if err != nil {
 		return nil, err
 	}
-	to := &peer{Conn: conn}
-	to.hello, err = to.ask(ctx, &message{Op: opHello, Shared: e.options.Shared, AsksForTurns: true, Awaited: e.inUse.waiting(e.options.Now())})
+	to := &holderConn{Conn: conn}
+	to.hello, err = to.ask(ctx, &message{Op: opHello, Shared: e.options.Shared, AsksForTurns: true, Awaited: e.uploads.awaitingName(e.options.Now())})
 	if errors.Is(err, holder.ErrEnded) || ctx.Err() != nil {
 		conn.Close()
 		return nil, errors.Join(holder.ErrNoHolder, err)
@@ -88,23 +89,24 @@ func (g *guest) dial(ctx context.Context, rank container.Rank) (*peer, error) {
 // IsGuest reports whether the engine writes through another process.
 func (e *Engine) IsGuest() bool { return e.guest != nil }
 
-// TakeOver tells an engine that has just been opened that it succeeds a guest of the same process. What
-// that guest has under way goes on: its drafts, runs, scratches and needs. Call it before anything else.
+// TakeOver makes a newly opened writing engine the successor of a guest engine in the same process. The guest's
+// drafts, runs, scratches and needs stay valid. Call TakeOver before any other method.
 func (e *Engine) TakeOver(guest *Engine) {
 	e.predecessor, e.Queue.Predecessor = guest, guest.Queue
-	e.inUse, e.needs = guest.inUse, guest.needs
+	e.uploads, e.needs = guest.uploads, guest.needs
 	guest.Payloads.DropCaches()
 }
 
-// addToDraft is ask for a message that adds to a draft.
+// addToDraft sends the holder an opStoreChunk or opComplete message, and returns the answer. It waits while
+// maxChunksInFlight messages are being sent.
 func (g *guest) addToDraft(ctx context.Context, m *message) (answer *message, err error) {
 	select {
-	case g.sending <- struct{}{}:
-		defer func() { <-g.sending }()
+	case g.chunksInFlight <- struct{}{}:
+		defer func() { <-g.chunksInFlight }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	err = g.link.use(ctx, func(to *peer) (err error) {
+	err = g.link.withHolder(ctx, func(to *holderConn) (err error) {
 		answer, err = g.copies.send(ctx, to, m)
 		return err
 	})
@@ -113,7 +115,7 @@ func (g *guest) addToDraft(ctx context.Context, m *message) (answer *message, er
 
 // StoreChunk implements payload.Holder.
 func (g *guest) StoreChunk(ctx context.Context, draft uint64, name digest.Digest, data []byte) (int64, error) {
-	m, err := g.addToDraft(ctx, &message{Op: opKeep, Draft: draft, Digest: name, Data: data})
+	m, err := g.addToDraft(ctx, &message{Op: opStoreChunk, Draft: draft, Digest: name, Data: data})
 	if err != nil {
 		return 0, err
 	}
@@ -131,7 +133,7 @@ func (g *guest) Read(ctx context.Context, draft uint64, name digest.Digest) ([]b
 	if g.copies != nil {
 		return g.copies.chunk(draft, name)
 	}
-	m, err := g.link.ask(ctx, &message{Op: opChunk, Draft: draft, Digest: name})
+	m, err := g.link.ask(ctx, &message{Op: opReadChunk, Draft: draft, Digest: name})
 	if errors.Is(err, errOldHolder) {
 		err = &status.Error{Status: status.Unavailable, Message: "a batch can read its own content only once the process that holds the database is upgraded"}
 	}
@@ -144,35 +146,35 @@ func (g *guest) Read(ctx context.Context, draft uint64, name digest.Digest) ([]b
 // Publish implements payload.Holder.
 func (g *guest) Publish(d *payload.Draft) {
 	g.write.Drafts = append(g.write.Drafts, d.Number())
-	g.write.own = append(g.write.own, d)
+	g.write.localDrafts = append(g.write.localDrafts, d)
 }
 
 // OfferRecords implements payload.Holder.
 func (g *guest) OfferRecords(ctx context.Context, draft uint64) {
-	_, _ = g.link.ask(ctx, &message{Op: opOffer, Draft: draft}) // without it, the chunks are stored twice
+	_, _ = g.link.ask(ctx, &message{Op: opOfferRecords, Draft: draft}) // on failure, the chunks are merely stored twice
 }
 
 // Abandon implements payload.Holder.
-func (g *guest) Abandon(draft uint64) { g.link.tell(&message{Op: opAbandon, Draft: draft}) }
+func (g *guest) Abandon(draft uint64) { g.link.sendOneWay(&message{Op: opAbandon, Draft: draft}) }
 
 // Release implements payload.Holder.
 func (g *guest) Release(draft uint64) { g.copies.release(draft) }
 
-// errUnsent says that a plan publishes drafts that only an earlier holder has got.
-var errUnsent = errors.New("the holder lacks content of the write")
+// errDraftsUnsent means that a plan publishes drafts that were sent only to an earlier holder.
+var errDraftsUnsent = errors.New("the holder lacks content of the write")
 
 // Turn implements commit.Holder.
 func (g *guest) Turn(ctx context.Context, patience time.Duration, local bool, plan func() (*commit.Proposal, error)) (revision int64, err error) {
-	request := &message{Op: opTurn, Patience: patience, Local: local, InTurn: commit.TurnOf(ctx), Forgets: g.forgets.Load() > 0, Process: os.Getpid()}
+	request := &message{Op: opTurn, Patience: patience, Local: local, InTurn: commit.TurnOf(ctx), Forgets: g.activeForgets.Load() > 0, Process: os.Getpid()}
 	request.Deadline, _ = ctx.Deadline()
-	err = g.link.use(ctx, func(to *peer) (err error) {
+	err = g.link.withHolder(ctx, func(to *holderConn) (err error) {
 		for {
 			write := new(guestWrite)
-			revision, err = g.takeTurn(ctx, to, request, write, plan)
-			if !errors.Is(err, errUnsent) {
+			revision, err = g.commitInTurn(ctx, to, request, write, plan)
+			if !errors.Is(err, errDraftsUnsent) {
 				return err
 			}
-			for _, draft := range write.Drafts { // between two turns, when nobody waits for it
+			for _, draft := range write.Drafts { // resend between two turns, so that other writers do not wait
 				if err := g.copies.resend(ctx, to, draft); err != nil {
 					return err
 				}
@@ -182,8 +184,9 @@ func (g *guest) Turn(ctx context.Context, patience time.Duration, local bool, pl
 	return revision, err
 }
 
-// takeTurn is Turn with one holder. The plan fills write.
-func (g *guest) takeTurn(ctx context.Context, to *peer, request *message, write *guestWrite, plan func() (*commit.Proposal, error)) (int64, error) {
+// commitInTurn makes one attempt of Turn with one holder. It gets a turn, runs plan, which fills write, and sends
+// the write to the holder to commit. It returns the revision.
+func (g *guest) commitInTurn(ctx context.Context, to *holderConn, request *message, write *guestWrite, plan func() (*commit.Proposal, error)) (int64, error) {
 	call, err := to.call(ctx, request)
 	if err != nil {
 		return 0, err
@@ -193,48 +196,48 @@ func (g *guest) takeTurn(ctx context.Context, to *peer, request *message, write 
 	if err != nil {
 		return 0, err
 	}
-	g.planning.Lock()
-	g.turn, g.write = m.Turn, write
+	g.planMu.Lock()
+	g.holderNeeds, g.write = m.Turn, write
 	proposal, err := plan()
-	g.planning.Unlock()
+	g.planMu.Unlock()
 	if err == nil && write.Forget != nil {
-		err = checkHolder(to, write.Forget.cuts)
+		err = checkHolderCanCut(to, write.Forget.cutsVersions)
 	}
-	if err == nil && !g.copies.areAt(to, write.Drafts) {
-		err = errUnsent
+	if err == nil && !g.copies.allSentTo(to, write.Drafts) {
+		err = errDraftsUnsent
 	}
 	if err != nil {
 		call.Send(&message{Op: opTurn})
 		return 0, err
 	}
 	stamped := g.copies != nil && proposal.Time.IsZero()
-	if stamped { // to know it again in the log
+	if stamped { // a unique time lets lookUpProposal recognize the commit in the transaction log
 		proposal.Time = g.engine.options.Now()
 	}
 	write.Proposal = *proposal
 	call.Send(&message{Op: opTurn, Write: write})
 	m, err = receive(ctx, call)
 	switch {
-	case g.canLookUp(err):
-		return g.outcome(ctx, proposal, stamped)
+	case g.canLookUpOutcome(err):
+		return g.lookUpProposal(ctx, proposal, stamped)
 	case err != nil:
-		return 0, ofSentWrite(err)
+		return 0, sentWriteError(err)
 	}
 	for i, found := range m.Deduplicated {
-		write.own[i].SetDeduplicated(found)
+		write.localDrafts[i].SetDeduplicated(found)
 	}
 	return m.Number, nil
 }
 
 func (g *guest) compact(ctx context.Context, o compactOptions, progress func(CompactProgress)) (report CompactReport, err error) {
-	err = g.link.use(ctx, func(to *peer) (err error) {
+	err = g.link.withHolder(ctx, func(to *holderConn) (err error) {
 		report, err = askToCompact(ctx, to, o, progress)
 		return err
 	})
 	return report, err
 }
 
-func askToCompact(ctx context.Context, to *peer, o compactOptions, progress func(CompactProgress)) (CompactReport, error) {
+func askToCompact(ctx context.Context, to *holderConn, o compactOptions, progress func(CompactProgress)) (CompactReport, error) {
 	call, err := to.call(ctx, &message{Op: opCompact, Quick: o.quick, Unattended: o.unattended})
 	if err != nil {
 		return CompactReport{}, err
@@ -252,21 +255,22 @@ func askToCompact(ctx context.Context, to *peer, o compactOptions, progress func
 	}
 }
 
-// carryOut has the holder carry out a decision. Its error is errOldHolder if that cannot.
-func (g *guest) carryOut(ctx context.Context, d *decision) (result carriedOut, err error) {
+// executeDecision asks the holder to commit a forget decision. It returns errOldHolder if the holder's release
+// cannot do that.
+func (g *guest) executeDecision(ctx context.Context, d *decision) (result decisionResult, err error) {
 	if g.engine.Queue.Held() {
 		return result, commit.ErrHeld
 	}
-	g.engine.compacted.Store(false)
-	err = g.link.use(ctx, func(to *peer) error {
+	g.engine.isCompacted.Store(false)
+	err = g.link.withHolder(ctx, func(to *holderConn) error {
 		if !to.hello.TakesDecisions {
 			return errOldHolder
 		}
-		if err := checkHolder(to, d.cuts); err != nil {
+		if err := checkHolderCanCut(to, d.cutsVersions); err != nil {
 			return err
 		}
 		if !to.hello.Erases {
-			if err := g.engine.needSound(ctx); err != nil {
+			if err := g.engine.requireSoundTables(ctx); err != nil {
 				return err
 			}
 		}
@@ -279,9 +283,10 @@ func (g *guest) carryOut(ctx context.Context, d *decision) (result carriedOut, e
 	return result, err
 }
 
-// awaitGrace waits out the Grace that the clients of a guest's holder get. The forget then keeps no more than was
-// asked for, unless they are writing. It comes before the forget's pin, for which new readers wait.
-func (f *forgetting) awaitGrace(ctx context.Context) error {
+// awaitGrace makes a guest's forget wait until the latest revision is Grace old. The holder's clients always get
+// that grace period. After the wait, the forget retains no more than was asked for, unless those clients are
+// writing. Call awaitGrace before the forget takes its pin, since new readers wait for that pin.
+func (f *forgetJob) awaitGrace(ctx context.Context) error {
 	e := f.engine
 	if e.guest == nil || f.options.Grace >= Grace {
 		return nil
@@ -299,29 +304,32 @@ func (f *forgetting) awaitGrace(ctx context.Context) error {
 	return err
 }
 
-// runAsGuest chooses here, by this process's rules and time zone, and has the holder remove the rest.
-func (f *forgetting) runAsGuest(ctx context.Context, announce func()) error {
+// runAsGuest plans a single-commit forget in this guest process, by this process's rules and time zone. The holder
+// then deletes what the plan does not retain.
+func (f *forgetJob) runAsGuest(ctx context.Context, announce func()) error {
 	e, g := f.engine, f.engine.guest
-	g.forgets.Add(1)
-	defer g.forgets.Add(-1)
+	g.activeForgets.Add(1)
+	defer g.activeForgets.Add(-1)
 	_, err := e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) error {
 		announce()
-		f.spared, f.options.pins = g.turn.Payloads, nil
-		for _, revision := range g.turn.Revisions {
+		f.holderPayloads, f.options.pins = g.holderNeeds.Payloads, nil
+		for _, revision := range g.holderNeeds.Revisions {
 			f.options.pins = append(f.options.pins, readerPin(revision, revision))
 		}
 		err := f.plan(p)
-		e.compacted.Store(false)
-		g.write.Forget = &guestForget{Keep: f.keep, Also: f.also, Unnamed: f.unnamed, Detach: f.origin, cuts: f.cuts}
+		e.isCompacted.Store(false)
+		g.write.Forget = &guestForget{Keep: f.keep, Also: f.also, Unnamed: f.deletesUnnamed, Detach: f.removesOrigin, cutsVersions: f.cutsVersions}
 		return err
 	}})
 	return err
 }
 
-// errOldHolder says that the holder takes no edits, as those up to release 39de5140 do not, or not all of these.
+// errOldHolder means that the holder's release does not support a request. For example, holders up to release 0.5
+// accept no edits.
 var errOldHolder = errors.New("the holder takes no edits")
 
-// SendsContent reports whether small content should travel to a holder with its commit; see [payload.Store.Hold].
+// SendsContent reports whether this engine is a guest whose holder accepts small content inline in a commit
+// request; see [payload.Store.Hold].
 func (e *Engine) SendsContent() bool {
 	if e.guest == nil {
 		return false
@@ -330,7 +338,7 @@ func (e *Engine) SendsContent() bool {
 	return to != nil && to.hello.TakesContent
 }
 
-// apply sends a change, which the holder plans and commits together with other writes.
+// apply sends a change to the holder, which plans the change and commits it together with other writes.
 func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err error) {
 	if err := commit.CheckOwner(ctx); err != nil {
 		return r, err
@@ -351,18 +359,18 @@ func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err erro
 	if receipted {
 		m.Change.Receipt = g.receipts.take()
 	}
-	err = g.link.use(ctx, func(to *peer) (err error) {
+	err = g.link.withHolder(ctx, func(to *holderConn) (err error) {
 		r, err = g.applyAt(ctx, to, m)
 		return err
 	})
-	if receipted && !isUnknown(err) {
-		g.receipts.giveBack(m.Change.Receipt)
+	if receipted && !isUnknownOutcome(err) {
+		g.receipts.release(m.Change.Receipt)
 	}
 	return r, err
 }
 
-// takes reports whether a holder knows all that a change has.
-func (p *peer) takes(c *guestChange) bool {
+// supports reports whether the holder's release understands every edit and all inline content of a change.
+func (p *holderConn) supports(c *guestChange) bool {
 	var newest commit.Verb
 	for i := range c.Edits.List {
 		newest = max(newest, c.Edits.List[i].Verb)
@@ -376,9 +384,10 @@ func (p *peer) takes(c *guestChange) bool {
 	return p.hello.TakesEdits
 }
 
-// applyAt is apply with one holder.
-func (g *guest) applyAt(ctx context.Context, to *peer, m *message) (commit.Result, error) {
-	if !to.takes(m.Change) {
+// applyAt sends a change to one holder. If that holder exits before it answers, applyAt looks up the change's
+// receipt, and returns holder.ErrEnded if the change was not committed.
+func (g *guest) applyAt(ctx context.Context, to *holderConn, m *message) (commit.Result, error) {
+	if !to.supports(m.Change) {
 		return commit.Result{}, errOldHolder
 	}
 	for _, d := range m.Change.Drafts {
@@ -395,8 +404,8 @@ func (g *guest) applyAt(ctx context.Context, to *peer, m *message) (commit.Resul
 	if err == nil {
 		return *answer.Result, nil
 	}
-	if !g.canLookUp(err) {
-		return commit.Result{}, ofSentWrite(err)
+	if !g.canLookUpOutcome(err) {
+		return commit.Result{}, sentWriteError(err)
 	}
 	if _, err := g.link.connect(ctx); err != nil {
 		return commit.Result{}, unknownOutcome(err)
@@ -411,23 +420,25 @@ func (g *guest) applyAt(ctx context.Context, to *peer, m *message) (commit.Resul
 	return r, nil
 }
 
-// cancelPatience is how long a call whose context has ended still waits to learn what the holder has done.
-const cancelPatience = 250 * time.Millisecond
+// cancelAnswerTimeout is how long a canceled call still waits for the holder's answer, to learn what the holder has
+// done.
+const cancelAnswerTimeout = 250 * time.Millisecond
 
-// errSilent says that a call's context has ended, and the holder has not answered. It may be stopped.
-var errSilent = errors.New("the process that holds the database does not answer")
+// errHolderSilent means that a call's context has ended, and the holder has not answered. The holder's process may
+// be suspended.
+var errHolderSilent = errors.New("the process that holds the database does not answer")
 
-// peer is a guest's connection to one holder.
-type peer struct {
+// holderConn is a guest's connection to one holder process.
+type holderConn struct {
 	*holder.Conn[message]
-	hello *message // its answer
+	hello *message // the holder's answer to opHello, which lists its capabilities
 }
 
-// noPeer returns a connection that has ended.
-func noPeer() *peer { return &peer{holder.Ended[message](), new(message)} }
+// endedHolderConn returns a placeholder connection that has already ended.
+func endedHolderConn() *holderConn { return &holderConn{holder.Ended[message](), new(message)} }
 
-// call begins a call, which the caller closes. After an error nothing was sent.
-func (p *peer) call(ctx context.Context, m *message) (*holder.Call[message], error) {
+// call begins a call with message m. The caller must close the call. After an error, nothing was sent.
+func (p *holderConn) call(ctx context.Context, m *message) (*holder.Call[message], error) {
 	m.Unattended = m.Unattended || commit.IsUnattended(ctx)
 	call, err := p.Call(ctx, m)
 	if errors.Is(err, holder.ErrEnded) {
@@ -436,8 +447,8 @@ func (p *peer) call(ctx context.Context, m *message) (*holder.Call[message], err
 	return call, err
 }
 
-// ask makes a call with one answer.
-func (p *peer) ask(ctx context.Context, m *message) (*message, error) {
+// ask sends a request to the holder, and waits for its single answer.
+func (p *holderConn) ask(ctx context.Context, m *message) (*message, error) {
 	call, err := p.call(ctx, m)
 	if err != nil {
 		return nil, err
@@ -446,12 +457,13 @@ func (p *peer) ask(ctx context.Context, m *message) (*message, error) {
 	return receive(ctx, call)
 }
 
-// receive returns a call's next answer, or the error in it.
+// receive returns a call's next answer, or the error that the answer carries. If ctx ends, receive cancels the call
+// and waits up to cancelAnswerTimeout for the answer.
 func receive(ctx context.Context, call *holder.Call[message]) (*message, error) {
 	m, err := call.Receive(ctx)
 	if err != nil && ctx.Err() != nil {
 		call.Cancel()
-		brief, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelPatience)
+		brief, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelAnswerTimeout)
 		defer cancel()
 		m, err = call.Receive(brief)
 	}
@@ -459,7 +471,7 @@ func receive(ctx context.Context, call *holder.Call[message]) (*message, error) 
 	case errors.Is(err, holder.ErrEnded):
 		return nil, errHolderEnded(err)
 	case err != nil:
-		return nil, fmt.Errorf("%w: %w", errSilent, ctx.Err())
+		return nil, fmt.Errorf("%w: %w", errHolderSilent, ctx.Err())
 	case m.Late:
 		return nil, commit.ErrLate
 	case m.Failure == nil:
@@ -470,13 +482,15 @@ func receive(ctx context.Context, call *holder.Call[message]) (*message, error) 
 	return nil, m.Failure.err()
 }
 
+// err converts a failure that the holder has sent back into an error.
 func (f *failure) err() error {
 	switch {
 	case f.Refusal != nil && f.Edit > 0:
 		return &commit.EditError{Index: f.Edit - 1, Err: f.Refusal}
 	case f.Refusal != nil:
 		return f.Refusal
-	case f.Status == status.Canceled && f.Cause == context.DeadlineExceeded.Error(): // the holder has noticed it first
+	// The holder noticed the deadline before the guest did.
+	case f.Status == status.Canceled && f.Cause == context.DeadlineExceeded.Error():
 		return f.canceledBy(context.DeadlineExceeded)
 	}
 	failed := &status.Error{Status: f.Status, Code: f.Code, Message: f.Message}
@@ -486,7 +500,8 @@ func (f *failure) err() error {
 	return failed
 }
 
-// canceledBy returns the error of a context, with what the holder has said of the wait that it ended.
+// canceledBy returns cause, a context's error, together with the holder's message about what the call was waiting
+// for.
 func (f *failure) canceledBy(cause error) error {
 	if f.Message == "" {
 		return cause
@@ -498,20 +513,22 @@ func errHolderEnded(cause error) error {
 	return &status.Error{Status: status.Unavailable, Message: "the process that held the database has ended, so run this again", Err: cause}
 }
 
-// ofSentWrite returns the error of a write that the holder may have got.
-func ofSentWrite(err error) error {
+// sentWriteError converts the error of a write that the holder may have received. If the holder has exited or is
+// silent, the result reports an unknown outcome.
+func sentWriteError(err error) error {
 	switch {
 	case errors.Is(err, holder.ErrUnsent):
 		return err
 	case errors.Is(err, holder.ErrEnded):
 		return unknownOutcome(errors.New("the process that held the database has ended"))
-	case errors.Is(err, errSilent):
+	case errors.Is(err, errHolderSilent):
 		return unknownOutcome(err)
 	}
 	return err
 }
 
-// unknownOutcome has its cause as text alone: a canceled context must not pass for a write that was not made.
+// unknownOutcome returns the error for a write that may or may not have been committed. It includes cause only as
+// text, so that a canceled context is not mistaken for a write that was not made.
 func unknownOutcome(cause error) error {
 	return &status.Error{
 		Status: status.Unavailable, Code: status.CodeUnknownOutcome,
@@ -519,7 +536,7 @@ func unknownOutcome(cause error) error {
 	}
 }
 
-func isUnknown(err error) bool {
+func isUnknownOutcome(err error) bool {
 	e, ok := errors.AsType[*status.Error](err)
 	return ok && e.Code == status.CodeUnknownOutcome
 }

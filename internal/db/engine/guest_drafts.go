@@ -11,39 +11,41 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Drafts share spools, since a batch has thousands. A spool takes spoolBytes, or a part of all that the drafts
-// have, before the next one begins. Where a file cannot have holes, its space is free only with its last chunk.
+// The copies of drafts share spools, since a batch has thousands of drafts. A new spool begins when the current one
+// reaches minSpoolBytes or 1/spoolSizeDivisor of all copies, whichever is more. Spools are limited because, on a
+// file system without holes, a spool's space is freed only with its last chunk.
 const (
-	spoolBytes = 4 << 20
-	spoolPart  = 8
+	minSpoolBytes    = 4 << 20
+	spoolSizeDivisor = 8
 )
 
-// draftCopies has what a guest has sent of its drafts, to send it to the next holder too. It may be
-// used concurrently. A nil one keeps nothing.
+// draftCopies keeps a copy of the drafts that a guest has sent, so that the guest can resend them to the next
+// holder. It may be used concurrently. A nil *draftCopies keeps nothing.
 type draftCopies struct {
 	newSpool func() *spool.Spool
 
-	mu      sync.Mutex // guards the spools, too
+	mu      sync.Mutex // guards the fields below, and the spools
 	drafts  map[uint64]*draftCopy
-	current *sharedSpool // takes new chunks; nil when there is none
-	bytes   int64        // of all drafts
+	current *sharedSpool // the spool that takes new chunks, or nil
+	bytes   int64        // total size of the chunks of all drafts
 }
 
+// sharedSpool is a spool that holds chunks of several drafts.
 type sharedSpool struct {
 	*spool.Spool
-	chunks int // of drafts that have not ended
+	chunks int // number of chunks in the spool whose drafts have not ended
 }
 
-// draftCopy is the messages that made one draft.
+// draftCopy has the content of the messages that built one draft.
 type draftCopy struct {
 	mu    sync.Mutex
 	parts []draftPart
-	// This holder has got so many of the parts.
-	to   *peer
+	// The holder to has received the first sent parts.
+	to   *holderConn
 	sent int
 }
 
-// draftPart is a chunk, or the outline that completes a draft.
+// draftPart is one message of a draft: either a chunk in a spool, or the outline that completes the draft.
 type draftPart struct {
 	outline *payload.Outline
 
@@ -52,7 +54,7 @@ type draftPart struct {
 	offset, size int64
 }
 
-func (c *draftCopies) of(draft uint64) *draftCopy {
+func (c *draftCopies) getOrCreate(draft uint64) *draftCopy {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.drafts[draft] == nil {
@@ -61,8 +63,9 @@ func (c *draftCopies) of(draft uint64) *draftCopy {
 	return c.drafts[draft]
 }
 
-// send is ask for a message that adds to a draft. It first sends what the holder lacks of that draft.
-func (c *draftCopies) send(ctx context.Context, to *peer, m *message) (*message, error) {
+// send sends the holder a message that adds to a draft, keeps a copy of the message, and returns the answer. It
+// first resends the parts of the draft that this holder lacks.
+func (c *draftCopies) send(ctx context.Context, to *holderConn, m *message) (*message, error) {
 	if err := c.resend(ctx, to, m.Draft); err != nil {
 		return nil, err
 	}
@@ -70,10 +73,10 @@ func (c *draftCopies) send(ctx context.Context, to *peer, m *message) (*message,
 	if err != nil || c == nil {
 		return answer, err
 	}
-	d := c.of(m.Draft)
+	d := c.getOrCreate(m.Draft)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.to != to { // another of its chunks has reached the next holder meanwhile
+	if d.to != to { // another chunk of the draft has meanwhile gone to a newer holder
 		return nil, holder.ErrEnded
 	}
 	part, err := c.store(m)
@@ -85,12 +88,12 @@ func (c *draftCopies) send(ctx context.Context, to *peer, m *message) (*message,
 	return answer, nil
 }
 
-// resend sends the parts of a draft that only an earlier holder has got.
-func (c *draftCopies) resend(ctx context.Context, to *peer, draft uint64) error {
+// resend sends a holder the parts of a draft that only an earlier holder has received.
+func (c *draftCopies) resend(ctx context.Context, to *holderConn, draft uint64) error {
 	if c == nil {
 		return nil
 	}
-	d := c.of(draft)
+	d := c.getOrCreate(draft)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if to.Ended() {
@@ -111,19 +114,19 @@ func (c *draftCopies) resend(ctx context.Context, to *peer, draft uint64) error 
 	return nil
 }
 
-// areAt reports whether a holder has all parts of some drafts.
-func (c *draftCopies) areAt(to *peer, drafts []uint64) bool {
+// allSentTo reports whether a holder has received all parts of the given drafts.
+func (c *draftCopies) allSentTo(to *holderConn, drafts []uint64) bool {
 	return c == nil || !slices.ContainsFunc(drafts, func(draft uint64) bool {
-		d := c.of(draft)
+		d := c.getOrCreate(draft)
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		return d.to != to || d.sent < len(d.parts)
 	})
 }
 
-// each calls fn with the messages that made a draft.
-func (c *draftCopies) each(draft uint64, fn func(*message) error) error {
-	d := c.of(draft)
+// eachMessage calls fn with each of the messages that built a draft, in order.
+func (c *draftCopies) eachMessage(draft uint64, fn func(*message) error) error {
+	d := c.getOrCreate(draft)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i := range d.parts {
@@ -140,7 +143,7 @@ func (c *draftCopies) each(draft uint64, fn func(*message) error) error {
 
 // chunk returns the bytes of one of a draft's chunks.
 func (c *draftCopies) chunk(draft uint64, name digest.Digest) ([]byte, error) {
-	d := c.of(draft)
+	d := c.getOrCreate(draft)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i := slices.IndexFunc(d.parts, func(part draftPart) bool { return part.digest == name })
@@ -157,7 +160,7 @@ func (c *draftCopies) store(m *message) (draftPart, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.current == nil || c.current.Size() >= max(spoolBytes, c.bytes/spoolPart) {
+	if c.current == nil || c.current.Size() >= max(minSpoolBytes, c.bytes/spoolSizeDivisor) {
 		c.current = &sharedSpool{Spool: c.newSpool()}
 	}
 	part := draftPart{digest: m.Digest, spool: c.current, offset: c.current.Size()}
@@ -180,15 +183,15 @@ func (c *draftCopies) load(draft uint64, part *draftPart) (*message, error) {
 	defer c.mu.Unlock()
 	data := make([]byte, part.size)
 	_, err := part.spool.ReadAt(data, part.offset)
-	return &message{Op: opKeep, Draft: draft, Digest: part.digest, Data: data}, err
+	return &message{Op: opStoreChunk, Draft: draft, Digest: part.digest, Data: data}, err
 }
 
-// release drops the copy of a draft that nothing uses any more.
+// release deletes the copy of a draft that has ended.
 func (c *draftCopies) release(draft uint64) {
 	if c == nil {
 		return
 	}
-	d := c.of(draft)
+	d := c.getOrCreate(draft)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c.mu.Lock()
@@ -200,7 +203,7 @@ func (c *draftCopies) release(draft uint64) {
 	d.parts = nil
 }
 
-// free gives up the space of a part, and closes a spool with its last chunk. c.mu is held.
+// free frees the spool space of a part, and closes the spool if that was its last chunk. c.mu is held.
 func (c *draftCopies) free(part *draftPart) {
 	if part.spool == nil {
 		return

@@ -17,56 +17,65 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// A guest of a shared file outlasts its holder.
+// A guest of a shared database file keeps working after its holder has exited.
 //
-// The problem: a holder may end at any moment. It takes the guest's drafts with it, and perhaps the
-// answer to a commit.
+// The problem: a holder may exit at any moment. The guest's drafts are then lost, and perhaps the answer to a
+// commit.
 //
 // Invariants:
 //
-//   - The guest has a copy of each draft until that ends (guest_drafts.go).
-//   - It sends a write again only when the file shows that the first one was not committed.
-//   - It looks only once there is a new holder, which has settled the fate of the old one's last commit.
+//   - The guest keeps a copy of each draft until the draft ends; see draftCopies.
+//   - The guest sends a write again only if the database file shows that the first attempt was not committed.
+//   - The guest checks the file only once there is a new holder, which has recovered or discarded the old holder's
+//     last commit.
 //
 // Steps:
 //
-//  1. When the connection ends, the guest looks for the next holder, and tries to become it. Its
-//     process then opens the file a second time, for writing, and makes all new calls there. The
-//     first engine becomes a guest of the second, so what it has under way goes on undisturbed.
-//  2. A draft is sent again before it is next used.
-//  3. Edits without an answer are looked up by their receipt (guest_takeover.go). The proposal of a turn is
-//     looked up by its id, time and facts.
+//  1. When the connection ends, the guest looks for the next holder, and tries to become the holder itself. If it
+//     succeeds, its process opens the file a second time, for writing, and makes all new calls on that second
+//     engine. The first engine becomes a guest of the second, so its calls in progress continue undisturbed.
+//  2. Each draft is resent before its next use.
+//  3. Edits that got no answer are looked up by their receipt; see the type receipt. A proposal that was sent in a
+//     turn is looked up by its id, time and facts; see guest.lookUpProposal.
 
-// FindHolder returns once dial has succeeded. It may make this process the holder first. admitted is the
-// least rank that the last holder admitted: its other guests may have that rank.
+// FindHolder looks for the next holder after the last one has exited, and returns nil once dial has succeeded. It
+// may first make this process the holder. admitted is the lowest guest rank that the last holder accepted, and that
+// its other guests may therefore have.
 type FindHolder func(admitted container.Rank, dial func(context.Context) error) error
 
-// link is a guest's connection to whichever process holds the file. It may be used concurrently.
-type link struct {
-	dial func(context.Context, container.Rank) (*peer, error)
-	find FindHolder // nil if the guest ends with its holder
+// holderLink is a guest's connection to whichever process currently holds the database file. It may be used
+// concurrently.
+type holderLink struct {
+	dial func(context.Context, container.Rank) (*holderConn, error)
+	find FindHolder // nil if the guest does not reconnect after its holder has exited
 	work sync.WaitGroup
 
 	mu     sync.Mutex
-	holder *peer
-	search *search // the one under way, or nil
+	holder *holderConn
+	search *holderSearch // the search in progress, or nil
 	closed bool
 }
 
-// search is one look for the next holder.
-type search struct {
+// holderSearch is one attempt to find and connect to the next holder.
+type holderSearch struct {
 	done chan struct{}
 	err  error
 }
 
-// lost reports whether an error says that the holder has ended, and another may follow.
-func (l *link) lost(err error) bool { return l.find != nil && errors.Is(err, holder.ErrEnded) }
+// isHolderLost reports whether err means that the holder has exited, and this link will look for the next holder.
+func (l *holderLink) isHolderLost(err error) bool {
+	return l.find != nil && errors.Is(err, holder.ErrEnded)
+}
 
-// canLookUp reports whether a write has lost its holder, and the file will show what became of it.
-func (g *guest) canLookUp(err error) bool { return g.link.lost(err) && !g.engine.Catalog.IsLive() }
+// canLookUpOutcome reports whether err means that a write has lost its holder, and the database file will show
+// whether the write was committed.
+func (g *guest) canLookUpOutcome(err error) bool {
+	return g.link.isHolderLost(err) && !g.engine.Catalog.IsLive()
+}
 
-// Orphaned reports whether the engine is a guest that can write no more, because it ends with its holder.
-func (e *Engine) Orphaned() bool {
+// IsOrphaned reports whether the engine is a guest whose holder has exited, and that does not reconnect. Such a
+// guest can no longer write.
+func (e *Engine) IsOrphaned() bool {
 	if e.guest == nil || e.guest.link.find != nil {
 		return false
 	}
@@ -74,16 +83,18 @@ func (e *Engine) Orphaned() bool {
 	return to.Ended()
 }
 
-// watch begins a search as soon as a connection ends, so that the file has a holder for commands too.
-func (l *link) watch(to *peer) {
+// watch starts a search for the next holder as soon as a connection ends. So the file gets a new holder, which
+// commands can join, even if this guest does not write.
+func (l *holderLink) watch(to *holderConn) {
 	l.work.Go(func() {
 		<-to.Done()
-		_, _, _ = l.state() // the next write searches again, and reports a failure
+		_, _, _ = l.state() // if this search fails, the next write searches again and reports the error
 	})
 }
 
-// state returns the connection, or the search for the next one, which it begins if need be.
-func (l *link) state() (*peer, *search, error) {
+// state returns the current connection. If that connection has ended and the link reconnects, state instead returns
+// the search for the next holder, which it starts if necessary.
+func (l *holderLink) state() (*holderConn, *holderSearch, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -92,17 +103,18 @@ func (l *link) state() (*peer, *search, error) {
 	case l.closed:
 		return nil, nil, commit.ErrClosed
 	case l.search == nil:
-		l.search = &search{done: make(chan struct{})}
+		l.search = &holderSearch{done: make(chan struct{})}
 		admitted := l.holder.Admits
 		l.work.Go(func() { l.reconnect(admitted) })
 	}
 	return nil, l.search, nil
 }
 
-func (l *link) reconnect(admitted container.Rank) {
-	var next *peer
+func (l *holderLink) reconnect(admitted container.Rank) {
+	var next *holderConn
 	err := l.find(admitted, func(ctx context.Context) (err error) {
-		next, err = l.dial(ctx, container.RankShared) // it has been admitted before
+		// This guest was accepted once, so it claims the rank that every holder accepts.
+		next, err = l.dial(ctx, container.RankShared)
 		return err
 	})
 	l.mu.Lock()
@@ -121,8 +133,8 @@ func (l *link) reconnect(admitted container.Rank) {
 	}
 }
 
-// connect returns the connection to the present holder, and waits for one if there is none.
-func (l *link) connect(ctx context.Context) (*peer, error) {
+// connect returns the connection to the current holder, and waits for a holder if there is none.
+func (l *holderLink) connect(ctx context.Context) (*holderConn, error) {
 	for {
 		conn, search, err := l.state()
 		if search == nil {
@@ -139,21 +151,23 @@ func (l *link) connect(ctx context.Context) (*peer, error) {
 	}
 }
 
-// use calls fn with the connection, and with the next one whenever the holder ends under it.
-func (l *link) use(ctx context.Context, fn func(*peer) error) error {
+// withHolder calls fn with the connection to the current holder. Whenever the holder exits during fn, withHolder
+// calls fn again with the next holder.
+func (l *holderLink) withHolder(ctx context.Context, fn func(*holderConn) error) error {
 	for {
 		conn, err := l.connect(ctx)
 		if err != nil {
 			return err
 		}
-		if err := fn(conn); !l.lost(err) {
+		if err := fn(conn); !l.isHolderLost(err) {
 			return err
 		}
 	}
 }
 
-// tell sends a message that needs no answer, and means nothing to a later holder.
-func (l *link) tell(m *message) {
+// sendOneWay sends the current holder a message that needs no answer. The message is dropped if the holder has
+// exited, so it must be irrelevant to a later holder.
+func (l *holderLink) sendOneWay(m *message) {
 	l.mu.Lock()
 	to := l.holder
 	l.mu.Unlock()
@@ -162,9 +176,10 @@ func (l *link) tell(m *message) {
 	}
 }
 
-// ask makes a call that may be repeated, and that only holders know which take edits.
-func (l *link) ask(ctx context.Context, m *message) (answer *message, err error) {
-	err = l.use(ctx, func(to *peer) (err error) {
+// ask sends a request that is safe to repeat with the next holder, and returns the answer. It returns errOldHolder
+// if the holder's release accepts no edits, since such a holder does not know the request.
+func (l *holderLink) ask(ctx context.Context, m *message) (answer *message, err error) {
+	err = l.withHolder(ctx, func(to *holderConn) (err error) {
 		if !to.hello.TakesEdits {
 			return errOldHolder
 		}
@@ -174,40 +189,42 @@ func (l *link) ask(ctx context.Context, m *message) (answer *message, err error)
 	return answer, err
 }
 
-// Once a guest has been told to stop, its holder must answer so often and so soon.
+// While a guest is being stopped, it pings its holder every silencePoll, and gives up if no answer comes within
+// silenceTimeout.
 const (
-	leavingPoll     = 100 * time.Millisecond
-	leavingPatience = 2 * time.Second
+	silencePoll    = 100 * time.Millisecond
+	silenceTimeout = 2 * time.Second
 )
 
-// Leaving keeps a holder that is stopped from holding up a guest's Close. Until stop is called, it hangs up
-// on one that does not answer, which ends the calls that wait for it.
+// Leaving keeps a suspended holder from blocking a guest's Close. Until stop is called, the guest disconnects from
+// a holder that does not answer, which ends the calls that wait for that holder.
 func (e *Engine) Leaving() (stop func()) {
 	if e.guest == nil {
 		return func() {}
 	}
 	now := make(chan struct{})
 	close(now)
-	return e.guest.link.onSilence(now, e.guest.link.close)
+	return e.guest.link.watchForSilence(now, e.guest.link.close)
 }
 
-// Outlast returns the context for a write that is made even if ctx ends. It ends only when ctx has, and a
-// guest's holder does not answer. A slow disk does not end it. The caller calls stop after the write.
+// Outlast returns a context for a write that must be made even if ctx ends. The new context ends only if ctx has
+// ended and the engine is a guest whose holder does not answer. A slow disk does not end the new context. Call stop
+// after the write.
 func (e *Engine) Outlast(ctx context.Context) (_ context.Context, stop func()) {
 	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	if e.guest == nil {
 		return later, cancel
 	}
-	unwatch := e.guest.link.onSilence(ctx.Done(), cancel)
+	unwatch := e.guest.link.watchForSilence(ctx.Done(), cancel)
 	return later, func() {
 		unwatch()
 		cancel()
 	}
 }
 
-// onSilence greets the holder again and again, from when begin is closed until stop is called. It calls giveUp
-// if the holder does not answer.
-func (l *link) onSilence(begin <-chan struct{}, giveUp func()) (stop func()) {
+// watchForSilence pings the holder repeatedly, from the time that begin is closed until stop is called. It calls
+// giveUp if the holder does not answer within silenceTimeout.
+func (l *holderLink) watchForSilence(begin <-chan struct{}, giveUp func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	work.Go(func() {
@@ -215,11 +232,11 @@ func (l *link) onSilence(begin <-chan struct{}, giveUp func()) (stop func()) {
 		case <-begin:
 		case <-ctx.Done():
 		}
-		for clock.Sleep(ctx, leavingPoll) == nil {
-			patient, cancel := context.WithTimeout(ctx, leavingPatience)
+		for clock.Sleep(ctx, silencePoll) == nil {
+			patient, cancel := context.WithTimeout(ctx, silenceTimeout)
 			to, _, _ := l.state()
 			if to != nil {
-				_, _ = to.ask(patient, &message{Op: opHello}) // any answer will do
+				_, _ = to.ask(patient, &message{Op: opHello}) // only the timeout matters, not the answer
 			}
 			if errors.Is(patient.Err(), context.DeadlineExceeded) {
 				giveUp()
@@ -233,8 +250,8 @@ func (l *link) onSilence(begin <-chan struct{}, giveUp func()) (stop func()) {
 	}
 }
 
-// close ends the connection, and waits for a search that is under way.
-func (l *link) close() {
+// close closes the connection, and waits for any search in progress.
+func (l *holderLink) close() {
 	l.mu.Lock()
 	l.closed = true
 	l.holder.Close()
@@ -242,10 +259,10 @@ func (l *link) close() {
 	l.work.Wait()
 }
 
-// outcome finds out what became of a proposal that got no answer. It returns its revision, or
-// holder.ErrEnded if it is to be made again. unique says that no other proposal has its time.
-func (g *guest) outcome(ctx context.Context, p *commit.Proposal, unique bool) (int64, error) {
-	if len(p.Facts) == 0 { // publishing and forgetting may be done twice
+// lookUpProposal finds out whether a proposal that got no answer was committed. It returns the commit's revision,
+// or holder.ErrEnded if the proposal must be sent again. unique means that no other proposal has the same time.
+func (g *guest) lookUpProposal(ctx context.Context, p *commit.Proposal, unique bool) (int64, error) {
+	if len(p.Facts) == 0 { // without facts it only publishes or forgets, which is safe to repeat
 		return 0, holder.ErrEnded
 	}
 	if _, err := g.link.connect(ctx); err != nil {
@@ -267,17 +284,18 @@ func (g *guest) outcome(ctx context.Context, p *commit.Proposal, unique bool) (i
 	return p.Next, nil
 }
 
-// newLease returns a lease that lives until end is called, or this process ends. See [catalog.Tx.SetLeased].
+// newLease returns the id of a new lease, which is active until end is called or this process exits. Values that
+// are stored under the lease expire with it; see [catalog.Tx.SetLeased].
 func (e *Engine) newLease() (lease int64, end func()) {
-	// math/rand would not do: processes that load the C library after a fork all have the same seed.
+	// Use crypto/rand: with math/rand, processes that load the C library after a fork all have the same seed.
 	var random [8]byte
-	_, _ = rand.Read(random[:]) // it never fails
+	_, _ = rand.Read(random[:]) // rand.Read never fails
 	lease = 1 + int64(binary.LittleEndian.Uint64(random[:])%uint64(container.LastPin-1))
 	return lease, e.Container.Pin(container.PinLease, lease)
 }
 
-// leases returns those of all processes that live.
-func (e *Engine) leases() (all []int64, err error) {
+// activeLeases returns the ids of the leases that any process currently holds.
+func (e *Engine) activeLeases() (all []int64, err error) {
 	pins, err := e.readPins(container.PinLease)
 	for _, pin := range pins {
 		for lease := pin.First; lease <= pin.Last; lease++ {
@@ -287,64 +305,64 @@ func (e *Engine) leases() (all []int64, err error) {
 	return all, err
 }
 
-// endLeases removes what the other leases have left in the file.
-func (e *Engine) endLeases(tx *catalog.Tx) error {
-	living, err := e.leases()
+// deleteExpiredLeases deletes the values that are stored under leases which no process holds any more.
+func (e *Engine) deleteExpiredLeases(tx *catalog.Tx) error {
+	living, err := e.activeLeases()
 	if err != nil {
 		return err
 	}
 	return tx.EndLeases(living)
 }
 
-// receipt names the place where a holder notes, within its commit, that it has made a guest's change. If the
-// holder ends before it has answered, the guest looks there.
+// receipt identifies a setting in which the holder records, within the commit, that it has committed a guest's
+// change. If the holder exits before it answers, the guest reads that setting.
 type receipt struct {
 	Lease int64
-	// Slot is used by one change at a time, and Serial by only one ever.
+	// Slot selects the setting, and is used by one change at a time. Serial is unique to the change.
 	Slot, Serial int64
 
-	first func(*catalog.Tx) error // called before a guest's first receipt; may be nil
+	beforeWrite func(*catalog.Tx) error // if not nil, runs before the receipt is written; set for a guest's first receipt
 }
 
-// receipted is the value of a receipt.
-type receipted struct {
+// receiptValue is the JSON value that is stored for a receipt.
+type receiptValue struct {
 	Serial, Revision         int64
-	Entities                 []int64 // of the result's nodes
+	Entities                 []int64 // the entity of each node in the change's result
 	Unfinished, Deduplicated bool
 }
 
 func (r *receipt) key() string { return "receipt/" + strconv.FormatInt(r.Slot, 10) }
 
 func (r *receipt) write(p *commit.Plan, result *commit.Result) error {
-	if r.first != nil {
-		if err := r.first(p.Tx()); err != nil {
+	if r.beforeWrite != nil {
+		if err := r.beforeWrite(p.Tx()); err != nil {
 			return err
 		}
 	}
-	value := receipted{r.Serial, p.Next(), make([]int64, len(result.Nodes)), result.Unfinished, result.Deduplicated}
+	value := receiptValue{r.Serial, p.Next(), make([]int64, len(result.Nodes)), result.Unfinished, result.Deduplicated}
 	for i := range result.Nodes {
 		value.Entities[i] = result.Nodes[i].Entity
 	}
-	text, _ := json.Marshal(value) // never fails for numbers
+	text, _ := json.Marshal(value) // marshaling numbers and booleans never fails
 	return p.Tx().SetLeased(r.Lease, r.key(), string(text))
 }
 
 var errResultGone = errors.New("the write was committed, but what it made has since been removed and forgotten")
 
-// read returns the result of the change, and whether it was made.
+// read looks the receipt up in the catalog. It returns the change's result, and whether the change was committed.
 func (r *receipt) read(c *catalog.Catalog, describe bool) (result commit.Result, made bool, err error) {
 	err = c.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
 		text, err := v.Leased(r.Lease, r.key())
 		if err != nil || text == "" {
 			return err
 		}
-		var value receipted
+		var value receiptValue
 		if err := json.Unmarshal([]byte(text), &value); err != nil || value.Serial != r.Serial {
 			return err
 		}
 		made = true
 		result = commit.Result{Revision: value.Revision, Unfinished: value.Unfinished, Deduplicated: value.Deduplicated}
-		if v.Readable(value.Revision) == nil { // otherwise the latest state is the nearest
+		if v.Readable(value.Revision) == nil { // if the revision was forgotten, the latest state is the best substitute
 			v = v.At(value.Revision)
 		}
 		for _, entity := range value.Entities {
@@ -352,7 +370,7 @@ func (r *receipt) read(c *catalog.Catalog, describe bool) (result commit.Result,
 			if err != nil {
 				return err
 			}
-			if !found && entity != catalog.Root { // the zero node would stand for the root
+			if !found && entity != catalog.Root { // returning a zero node would be mistaken for the root
 				return errResultGone
 			}
 			result.Nodes = append(result.Nodes, n)
@@ -365,16 +383,16 @@ func (r *receipt) read(c *catalog.Catalog, describe bool) (result commit.Result,
 	return result, made, err
 }
 
-// receipts hands out those of one guest. It may be used concurrently.
-type receipts struct {
+// receiptAllocator allocates the receipts of one guest. It may be used concurrently.
+type receiptAllocator struct {
 	lease int64
 
 	mu            sync.Mutex
-	free          []int64 // slots
+	free          []int64 // slots that can be reused
 	slots, serial int64
 }
 
-func (s *receipts) take() *receipt {
+func (s *receiptAllocator) take() *receipt {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.free) == 0 {
@@ -387,8 +405,8 @@ func (s *receipts) take() *receipt {
 	return r
 }
 
-// giveBack frees the slot of a change that no holder can make any more.
-func (s *receipts) giveBack(r *receipt) {
+// release frees a receipt's slot for reuse. Call it only once no holder can still commit the receipt's change.
+func (s *receiptAllocator) release(r *receipt) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.free = append(s.free, r.Slot)

@@ -30,14 +30,14 @@ type OpenPayload func(digest.Digest) (PayloadReader, error)
 type Healer struct {
 	// Open reads the damaged database.
 	Open OpenPayload
-	// Store uploads a payload to the damaged database, which replaces the payload's damaged chunks.
+	// Store uploads a payload to the damaged database. The upload replaces the payload's damaged chunks.
 	Store func(io.Reader) error
-	// Wanted has the sizes in bytes of the payloads that were not found yet.
+	// Wanted maps the digest of each damaged payload that has not been healed yet to its size in bytes.
 	Wanted map[digest.Digest]int64
 }
 
-// FromDatabase heals the wanted payloads that another database has. It passes over those that
-// are missing there, or damaged in the same range.
+// FromDatabase heals the wanted payloads from another database. It skips the payloads that the other database
+// lacks, or has damaged in the same range.
 func (h *Healer) FromDatabase(open OpenPayload) error {
 	for id := range h.Wanted {
 		in, err := open(id)
@@ -56,23 +56,23 @@ func (h *Healer) FromDatabase(open OpenPayload) error {
 
 func (h *Healer) storeCopy(id digest.Digest, other PayloadReader) error {
 	own, err := h.Open(id)
-	if err != nil { // its manifest may be damaged
+	if err != nil { // the payload's manifest may be damaged, so use only the other copy
 		return h.Store(other)
 	}
 	defer own.Close()
-	return h.Store(&eitherReader{first: other, second: own})
+	return h.Store(&fallbackReader{first: other, second: own})
 }
 
-// eitherReader reads a payload from its first copy, and from the second where that is damaged.
-type eitherReader struct {
+// fallbackReader reads a payload from its first copy, and from the second copy wherever the first is damaged.
+type fallbackReader struct {
 	first, second PayloadReader
 	offset        int64
 }
 
-func (r *eitherReader) Read(p []byte) (int, error) {
+func (r *fallbackReader) Read(p []byte) (int, error) {
 	n, err := r.first.ReadAt(p, r.offset)
 	if errors.Is(err, status.EvaluationFailed) {
-		more, _ := r.second.ReadAt(p[n:], r.offset+int64(n)) // if it fails, the first error stands
+		more, _ := r.second.ReadAt(p[n:], r.offset+int64(n)) // if this fails too, the first error is returned
 		if n += more; more > 0 {
 			err = nil
 		}
@@ -81,8 +81,8 @@ func (r *eitherReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// FromDirectory heals the wanted payloads that are files below a local directory. skipped, if not
-// nil, is told of each file or directory that cannot be read.
+// FromDirectory heals the wanted payloads from equal files below a local directory. skipped, if not nil, is called
+// with the error of each file or directory that cannot be read.
 func (h *Healer) FromDirectory(ctx context.Context, dir string, skipped func(error)) error {
 	sizes := make(map[int64]bool)
 	for _, size := range h.Wanted {
@@ -97,8 +97,9 @@ func (h *Healer) FromDirectory(ctx context.Context, dir string, skipped func(err
 	})
 }
 
-// eachFile calls fn with each file below a directory that has one of some sizes, or any if that is nil. It passes
-// over what cannot be read, since the copies may be elsewhere, and tells skipped unless that is nil.
+// eachFile hashes each regular file below dir whose size is in sizes, or each file if sizes is nil, and calls fn
+// with the file. It skips unreadable files and directories, since the wanted copies may be elsewhere, and passes
+// their errors to skipped, if not nil.
 func eachFile(ctx context.Context, dir string, sizes map[int64]bool, skipped func(error), fn func(digest.Digest, *os.File, int64) error) error {
 	skip := func(err error) error {
 		if err != nil && skipped != nil {
@@ -106,7 +107,7 @@ func eachFile(ctx context.Context, dir string, sizes map[int64]bool, skipped fun
 		}
 		return nil
 	}
-	dir += string(filepath.Separator) // which follows a link to it
+	dir += string(filepath.Separator) // the trailing separator makes WalkDir follow dir if it is a symbolic link
 	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if ctx.Err() != nil || path == dir {
 			return errors.Join(err, ctx.Err())
@@ -134,10 +135,11 @@ func eachFile(ctx context.Context, dir string, sizes map[int64]bool, skipped fun
 // FindCopies returns the function with which a repair opens the copy of a payload. That function looks
 // in another database, unless open is nil, and then below a local directory, unless dir is empty.
 func FindCopies(ctx context.Context, open OpenPayload, dir string) salvage.OpenFunc {
-	// The size of a payload may be lost too, so no file can be passed over.
+	// A payload's size may be lost too, so every file must be hashed.
 	files := sync.OnceValue(func() map[digest.Digest]string {
 		paths := make(map[digest.Digest]string)
-		_ = eachFile(ctx, dir, nil, nil, func(id digest.Digest, f *os.File, _ int64) error { // what is not found is reported as lost
+		// After an error, the payloads that were not found are reported as lost.
+		_ = eachFile(ctx, dir, nil, nil, func(id digest.Digest, f *os.File, _ int64) error {
 			paths[id] = f.Name()
 			return nil
 		})

@@ -19,60 +19,61 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// AcceptGuests writes for other processes, from a rank on, until the server is shut down. That must be
-// before the engine is closed. explain gives an error its status.
+// AcceptGuests starts a server that commits the writes of other processes whose rank is at least admits. Shut the
+// server down before closing the engine. explain converts an error to a *status.Error, which is sent to the guest.
 func (e *Engine) AcceptGuests(admits container.Rank, explain func(error) error) (*holder.Server, error) {
 	var readers holder.Handler[message]
 	if e.Catalog.IsLive() {
-		e.KeepReserve() // so that it can evict content from a disk that others have filled
-		readers = (&visit{engine: e, explain: explain}).fetch
+		e.KeepReserve() // evicting content needs some free space, even on a disk that others have filled
+		readers = (&guestSession{engine: e, explain: explain}).handleReader
 	}
-	lending := new(sync.RWMutex)
-	server, err := holder.Listen(e.Container, admits, e.version(), readers, func(excuse func()) (holder.Handler[message], func()) {
-		v := &visit{engine: e, explain: explain, lending: lending, excuse: excuse, served: e.Serve(), drafts: make(map[uint64]*guestDraft)}
+	exclusiveTurns := new(sync.RWMutex)
+	server, err := holder.Listen(e.Container, admits, e.protocolVersion(), readers, func(skipShutdownWait func()) (holder.Handler[message], func()) {
+		v := &guestSession{engine: e, explain: explain, exclusiveTurns: exclusiveTurns, skipShutdownWait: skipShutdownWait, unprotectUploads: e.Serve(), drafts: make(map[uint64]*guestDraft)}
 		return v.handle, v.end
 	})
 	if err == nil {
-		server.Drain = func() { drain(lending) }
+		server.Drain = func() { drainExclusiveTurns(exclusiveTurns) }
 		server.GuestsReconnect = e.options.Shared || admits == container.RankShared
 	}
 	return server, err
 }
 
-// visit is the holder's side of one guest's connection. A guest may write the file itself, so
-// what it sends is trusted.
-type visit struct {
-	engine         *Engine
-	explain        func(error) error
-	lending        *sync.RWMutex // of all guests; see drain
-	excuse, served func()
-	receipted      atomic.Bool // the guest has asked for a receipt before
-	turns          sync.Map    // the *commit.Turn of each of its batches that has one, by NewTurn
-	retries        oldRetries
+// guestSession is the holder's state for one guest's connection. The guest has proved that it may write the
+// database file, so its messages are trusted.
+type guestSession struct {
+	engine                             *Engine
+	explain                            func(error) error
+	exclusiveTurns                     *sync.RWMutex // shared by all sessions; see drainExclusiveTurns
+	skipShutdownWait, unprotectUploads func()
+	hasUsedReceipt                     atomic.Bool // the guest has already sent a change with a receipt
+	turns                              sync.Map    // maps message.NewTurn to the *commit.Turn of one of the guest's batches
+	retries                            legacyRetryTurns
 
 	mu     sync.Mutex
 	drafts map[uint64]*guestDraft
 }
 
-// guestDraft is the holder's side of a draft.
+// guestDraft is the holder's counterpart of a guest's draft.
 type guestDraft struct {
 	*payload.Draft
-	// inUse is shared by the calls that use it. A guest that has given up on one may abandon the draft meanwhile.
-	inUse sync.RWMutex
-	taken bool
+	// inUse is read-locked by each call that uses the draft. The lock is needed because a guest that has canceled a
+	// call may abandon the draft while that call still runs.
+	inUse   sync.RWMutex
+	isTaken bool
 }
 
-// end frees what the guest did not publish.
-func (v *visit) end() {
+// end runs when the guest has disconnected. It abandons the drafts that the guest did not publish.
+func (v *guestSession) end() {
 	for _, d := range v.drafts {
 		d.Abandon()
 	}
 	v.retries.stop()
-	v.served()
+	v.unprotectUploads()
 }
 
-// draft returns the draft of a number, which is new at its first use.
-func (v *visit) draft(number uint64) *guestDraft {
+// draft returns the draft with the guest's number, and creates the draft at its first use.
+func (v *guestSession) draft(number uint64) *guestDraft {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.drafts[number] == nil {
@@ -81,33 +82,35 @@ func (v *visit) draft(number uint64) *guestDraft {
 	return v.drafts[number]
 }
 
-// use calls fn with a draft, unless that is about to end.
-func (v *visit) use(number uint64, fn func(*payload.Draft) error) error {
+// withDraft calls fn with the draft that has a number. It returns payload.ErrClosed if takeDraft has taken the
+// draft.
+func (v *guestSession) withDraft(number uint64, fn func(*payload.Draft) error) error {
 	d := v.draft(number)
 	d.inUse.RLock()
 	defer d.inUse.RUnlock()
-	if d.taken {
+	if d.isTaken {
 		return payload.ErrClosed
 	}
 	return fn(d.Draft)
 }
 
-// take returns a draft that is about to end. Only the first caller gets its content.
-func (v *visit) take(number uint64) *payload.Draft {
+// takeDraft removes a draft from the session and returns it, for publishing or abandoning. Only the first caller
+// gets the content; later callers get an empty draft.
+func (v *guestSession) takeDraft(number uint64) *payload.Draft {
 	d := v.draft(number)
 	v.mu.Lock()
 	delete(v.drafts, number)
 	v.mu.Unlock()
 	d.inUse.Lock()
 	defer d.inUse.Unlock()
-	if d.taken {
+	if d.isTaken {
 		return v.engine.Payloads.NewGuestDraft()
 	}
-	d.taken = true
+	d.isTaken = true
 	return d.Draft
 }
 
-// addToDraft obeys an opKeep or an opComplete.
+// addToDraft applies an opStoreChunk or opComplete message to a draft.
 func addToDraft(ctx context.Context, d *payload.Draft, m *message) (stored int64, err error) {
 	if m.Op == opComplete {
 		return 0, d.Assemble(ctx, m.Outline)
@@ -115,30 +118,31 @@ func addToDraft(ctx context.Context, d *payload.Draft, m *message) (stored int64
 	return d.Receive(ctx, m.Digest, m.Data)
 }
 
-func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *message) {
+// handle executes the request m, with which the guest has begun a call, and sends the answer.
+func (v *guestSession) handle(ctx context.Context, call *holder.Call[message], m *message) {
 	e, answer := v.engine, &message{Op: m.Op}
 	if m.Unattended {
 		ctx = commit.Unattended(ctx)
 	}
 	var err error
 	switch m.Op {
-	case opKeep, opComplete:
-		err = v.use(m.Draft, func(d *payload.Draft) (err error) {
+	case opStoreChunk, opComplete:
+		err = v.withDraft(m.Draft, func(d *payload.Draft) (err error) {
 			answer.Number, err = addToDraft(ctx, d, m)
 			return err
 		})
-	case opChunk:
-		err = v.use(m.Draft, func(d *payload.Draft) (err error) {
+	case opReadChunk:
+		err = v.withDraft(m.Draft, func(d *payload.Draft) (err error) {
 			answer.Data, err = d.Chunk(ctx, m.Digest)
 			return err
 		})
-	case opOffer:
-		err = v.use(m.Draft, func(d *payload.Draft) error {
+	case opOfferRecords:
+		err = v.withDraft(m.Draft, func(d *payload.Draft) error {
 			d.OfferRecords(ctx)
 			return nil
 		})
 	case opAbandon:
-		v.take(m.Draft).Abandon()
+		v.takeDraft(m.Draft).Abandon()
 		return
 	case opPin:
 		defer e.Pin(m.Number)()
@@ -148,34 +152,34 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 		answer.Compacted, err = e.compact(ctx, compactOptions{m.Quick, m.Unattended}, func(p CompactProgress) { call.Send(&message{Progress: &p}) })
 	case opTurn:
 		if m.NewTurn != 0 {
-			err = v.lendToBatch(ctx, call, m)
+			err = v.lendTurnToBatch(ctx, call, m)
 		} else {
-			err = v.lendToPlan(ctx, call, m, answer)
+			err = v.lendTurnToPlan(ctx, call, m, answer)
 		}
-	case opResume:
-		err = v.resume(ctx, call, m)
+	case opResumeTurn:
+		err = v.resumeTurn(ctx, call, m)
 	case opHurry:
 		e.Hurry()
 		return
 	case opApply:
 		answer.Result, err = v.apply(ctx, m)
-	case opNeeds:
+	case opStoreNeeds:
 		err = e.storeNeeds(ctx, m.Reason, m.Needs)
 	case opForget:
-		err = e.vouchFor(ctx, m.Decision)
+		err = e.verifyDecisionInputs(ctx, m.Decision)
 		if err == nil {
-			answer.Forgot, err = e.carryOut(ctx, m.Decision)
+			answer.Forgot, err = e.executeDecision(ctx, m.Decision)
 		}
 	case opErase:
 		answer.Erased, err = v.erase(ctx, call, m)
 	case opFastCommits:
 		err = e.SetFastCommits(ctx, m.On)
-	case opReserve:
+	case opKeepReserve:
 		e.KeepReserve()
 		return
 	case opHello:
 		if m.Shared {
-			v.excuse()
+			v.skipShutdownWait()
 		}
 		if m.AsksForTurns {
 			v.retries.stop()
@@ -183,7 +187,7 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 		if m.Shared && !m.AsksForTurns && e.Catalog.IsLive() {
 			e.warnOfOldGuest(ctx)
 		}
-		e.inUse.await(m.Awaited, e.options.Now())
+		e.uploads.addAwaitingName(m.Awaited, e.options.Now())
 		answer.KnowsFastCommits = true
 		answer.TakesContent, answer.TakesPages, answer.Erases, answer.Cuts = true, true, true, true
 		answer.Shared, answer.TakesEdits, answer.TakesDecisions, answer.LendsTurns = e.options.Shared, true, true, true
@@ -196,7 +200,8 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 	call.Send(answer)
 }
 
-func (v *visit) failureOf(err error) *failure {
+// failureOf converts an error to the form in which it is sent to the guest.
+func (v *guestSession) failureOf(err error) *failure {
 	f := &failure{Status: status.IO, Cause: err.Error()}
 	if e, ok := errors.AsType[*status.Error](v.explain(err)); ok {
 		f = &failure{Status: e.Status, Code: e.Code, Message: e.Message}
@@ -211,20 +216,20 @@ func (v *visit) failureOf(err error) *failure {
 	return f
 }
 
-// apply makes a guest's change as if it were the holder's own.
-func (v *visit) apply(ctx context.Context, m *message) (*commit.Result, error) {
+// apply commits a guest's change through Engine.Apply, like a change of the holder's own.
+func (v *guestSession) apply(ctx context.Context, m *message) (*commit.Result, error) {
 	sent := m.Change
 	c := &Change{Edits: sent.Edits, Drafts: make([]*payload.Draft, len(sent.Edits.List)), receipt: sent.Receipt}
 	if sent.Inline {
-		c.Bytes = append([]byte{}, m.Data...) // which is not nil
+		c.Bytes = append([]byte{}, m.Data...) // not nil, even for empty content
 	}
-	if c.receipt != nil && !v.receipted.Swap(true) {
-		c.receipt.first = v.engine.endLeases
+	if c.receipt != nil && !v.hasUsedReceipt.Swap(true) {
+		c.receipt.beforeWrite = v.engine.deleteExpiredLeases
 	}
 	var err error
 	for _, d := range sent.Drafts {
-		c.Drafts[d.Index] = v.take(d.Number)
-		if c.Drafts[d.Index].Digest() != c.List[d.Index].Digest { // the guest has given up
+		c.Drafts[d.Index] = v.takeDraft(d.Number)
+		if c.Drafts[d.Index].Digest() != c.List[d.Index].Digest { // the guest has canceled the write and abandoned the draft
 			err = payload.ErrClosed
 		}
 	}
@@ -232,10 +237,11 @@ func (v *visit) apply(ctx context.Context, m *message) (*commit.Result, error) {
 		c.Drafts[sent.Contents[i].Index], err = v.engine.Payloads.DraftOf(ctx, sent.Contents[i].Data)
 	}
 	if err != nil {
-		c.end(new(commit.Result), err)
+		c.endDrafts(new(commit.Result), err)
 		return nil, err
 	}
-	ctx, cancel := withDeadline(ctx, sent.Deadline) // a holder that was stopped must not make it long after
+	// A holder that was suspended must not commit the change long after its deadline.
+	ctx, cancel := withDeadline(ctx, sent.Deadline)
 	defer cancel()
 	t := cmp.Or(v.findTurn(m.InTurn), v.retries.take(v.engine.options.Now()))
 	if t != nil {
@@ -251,7 +257,9 @@ func (v *visit) apply(ctx context.Context, m *message) (*commit.Result, error) {
 	return &r, nil
 }
 
-func (e *Engine) describeUse(ctx context.Context, t *turn) error {
+// listNeeded fills t with the revisions that readers have pinned, and the payloads that are not linked to a file
+// but still needed.
+func (e *Engine) listNeeded(ctx context.Context, t *neededByHolder) error {
 	read, err := e.readPins(container.PinRevision)
 	if err != nil {
 		return err
@@ -260,7 +268,7 @@ func (e *Engine) describeUse(ctx context.Context, t *turn) error {
 		t.Revisions = append(t.Revisions, r.First, r.Last)
 	}
 	return e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		held, waiting, err := e.awaited(v, nil)
+		held, waiting, err := e.pendingPayloads(v, nil)
 		if err != nil {
 			return err
 		}
@@ -270,18 +278,18 @@ func (e *Engine) describeUse(ctx context.Context, t *turn) error {
 	})
 }
 
-// commit makes a guest's write, and fills in the answer. After an error its drafts stay, for the guest
-// to publish again or abandon.
-func (v *visit) commit(ctx context.Context, w *guestWrite, write func(context.Context, commit.Write) (int64, error), answer *message) error {
+// commit commits a write that a guest has planned, by calling write, and fills in answer. After an error the
+// session keeps the write's drafts, so that the guest can publish them again or abandon them.
+func (v *guestSession) commit(ctx context.Context, w *guestWrite, write func(context.Context, commit.Write) (int64, error), answer *message) error {
 	drafts := make(map[uint64]*payload.Draft)
 	var inOrder []*payload.Draft
 	for _, number := range w.Drafts {
 		if drafts[number] == nil {
-			drafts[number] = v.take(number)
+			drafts[number] = v.takeDraft(number)
 			inOrder = append(inOrder, drafts[number])
 		}
 	}
-	f := forgetting{engine: v.engine}
+	f := forgetJob{engine: v.engine}
 	planned := commit.Write{Chunks: w.Proposal.Chunks, Local: w.Proposal.Local, Frees: w.Proposal.Frees, Plan: func(p *commit.Plan) error {
 		if err := p.Adopt(&w.Proposal); err != nil {
 			return err
@@ -294,9 +302,9 @@ func (v *visit) commit(ctx context.Context, w *guestWrite, write func(context.Co
 		if w.Forget == nil {
 			return nil
 		}
-		f.keep, f.also, f.unnamed = w.Forget.Keep, w.Forget.Also, w.Forget.Unnamed
-		f.origin = w.Forget.Detach
-		if err := f.findGone(&p.Tx().View); err != nil {
+		f.keep, f.also, f.deletesUnnamed = w.Forget.Keep, w.Forget.Also, w.Forget.Unnamed
+		f.removesOrigin = w.Forget.Detach
+		if err := f.findDeletions(&p.Tx().View); err != nil {
 			return err
 		}
 		return f.remove(p.Tx())
@@ -320,12 +328,12 @@ func (v *visit) commit(ctx context.Context, w *guestWrite, write func(context.Co
 	return err
 }
 
-func (v *visit) publish(p *commit.Plan, d *payload.Draft, w *guestWrite) error {
-	if d.Digest() == (digest.Digest{}) { // the guest has given up
+func (v *guestSession) publish(p *commit.Plan, d *payload.Draft, w *guestWrite) error {
+	if d.Digest() == (digest.Digest{}) { // the guest has canceled the write and abandoned the draft
 		return payload.ErrClosed
 	}
-	if w.Proposal.Local { // it gets no name
-		if err := v.engine.notePublished(p, d.Digest(), w.Scratch); err != nil {
+	if w.Proposal.Local { // the payload is published without a file that references it
+		if err := v.engine.trackUnnamedPayload(p, d.Digest(), w.Scratch); err != nil {
 			return err
 		}
 	}

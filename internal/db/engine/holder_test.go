@@ -45,16 +45,16 @@ func holderAndGuest(t *testing.T) (host, guest *Engine) {
 
 func TestAStalledGuestLosesItsTurn(t *testing.T) {
 	host, e := holderAndGuest(t)
-	note := commit.Write{Plan: func(p *commit.Plan) error { p.Annotate("note", []byte("1")); return nil }}
+	annotate := commit.Write{Plan: func(p *commit.Plan) error { p.Annotate("note", []byte("1")); return nil }}
 	var own int64
 	_, err := e.guest.Turn(t.Context(), time.Millisecond, false, func() (_ *commit.Proposal, err error) {
-		own, err = host.Queue.Commit(t.Context(), note) // waits for the turn's end
+		own, err = host.Queue.Commit(t.Context(), annotate) // waits for the turn's end
 		return new(commit.Proposal), err
 	})
 	if !errors.Is(err, commit.ErrLate) {
 		t.Fatalf("the stalled turn: %v", err)
 	}
-	if revision, err := e.Queue.Commit(t.Context(), note); err != nil || revision != own+1 {
+	if revision, err := e.Queue.Commit(t.Context(), annotate); err != nil || revision != own+1 {
 		t.Errorf("after revision %d, the guest made %d, %v", own, revision, err)
 	}
 }
@@ -89,9 +89,9 @@ func TestAGuestThatAsksForNoTurnsGetsOneAfterAConflict(t *testing.T) {
 	kit.Must(t, err)
 	defer conn.Close()
 	present, _, _ := guest.guest.link.state()
-	old := &peer{Conn: conn}
+	old := &holderConn{Conn: conn}
 	// apply sends a batch, and reports whether others then have to wait.
-	apply := func(from *peer, verb commit.Verb, expected int64) bool {
+	apply := func(from *holderConn, verb commit.Verb, expected int64) bool {
 		edit := commit.Edit{Verb: verb, At: commit.Target{Names: []string{"d"}, ByPath: true}, Expected: expected}
 		_, err := from.ask(t.Context(), &message{Op: opApply, Change: &guestChange{Edits: commit.Edits{List: []commit.Edit{edit}, Together: true}}})
 		if tree.ReasonOf(err) != tree.Stale {

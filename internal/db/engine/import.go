@@ -22,87 +22,89 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/importer"
 )
 
-// ImportTarget is the destination of an import.
+// ImportTarget implements [importer.Target]: it writes one import into a directory of the database.
 type ImportTarget struct {
-	// Announces says that what the tree has would pass for the import's result, if that were
-	// killed before its first commit. See import.go.
+	// Announces makes a large import first commit a record that its run has begun; see announceBytes. Set it if the
+	// destination already has files, which would be mistaken for the import's result if the import were killed
+	// before its first commit.
 	Announces bool
 	announcement
 
-	engine *Engine
-	into   int64
-	dry    bool // change nothing
-	own    ownFiles
-	top    *commit.Top // nil unless into is to get metadata
+	engine      *Engine
+	destination int64
+	isDryRun    bool // a dry run, which changes nothing
+	ownFiles    ownFiles
+	topMetadata *commit.Top // the metadata to set on the destination directory, or nil
 
-	// began is the last revision before the import, and made counts the import's own
-	// revisions since. Only one goroutine commits.
-	started     bool
-	began, made int64
-	previews    commit.Previews // of a dry run
+	// startRevision is the last revision before the import, and ownCommits counts the import's own revisions since
+	// then. They need no lock, since only one goroutine commits.
+	started                   bool
+	startRevision, ownCommits int64
+	previews                  commit.Previews // the plans of a dry run
 
-	run     *commit.Run // nil in a dry run
-	endsRun bool        // nothing of the run follows the import
-	ending  bool        // the next commit is its last
-	failed  int64       // as far as the run was told
+	run              *commit.Run // nil in a dry run
+	endsRun          bool        // the import is the last part of its run
+	isLastCommit     bool        // the next commit is the run's last
+	reportedFailures int64       // the number of failures already passed to run.Fail
 }
 
 var _ importer.Target = (*ImportTarget)(nil)
 
-// NewImportTarget returns the target of one import into a directory, as part of a run or as
-// its end. Without a run it is a dry one, which changes nothing.
+// NewImportTarget returns the target for one import into the directory with entity into. The import is a part of
+// run, and finishes the run if endsRun is set. If run is nil, the import is a dry run, which changes nothing.
 func (e *Engine) NewImportTarget(into int64, run *commit.Run, endsRun bool) *ImportTarget {
-	return &ImportTarget{engine: e, into: into, dry: run == nil, own: e.ownFiles(), run: run, endsRun: endsRun && run != nil}
+	return &ImportTarget{engine: e, destination: into, isDryRun: run == nil, ownFiles: e.ownFiles(), run: run, endsRun: endsRun && run != nil}
 }
 
-// Outlast is [Engine.Outlast].
+// Outlast returns a context for a commit that must be made even if ctx ends; see [Engine.Outlast].
 func (t *ImportTarget) Outlast(ctx context.Context) (_ context.Context, stop func()) {
 	return t.engine.Outlast(ctx)
 }
 
-// Found tells the run of a node that the source has.
+// Found records in the run that the import's source has the node with this entity.
 func (t *ImportTarget) Found(entity int64) {
-	if !t.dry {
+	if !t.isDryRun {
 		t.run.Found(entity)
 	}
 }
 
-// Ending lets the next commit finish the run.
+// Ending declares that the next commit is the import's last, so that the commit can finish the run. failed is the
+// total number of failures so far.
 func (t *ImportTarget) Ending(failed int64) {
-	if !t.dry {
-		t.run.Fail(failed - t.failed)
+	if !t.isDryRun {
+		t.run.Fail(failed - t.reportedFailures)
 	}
-	t.ending, t.failed = t.endsRun, failed
+	t.isLastCommit, t.reportedFailures = t.endsRun, failed
 }
 
 // Finish marks the run as finished, if the import ends it.
 func (t *ImportTarget) Finish(ctx context.Context, failed int64) error {
 	t.Ending(failed)
-	if err := t.commitTop(ctx); err != nil || !t.endsRun {
+	if err := t.commitTopMetadata(ctx); err != nil || !t.endsRun {
 		return err
 	}
 	revision, err := t.run.Finish(ctx)
 	if revision != 0 {
-		t.made++
+		t.ownCommits++
 	}
 	return err
 }
 
-// DescribeTop notes the metadata of the import's own directory.
+// DescribeTop records the metadata for the import's destination directory. A later commit writes the metadata.
 func (t *ImportTarget) DescribeTop(item *importer.Item) {
-	if !t.dry && item.Attributes != nil {
-		t.top = &commit.Top{Entity: t.into, Attributes: item.Attributes, Speaks: item.Speaks &^ attributes.MemberParentMode}
+	if !t.isDryRun && item.Attributes != nil {
+		t.topMetadata = &commit.Top{Entity: t.destination, Attributes: item.Attributes, Speaks: item.Speaks &^ attributes.MemberParentMode}
 	}
 }
 
-// commitTop commits that metadata, unless another commit has taken it along.
-func (t *ImportTarget) commitTop(ctx context.Context) error {
-	if t.top == nil {
+// commitTopMetadata commits the metadata from DescribeTop, unless an earlier commit has already written it.
+func (t *ImportTarget) commitTopMetadata(ctx context.Context) error {
+	if t.topMetadata == nil {
 		return nil
 	}
 	var value []byte
 	err := t.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
-		_, value, err = t.top.Change(v, false)
+		_, value, err = t.topMetadata.Change(v, false)
 		return err
 	})
 	if err != nil || value == nil {
@@ -116,10 +118,11 @@ func (t *ImportTarget) CheckName(name string) error {
 	return tree.CheckName(name)
 }
 
-// Owns reports whether a file is the database itself.
-func (t *ImportTarget) Owns(info fs.FileInfo) bool { return t.own.has(info) }
+// Owns reports whether a local file is the database file or one of its auxiliary files.
+func (t *ImportTarget) Owns(info fs.FileInfo) bool { return t.ownFiles.has(info) }
 
-// State is first called before the import begins, and so records the starting revision.
+// State returns the state of the database at a revision, or the latest state if revision is negative. The first
+// call comes before the import begins, and so records the starting revision.
 func (t *ImportTarget) State(revision int64) (s importer.State, err error) {
 	err = t.engine.Catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
 		last, err := v.LastRevision()
@@ -127,7 +130,7 @@ func (t *ImportTarget) State(revision int64) (s importer.State, err error) {
 			return err
 		}
 		if !t.started {
-			t.started, t.began = true, last
+			t.started, t.startRevision = true, last
 		}
 		s = importer.State{Identity: t.engine.Identity(), Last: last}
 		if revision >= 0 {
@@ -149,8 +152,8 @@ func (t *ImportTarget) State(revision int64) (s importer.State, err error) {
 			s.Exact, s.Forgotten = !touched, gaps.Has(revision)
 			return err
 		}
-		all, err := v.TransactionsAfter(t.began)
-		s.Exact = all == t.made+t.announced.Load()
+		all, err := v.TransactionsAfter(t.startRevision)
+		s.Exact = all == t.ownCommits+t.announced.Load()
 		return err
 	})
 	return s, err
@@ -188,7 +191,7 @@ func newChild(n *catalog.Node) importer.Child {
 	return importer.Child{Name: n.Name, Entity: n.Entity, Revision: n.Revision, File: n.File, Size: n.Size, Digest: n.Digest}
 }
 
-// Child returns a node of a directory.
+// Child returns the node with a name in a directory, and whether it exists.
 func (t *ImportTarget) Child(ctx context.Context, directory int64, name string) (child importer.Child, found bool, err error) {
 	err = t.engine.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) error {
 		var n catalog.Node
@@ -209,9 +212,9 @@ func (t *ImportTarget) Attributes(ctx context.Context, entity int64) (value []by
 	return value, err
 }
 
-// Store stores a file's content. A dry run only looks at it.
+// Store stores a file's content as a draft. A dry run only hashes the content.
 func (t *ImportTarget) Store(ctx context.Context, from io.Reader) (importer.Content, error) {
-	if t.dry {
+	if t.isDryRun {
 		return hashContent(from)
 	}
 	t.engine.Heap.Pace()
@@ -242,12 +245,13 @@ func (t *ImportTarget) Store(ctx context.Context, from io.Reader) (importer.Cont
 	return &storedContent{Draft: d}, nil
 }
 
-// Published returns content that is published already.
+// Published returns an importer.Content for a payload that the database already has.
 func (t *ImportTarget) Published(d digest.Digest, size int64) importer.Content {
-	return &dryContent{d, size}
+	return &unstoredContent{d, size}
 }
 
-// Commit writes a batch of items.
+// Commit adds a batch of items to the tree, and removes nodes, in one commit. If that commit would be too large,
+// the removals follow separately.
 func (t *ImportTarget) Commit(ctx context.Context, items []*importer.Item, gone func(string) bool, nodes []importer.Gone) error {
 	if err := t.prepare(ctx, items); err != nil {
 		return err
@@ -255,54 +259,54 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*importer.Item, gone 
 	brought, removals := importNodes(items), newRemovals(nodes)
 	var moves *commit.Moves
 	if gone != nil {
-		moves = &commit.Moves{Into: t.into, Gone: gone}
+		moves = &commit.Moves{Into: t.destination, Gone: gone}
 	}
 	write := commit.Write{Chunks: true, Plan: func(p *commit.Plan) error {
 		for _, item := range items {
-			if c, ok := item.Content.(*storedContent); ok && !c.settled {
+			if c, ok := item.Content.(*storedContent); ok && !c.isEnded {
 				if err := c.Publish(p.Tx()); err != nil {
 					return err
 				}
 			}
 		}
 		err := p.Import(brought, moves, removals)
-		if t.ending && !slices.ContainsFunc(brought, func(item commit.Item) bool { return item.Err != nil }) {
+		if t.isLastCommit && !slices.ContainsFunc(brought, func(item commit.Item) bool { return item.Err != nil }) {
 			p.FinishRun()
 		}
 		return err
 	}}
 	revision, err := t.write(ctx, write)
-	t.ending = false
-	apart := tree.ReasonOf(err) == tree.TooLarge && len(removals) > 0
-	if apart {
+	t.isLastCommit = false
+	removeSeparately := tree.ReasonOf(err) == tree.TooLarge && len(removals) > 0
+	if removeSeparately {
 		removals = nil
 		revision, err = t.write(ctx, write)
 	}
 	for _, item := range items {
-		if c, ok := item.Content.(*storedContent); ok && !c.settled {
-			c.settled = true
-			settle(c.Draft, err)
+		if c, ok := item.Content.(*storedContent); ok && !c.isEnded {
+			c.isEnded = true
+			endDraft(c.Draft, err)
 		}
 	}
 	if err != nil {
 		return err
 	}
 	for i, item := range items {
-		t.outcome(item, &brought[i], revision)
+		t.setOutcome(item, &brought[i], revision)
 		t.Found(item.Entity)
 	}
-	if apart {
+	if removeSeparately {
 		return t.Remove(ctx, nodes)
 	}
 	setRemoved(nodes, removals)
 	return nil
 }
 
-// prepare readies the items' content for their commit, or abandons all of it.
+// prepare calls [payload.Store.Prepare] on the items' drafts. After an error it abandons all of the drafts.
 func (t *ImportTarget) prepare(ctx context.Context, items []*importer.Item) error {
 	var drafts []*payload.Draft
 	for _, item := range items {
-		if c, ok := item.Content.(*storedContent); ok && !c.settled {
+		if c, ok := item.Content.(*storedContent); ok && !c.isEnded {
 			drafts = append(drafts, c.Draft)
 		}
 	}
@@ -315,20 +319,20 @@ func (t *ImportTarget) prepare(ctx context.Context, items []*importer.Item) erro
 	return err
 }
 
-// outcome records the result of an item.
-func (t *ImportTarget) outcome(item *importer.Item, n *commit.Item, revision int64) {
-	item.Err, item.Outcome, item.Blocked, item.MovedFrom = n.Err, outcome(n.Outcome), n.Blocked, n.From
+// setOutcome copies the result of the committed node n into the importer's item.
+func (t *ImportTarget) setOutcome(item *importer.Item, n *commit.Item, revision int64) {
+	item.Err, item.Outcome, item.Blocked, item.MovedFrom = n.Err, transferOutcome(n.Outcome), n.Blocked, n.From
 	item.Entity, item.Revision = n.Entity, n.Revision
 	if n.Outcome != commit.Unchanged {
 		item.Revision = revision
 	}
 	if item.Made != nil {
 		item.Made.Entity, item.Made.Failed = n.Entity, item.Err != nil
-		item.Made.Unreal = t.dry && n.Outcome == commit.Created
+		item.Made.Unreal = t.isDryRun && n.Outcome == commit.Created
 	}
 }
 
-// Remove removes nodes, in several commits if one cannot hold that.
+// Remove removes nodes from the tree. It uses several commits if the removals are too many for one.
 func (t *ImportTarget) Remove(ctx context.Context, nodes []importer.Gone) error {
 	removals := newRemovals(nodes)
 	_, err := t.write(ctx, commit.Write{Plan: func(p *commit.Plan) error { return p.RemoveAll(removals) }})
@@ -348,21 +352,21 @@ func newRemovals(nodes []importer.Gone) []commit.Removal {
 	return removals
 }
 
-// setRemoved records the result of removing nodes.
+// setRemoved copies the result of each removal into the matching element of nodes.
 func setRemoved(nodes []importer.Gone, removals []commit.Removal) {
 	for i := range nodes {
 		nodes[i].Removed, nodes[i].Err = removals[i].Removed, removals[i].Err
 	}
 }
 
-// Say writes a message about the import.
+// Say records a message about the import, as an annotation in a commit of its own.
 func (t *ImportTarget) Say(ctx context.Context, message string) error {
 	value, err := json.Marshal(message)
 	if err != nil {
 		return err
 	}
 	_, err = t.write(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		if p.Annotate(tree.AttributeMessage, value); t.ending {
+		if p.Annotate(tree.AttributeMessage, value); t.isLastCommit {
 			p.FinishRun()
 		}
 		return nil
@@ -370,9 +374,9 @@ func (t *ImportTarget) Say(ctx context.Context, message string) error {
 	return err
 }
 
-// write commits, or, in a dry run, plans what it would commit.
+// write commits w, together with any metadata from DescribeTop. A dry run only plans w.
 func (t *ImportTarget) write(ctx context.Context, w commit.Write) (revision int64, err error) {
-	if t.dry {
+	if t.isDryRun {
 		return 0, t.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error { return t.previews.Run(v, w.Plan) })
 	}
 	plan := w.Plan
@@ -380,25 +384,25 @@ func (t *ImportTarget) write(ctx context.Context, w commit.Write) (revision int6
 		if err := plan(p); err != nil {
 			return err
 		}
-		return p.DescribeTop(t.top)
+		return p.DescribeTop(t.topMetadata)
 	}
 	revision, err = t.engine.Queue.Commit(ctx, w)
 	if err == nil && revision != 0 {
-		t.made++
+		t.ownCommits++
 	}
 	return revision, err
 }
 
-// importNodes are the nodes to plan for items.
+// importNodes converts the importer's items to the items that commit.Plan.Import takes.
 func importNodes(items []*importer.Item) []commit.Item {
 	nodes := make([]commit.Item, len(items))
-	positions := make(map[*importer.Directory]int) // one-based
+	positions := make(map[*importer.Directory]int) // each new directory's one-based index in nodes
 	for i, item := range items {
 		n := &nodes[i]
 		n.Name, n.Under = item.Name, positions[item.Parent]
 		n.Parent, n.Orphan, n.Attributes = item.Parent.Entity, item.Parent.Failed, item.Attributes
 		n.Fresh, n.Replace, n.Speaks = item.Parent.Unreal, item.Replace, item.Speaks
-		if c, ok := item.Content.(digested); ok {
+		if c, ok := item.Content.(contentWithDigest); ok {
 			n.File, n.Digest = true, c.Digest()
 		} else {
 			positions[item.Made] = i + 1
@@ -407,8 +411,8 @@ func importNodes(items []*importer.Item) []commit.Item {
 	return nodes
 }
 
-// outcome converts a commit.Outcome to a transfer.Outcome.
-func outcome(o commit.Outcome) transfer.Outcome {
+// transferOutcome converts a commit.Outcome to a transfer.Outcome.
+func transferOutcome(o commit.Outcome) transfer.Outcome {
 	switch o {
 	case commit.Created:
 		return transfer.Created
@@ -421,25 +425,27 @@ func outcome(o commit.Outcome) transfer.Outcome {
 	}
 }
 
-// The first commit of an import may be hours away. If it is killed before that, nothing would tell an
-// export that deletes of the files that never arrived. So an import that has found announceBytes of new
-// content marks its run in a commit of its own. A smaller one stays one commit, and an unchanged one none.
+// announceBytes is the amount of new content at which an import records, in a commit of its own, that its run has
+// begun. The import's first real commit may be hours away. If the import is killed before that, nothing else would
+// warn a deleting export that some files never arrived. A smaller import remains a single commit, and an import
+// without changes makes none.
 const announceBytes = 1 << 20
 
-// announcement is what the workers of an import share for that.
+// announcement is the state that an import's workers share to decide when to announce the run; see announceBytes.
 type announcement struct {
 	newBytes  atomic.Int64
-	announced atomic.Int64 // commits: none or one
+	announced atomic.Int64 // the number of commits made to announce the run: zero or one
 }
 
-// newContentMeter reads a file for an upload, and counts the new content that it has.
+// newContentMeter wraps the reader of a file that is being imported, and counts the bytes that are new to the
+// database.
 type newContentMeter struct {
 	target  *ImportTarget
-	ctx     context.Context //nolint:containedctx // that of the upload
+	ctx     context.Context //nolint:containedctx // the upload's context, since Read takes none
 	from    io.Reader
 	upload  *payload.Upload
 	counted int64
-	err     error // of the commit
+	err     error // the error of the commit that announces the run
 }
 
 // Read implements io.Reader.
@@ -451,7 +457,8 @@ func (m *newContentMeter) Read(p []byte) (int, error) {
 	return m.from.Read(p)
 }
 
-// count takes the file's new bytes so far, and announces the run if they make it large enough.
+// count records the file's total of new bytes so far. If the import's total thereby reaches announceBytes, count
+// announces the run.
 func (m *newContentMeter) count(bytes int64) error {
 	t := m.target
 	more := bytes - m.counted
@@ -467,36 +474,36 @@ func (m *newContentMeter) count(bytes int64) error {
 	return nil
 }
 
-// digested is content whose digest is known.
-type digested interface{ Digest() digest.Digest }
+// contentWithDigest is content whose digest is known.
+type contentWithDigest interface{ Digest() digest.Digest }
 
-// storedContent is content of a file that nothing names yet.
+// storedContent is the stored content of an imported file, which no commit has published yet.
 type storedContent struct {
 	*payload.Draft
-	settled bool // it was published, or given up
+	isEnded bool // the draft was published or abandoned
 }
 
-// dryContent is content that was not stored: a dry run only looked at it, or it
-// is published already.
-type dryContent struct {
+// unstoredContent describes content that the import did not store: either a dry run only hashed it, or the database
+// already has it.
+type unstoredContent struct {
 	digest digest.Digest
 	size   int64
 }
 
-func hashContent(from io.Reader) (*dryContent, error) {
+func hashContent(from io.Reader) (*unstoredContent, error) {
 	h := sha256.New()
 	size, err := io.Copy(h, from)
 	if err != nil {
 		return nil, &transfer.SourceError{Err: err}
 	}
-	return &dryContent{digest.Digest(h.Sum(nil)), size}, nil
+	return &unstoredContent{digest.Digest(h.Sum(nil)), size}, nil
 }
 
 // Digest returns the content's SHA-256.
-func (c *dryContent) Digest() digest.Digest { return c.digest }
+func (c *unstoredContent) Digest() digest.Digest { return c.digest }
 
 // Size returns the number of bytes.
-func (c *dryContent) Size() int64 { return c.size }
+func (c *unstoredContent) Size() int64 { return c.size }
 
-// Abandon frees nothing.
-func (c *dryContent) Abandon() {}
+// Abandon does nothing, since no content was stored.
+func (c *unstoredContent) Abandon() {}

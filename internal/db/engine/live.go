@@ -18,53 +18,59 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// The holder of a live file has a bucket, and its guests do not.
+// A live database commits each write to a bucket. The holder of a live database's file has access to the bucket,
+// but its guests do not.
 //
-// The problem: a guest that took over would acknowledge writes that no other machine ever sees. And the
-// file lacks content, which only the holder can fetch.
+// The problem: a guest that took over as the holder would acknowledge writes that no other machine ever sees. The
+// file also lacks some content, which only the holder can fetch.
 //
 // Invariants:
 //
-//   - The queue of a live file commits nothing without an upstream.
-//   - A guest of a live file never takes over. It needs no holder to open the file, or to read what is there.
-//   - It never sends a write again. The bucket may have one that the file does not show yet.
-//   - Guests that do not know these rules are not admitted, since the messages have another version.
+//   - The commit queue of a live database commits nothing without an upstream.
+//   - A guest of a live database never takes over. It needs no holder to open the file, or to read the content that
+//     the file has.
+//   - Such a guest never resends a write. The bucket may have a write that the file does not show yet.
+//   - Guests that do not know these rules are rejected, since a live database uses another message version.
 //
-// Whoever has the file open for reading, guest or not, asks for missing chunks on a connection of its own.
+// Every process that has the file open for reading, guest or not, asks the holder for missing chunks on a separate
+// connection.
 
-// liveVersion is the messageVersion of a live file.
+// liveVersion replaces messageVersion for a live database, to reject guests that do not know the rules for live
+// databases.
 const liveVersion = messageVersion + 1000
 
-// version returns that of the messages.
-func (e *Engine) version() int {
+// protocolVersion returns the message version that this database's holder and guests must agree on.
+func (e *Engine) protocolVersion() int {
 	if e.Catalog.IsLive() {
 		return liveVersion
 	}
 	return messageVersion
 }
 
-// heldContent is the upstream of a live file that another process holds.
-type heldContent struct {
-	link link
-	// consistent is the file's setting as it was last read, and reached says that a holder has ever answered a catch-up.
-	consistent atomic.Pointer[stampedSetting]
-	reached    atomic.Bool
+// holderUpstream implements payload.Upstream for a process that only reads a live database. It fetches missing
+// chunks from the holder process.
+type holderUpstream struct {
+	link holderLink
+	// consistent caches the database's setting for consistent reads. hasReachedHolder is true once a holder has
+	// answered a catch-up request.
+	consistent       atomic.Pointer[stampedSetting]
+	hasReachedHolder atomic.Bool
 }
 
-func newHeldContent(file *container.Container) *heldContent {
-	return &heldContent{link: link{
-		holder: noPeer(),
+func newHolderUpstream(file *container.Container) *holderUpstream {
+	return &holderUpstream{link: holderLink{
+		holder: endedHolderConn(),
 		find:   func(_ container.Rank, dial func(context.Context) error) error { return dial(context.Background()) },
-		dial: func(ctx context.Context, _ container.Rank) (*peer, error) {
+		dial: func(ctx context.Context, _ container.Rank) (*holderConn, error) {
 			conn, err := holder.DialAsReader[message](ctx, file, liveVersion)
-			return &peer{Conn: conn}, err
+			return &holderConn{Conn: conn}, err
 		},
 	}}
 }
 
 // Read implements payload.Upstream.
-func (h *heldContent) Read(ctx context.Context, c *catalog.Chunk, data []byte) error {
-	err := h.link.use(ctx, func(to *peer) error {
+func (h *holderUpstream) Read(ctx context.Context, c *catalog.Chunk, data []byte) error {
+	err := h.link.withHolder(ctx, func(to *holderConn) error {
 		answer, err := to.ask(ctx, &message{Op: opFetch, Chunks: []catalog.ChunkRef{{Chunk: c.ID, Size: c.Size}}})
 		if err != nil {
 			return err
@@ -82,16 +88,17 @@ func (h *heldContent) Read(ctx context.Context, c *catalog.Chunk, data []byte) e
 	return err
 }
 
-// Expect implements payload.Upstream. Only a reader that has missed a chunk is connected.
-func (h *heldContent) Expect(_ context.Context, chunks []catalog.ChunkRef) {
-	h.link.tell(&message{Op: opExpect, Chunks: chunks})
+// Expect implements payload.Upstream. The hint is dropped unless an earlier request, such as for a missing chunk,
+// has connected to the holder.
+func (h *holderUpstream) Expect(_ context.Context, chunks []catalog.ChunkRef) {
+	h.link.sendOneWay(&message{Op: opExpect, Chunks: chunks})
 }
 
 // Used implements payload.Upstream.
-func (*heldContent) Used(int64) {}
+func (*holderUpstream) Used(int64) {}
 
-// fetch answers a process that has only proved that it may read the file.
-func (v *visit) fetch(ctx context.Context, call *holder.Call[message], m *message) {
+// handleReader answers the requests of a process that has proved only that it may read the database file.
+func (v *guestSession) handleReader(ctx context.Context, call *holder.Call[message], m *message) {
 	if len(m.Chunks) == 0 {
 		return
 	}
@@ -115,20 +122,21 @@ func (v *visit) fetch(ctx context.Context, call *holder.Call[message], m *messag
 	call.Send(answer)
 }
 
-// The tables of a live database lag behind its bucket. To catch up is to apply all that the bucket has now.
-// Whether a read does that first depends on what it is for:
+// The tables of a live database lag behind its bucket. To catch up is to apply all commits that the bucket has now.
+// Whether a read first catches up depends on the read's purpose:
 //
-//	                a consistent database    another live one
+//	                with consistent reads    other live databases
 //	BeforeRead      catches up, or fails     does nothing
-//	BeforeDecision  catches up, or fails     catches up, unless the bucket is away
+//	BeforeDecision  catches up, or fails     catches up, unless the bucket is unreachable
 //	BeforeUpdate    catches up, or fails     catches up, or fails
 //
-// None of them does anything for a database without a bucket.
+// None of these methods does anything for a database without a bucket.
 
-// optionalWait bounds a catch-up that a read can do without.
-const optionalWait = 5 * time.Second
+// optionalCatchUpTimeout limits a catch-up whose failure does not fail the read.
+const optionalCatchUpTimeout = 5 * time.Second
 
-// BeforeRead precedes a plain read of the latest state.
+// BeforeRead is called before an ordinary read of the latest state. If the database is set to consistent reads, it
+// catches up with the bucket or fails.
 func (e *Engine) BeforeRead(ctx context.Context) error {
 	consistent, err := e.isConsistent(ctx)
 	if err != nil || !consistent {
@@ -136,7 +144,7 @@ func (e *Engine) BeforeRead(ctx context.Context) error {
 	}
 	err = e.catchUp(ctx, false)
 	warn := e.WarnStale.Load()
-	readsStoppedFile := e.content != nil && e.guest == nil && !e.content.reached.Load() && errors.Is(err, holder.ErrNoHolder)
+	readsStoppedFile := e.holderUpstream != nil && e.guest == nil && !e.holderUpstream.hasReachedHolder.Load() && errors.Is(err, holder.ErrNoHolder)
 	if readsStoppedFile && warn != nil {
 		(*warn)()
 		return nil
@@ -145,10 +153,12 @@ func (e *Engine) BeforeRead(ctx context.Context) error {
 		const message = "a consistent read needs stardust replicate --live, and that does not run or has not reached its bucket"
 		return &status.Error{Status: status.Unavailable, Code: status.CodeNoHolder, Message: message}
 	}
-	return staleError(ctx, err, status.Unavailable, status.CodeNotLocal)
+	return catchUpError(ctx, err, status.Unavailable, status.CodeNotLocal)
 }
 
-// BeforeDecision precedes reads that a commit will check, and a refusal.
+// BeforeDecision is called before reads that a commit will validate, and before a write is refused. It catches up
+// with the bucket, if there is one. A failure to catch up is an error only if the database is set to consistent
+// reads.
 func (e *Engine) BeforeDecision(ctx context.Context) error {
 	if !e.HasBucket() {
 		return nil
@@ -157,7 +167,7 @@ func (e *Engine) BeforeDecision(ctx context.Context) error {
 	if err != nil || consistent {
 		return e.BeforeRead(ctx)
 	}
-	limited, cancel := context.WithTimeout(ctx, optionalWait)
+	limited, cancel := context.WithTimeout(ctx, optionalCatchUpTimeout)
 	defer cancel()
 	err = e.catchUp(limited, true)
 	if errors.Is(err, catalog.ErrWouldWait) {
@@ -166,7 +176,8 @@ func (e *Engine) BeforeDecision(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// BeforeUpdate precedes reads whose result is written back unchecked.
+// BeforeUpdate is called before reads whose result is written back without validation. It catches up with the
+// bucket, if there is one, or fails.
 func (e *Engine) BeforeUpdate(ctx context.Context) error {
 	if !e.HasBucket() || e.Queue == nil {
 		return nil
@@ -175,21 +186,22 @@ func (e *Engine) BeforeUpdate(ctx context.Context) error {
 	if lacksHolder(err) {
 		return commit.NoHolder()
 	}
-	return staleError(ctx, err, status.IO, status.CodeNotWritten)
+	return catchUpError(ctx, err, status.IO, status.CodeNotWritten)
 }
 
 func lacksHolder(err error) bool {
 	return errors.Is(err, holder.ErrNoHolder) || status.HasCause(err, status.CodeNoHolder)
 }
 
-// HasBucket reports whether the database is live.
+// HasBucket reports whether the database is live, so that this engine reaches a bucket directly or through the
+// holder.
 func (e *Engine) HasBucket() bool {
 	isLiveHolder := e.Queue != nil && e.Queue.HasUpstream()
-	return isLiveHolder || e.content != nil
+	return isLiveHolder || e.holderUpstream != nil
 }
 
-// staleError gives the error of a catch-up its status and code.
-func staleError(ctx context.Context, err error, kind status.Status, code string) error {
+// catchUpError wraps the error of a failed catch-up in a status.Error with the given status and code.
+func catchUpError(ctx context.Context, err error, kind status.Status, code string) error {
 	if err == nil || errors.Is(err, catalog.ErrWouldWait) {
 		return err
 	}
@@ -200,22 +212,23 @@ func staleError(ctx context.Context, err error, kind status.Status, code string)
 	return &status.Error{Status: kind, Code: code, Message: message, Err: err}
 }
 
-// catchUp asks the upstream, or the holder that has it. One that is optional does not ask a bucket that is away.
+// catchUp applies the bucket's latest commits, directly or by asking the holder. If optional is set, it skips a
+// bucket that is known to be unreachable.
 func (e *Engine) catchUp(ctx context.Context, optional bool) error {
 	switch {
 	case catalog.IsAtOnce(ctx):
 		return catalog.ErrWouldWait
-	case e.content != nil:
-		return e.content.catchUp(ctx, optional)
+	case e.holderUpstream != nil:
+		return e.holderUpstream.catchUp(ctx, optional)
 	case optional && !e.Queue.IsReachable():
 		return nil
 	}
 	return e.Queue.CatchUp(ctx)
 }
 
-func (h *heldContent) catchUp(ctx context.Context, optional bool) error {
-	return h.link.use(ctx, func(to *peer) error {
-		// A holder answers a reader only if it names a chunk, so this names a dummy.
+func (h *holderUpstream) catchUp(ctx context.Context, optional bool) error {
+	return h.link.withHolder(ctx, func(to *holderConn) error {
+		// A holder answers a reader's request only if the request names a chunk, so send a dummy chunk.
 		call, err := to.call(ctx, &message{Op: opCatchUp, Optional: optional, Chunks: make([]catalog.ChunkRef, 1)})
 		if err != nil {
 			return err
@@ -225,7 +238,7 @@ func (h *heldContent) catchUp(ctx context.Context, optional bool) error {
 		if err != nil {
 			return err
 		}
-		h.reached.Store(true)
+		h.hasReachedHolder.Store(true)
 		if answer.Op != opCatchUp || answer.Failure == nil {
 			return nil
 		}
@@ -233,7 +246,7 @@ func (h *heldContent) catchUp(ctx context.Context, optional bool) error {
 	})
 }
 
-func (v *visit) catchUp(ctx context.Context, m *message) *message {
+func (v *guestSession) catchUp(ctx context.Context, m *message) *message {
 	answer := &message{Op: opCatchUp}
 	if err := v.engine.catchUp(ctx, m.Optional); err != nil {
 		answer.Failure = v.failureOf(err)
@@ -241,9 +254,10 @@ func (v *visit) catchUp(ctx context.Context, m *message) *message {
 	return answer
 }
 
-// warnOfOldGuest is for a guest of release 0.7, which does not catch up.
+// warnOfOldGuest logs a warning if the database is set to consistent reads. It is called for a guest of release
+// 0.7, which does not catch up before its reads.
 func (e *Engine) warnOfOldGuest(ctx context.Context) {
-	_ = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error { // an error only costs the warning
+	_ = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error { // on an error, only the warning is lost
 		consistent, err := v.IsConsistent()
 		if consistent {
 			e.options.Logger.Warn("a process of release 0.7 uses this file, and its reads are not consistent; upgrade it", "path", e.Container.Path())
@@ -252,19 +266,20 @@ func (e *Engine) warnOfOldGuest(ctx context.Context) {
 	})
 }
 
-// stampedSetting is a setting, and the commit at which it was read.
+// stampedSetting caches a boolean setting, with the stamp of the commit at which the setting was read.
 type stampedSetting struct {
 	stamp catalog.Stamp
 	on    bool
 }
 
-// isConsistent looks at the setting of a live file after each commit, since its holder may restart with another.
+// isConsistent reports whether reads must first catch up with the bucket. A process without the bucket rereads the
+// setting after each commit, since the holder may restart with another value.
 func (e *Engine) isConsistent(ctx context.Context) (bool, error) {
-	if e.content == nil {
+	if e.holderUpstream == nil {
 		return e.Consistent.Load(), nil
 	}
 	stamp, known := e.Container.Stamp()
-	setting := e.content.consistent.Load()
+	setting := e.holderUpstream.consistent.Load()
 	if known && setting != nil && setting.stamp == stamp {
 		return setting.on, nil
 	}
@@ -277,23 +292,25 @@ func (e *Engine) isConsistent(ctx context.Context) (bool, error) {
 		return err
 	})
 	if err == nil {
-		e.content.consistent.Store(setting)
+		e.holderUpstream.consistent.Store(setting)
 	}
 	return setting.on, err
 }
 
-// A process that pushes a file may see that another machine has pushed. A commit on the old state could then
-// give out a number twice. The pusher only reads the file, so it talks to the writer by these pins:
+// A process that pushes a database file to a bucket may find that another machine has pushed newer commits. A local
+// commit on the old state could then assign an id twice, so the pusher fences the file. The pusher has the file
+// open only for reading, so it signals the writing process through these pins (file locks):
 const (
-	fenceRaised  = iota // the pusher's: no commit may be made
-	fenceHit            // the writer's: it is refusing one, so the service needs a restart
-	fenceNoticed        // the pusher's answer, after which the writer may end
+	fenceRaised  = iota // taken by the pusher: no commit may be made
+	fenceHit            // taken by the writer: it is refusing a commit, so the service needs a restart
+	fenceNoticed        // taken by the pusher in answer to fenceHit; the writer may then exit
 )
 
-// The writer looks for that answer every fencePoll, for at most fenceWait.
+// A fenced writer checks for the fenceNoticed pin every fencePoll, for at most fenceWait.
 const fencePoll, fenceWait = 10 * time.Millisecond, 2 * time.Second
 
-// Fence implements replica.DB.Fence.
+// Fence makes the commits of all processes fail until this engine is closed. refused reports whether a writer is
+// refusing a commit now; see replica.DB.Fence.
 func (e *Engine) Fence() (refused func() bool) {
 	e.Container.Pin(container.PinFence, fenceRaised)
 	return func() bool {
@@ -305,7 +322,7 @@ func (e *Engine) Fence() (refused func() bool) {
 	}
 }
 
-// checkFence returns the error of a commit to a fenced file, or nil.
+// checkFence returns an error if another process has called Fence, which forbids commits.
 func (e *Engine) checkFence() error {
 	if !e.hasFencePin(fenceRaised) {
 		return nil
@@ -314,13 +331,13 @@ func (e *Engine) checkFence() error {
 	ctx, cancel := context.WithTimeout(context.Background(), fenceWait)
 	defer cancel()
 	for !e.hasFencePin(fenceNoticed) && ctx.Err() == nil {
-		_ = clock.Sleep(ctx, fencePoll) // the loop looks at ctx
+		_ = clock.Sleep(ctx, fencePoll) // the loop condition checks ctx
 	}
 	const message = "nothing was written, since another machine has newer commits; stardust replicate gets them when it starts again"
 	return &status.Error{Status: status.Unavailable, Code: status.CodeNotWritten, Message: message}
 }
 
 func (e *Engine) hasFencePin(number int64) bool {
-	pins, _ := e.Container.Pins(container.PinFence) // a medium without locks has no pusher either
+	pins, _ := e.Container.Pins(container.PinFence) // this fails only on a medium without locks, which has no pusher either
 	return slices.ContainsFunc(pins, func(r container.PinRange) bool { return r.First <= number && number <= r.Last })
 }

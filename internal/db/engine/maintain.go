@@ -18,76 +18,79 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// The pace of a [Maintenance].
+// The timing of a [Maintenance].
 const (
-	maintainPoll = 250 * time.Millisecond // between looks for new commits
-	// After a pass it rests so many times as long as the pass took.
-	maintainRest        = 400
-	maintainLongestRest = 10 * time.Minute // or the shortest window
-	// If the file has grown by this part since the last pass, it takes only the short rest.
-	maintainGrowth    = 8
-	maintainShortRest = 4
-	maintainShortCap  = time.Minute      // bounds that short rest
-	maintainRetry     = time.Minute      // at most, while something is in use or fails
-	maintainWarning   = 10 * time.Minute // between warnings
+	maintainPoll = 250 * time.Millisecond // between checks for new commits
+	// After a pass, the pause is maintainPauseFactor times as long as the pass took.
+	maintainPauseFactor = 400
+	maintainMaxPause    = 10 * time.Minute // limits the pause after a pass, as does the policy's shortest window
+	// If the file's disk use has grown by 1/maintainGrowthDivisor since the last pass, only the short pause
+	// applies, which is maintainShortPauseFactor times as long as the pass took.
+	maintainGrowthDivisor    = 8
+	maintainShortPauseFactor = 4
+	maintainMaxShortPause    = time.Minute      // limits the short pause
+	maintainMaxRetryDelay    = time.Minute      // before repeating a pass that failed or met data in use
+	maintainWarningInterval  = 10 * time.Minute // between two warnings
 )
 
-// Handle is an open database as its [Maintenance] sees it. Its methods may be called concurrently.
+// Handle is what a [Maintenance] needs of an open database. Its methods may be called concurrently.
 type Handle interface {
-	// Engine returns the present engine, which changes when a guest takes over as the holder.
+	// Engine returns the current engine, which changes when a guest takes over as the holder.
 	Engine() *Engine
 	// CheckWritable returns an error if the database refuses writes.
 	CheckWritable() error
-	// Call runs fn as a call that Close cancels and waits for, and names op in fn's error.
+	// Call runs fn as an operation that closing the database cancels and waits for. It adds the name op to fn's
+	// error.
 	Call(ctx context.Context, op string, fn func(context.Context) error) error
 }
 
 // Maintenance schedules the passes that apply a database's stored retention policies, and finishes
 // interrupted erases. One goroutine uses it at a time.
 type Maintenance struct {
-	db        Handle
-	now       func() time.Time
-	zone      *time.Location
-	log       *slog.Logger
-	announces bool   // it logs each new policy
-	announced string // the last one
+	db           Handle
+	now          func() time.Time
+	zone         *time.Location
+	log          *slog.Logger
+	logsPolicy   bool   // log each new retention policy
+	loggedPolicy string // the retention policy that was logged last
 
-	// Of the last pass:
-	seen   *Activity // before it
-	ended  time.Time
-	stored int64         // the file's use of the disk after it, in bytes
-	rest   time.Duration // until the next may begin
-	retry  time.Duration // until it is repeated for what was in use, or failed; zero means never
-	lasts  time.Duration // until more is due without a commit; zero means never
+	// The results of the last pass:
+	lastCounters *ChangeCounters // as read before the pass; nil until the first pass
+	lastEnd      time.Time
+	lastDiskUse  int64         // the file's disk use after the pass, in bytes
+	pause        time.Duration // the minimum time until the next pass
+	retryAfter   time.Duration // delay until a pass that failed or met data in use is repeated; zero means never
+	expiresAfter time.Duration // time until more revisions expire without any commit; zero means never
 
-	repeats int // counts the passes in a row that are to be repeated
-	blocked int // counts the passes in a row that a reader kept from reusing space
-	warned  time.Time
+	retries       int // number of consecutive passes that failed or met data in use
+	blockedPasses int // number of consecutive passes in which a reader prevented the reuse of space
+	lastWarning   time.Time
 
-	wipe   wiping
+	wipe   wipeState
 	series seriesWarning
 }
 
-// NewMaintenance returns the maintenance of a database. The zone says when a day begins; nil means UTC.
+// NewMaintenance returns the Maintenance of a database. zone is the time zone in which days begin; nil means UTC.
 func NewMaintenance(db Handle, zone *time.Location, log *slog.Logger) *Maintenance {
 	e := db.Engine()
 	return &Maintenance{db: db, now: e.options.Now, zone: zone, log: log.With("path", e.Container.Path())}
 }
 
-// Expire makes one pass at once, and returns its error.
+// Expire runs one pass of the retention policy immediately, and returns the pass's error.
 func (m *Maintenance) Expire(ctx context.Context) error {
 	_, err := m.expire(ctx, ForgetOptions{})
 	return err
 }
 
-// Run makes passes until ctx ends, whenever this process has the maintenance job. The processes
-// of a file compete for that job by a lock, which this one takes through file.
+// Run runs passes until ctx ends, whenever this process has the maintenance job. All processes that have the
+// database open compete for that job through a lock on the file. This process takes the lock through the container
+// file.
 func (m *Maintenance) Run(ctx context.Context, file *container.Container) {
 	defer m.db.Engine().Serve()()
-	m.announces = true
-	for rest := time.Duration(0); clock.Sleep(ctx, rest) == nil; {
-		rest = maintainPoll
-		if m.db.Engine().Orphaned() { // a guest without a holder must leave the job to the next holder
+	m.logsPolicy = true
+	for pause := time.Duration(0); clock.Sleep(ctx, pause) == nil; {
+		pause = maintainPoll
+		if m.db.Engine().IsOrphaned() { // a guest without a holder must leave the job to the next holder
 			continue
 		}
 		resign, elected := file.TakeJob(container.JobMaintain)
@@ -98,80 +101,80 @@ func (m *Maintenance) Run(ctx context.Context, file *container.Container) {
 	}
 }
 
-// run makes passes until ctx ends, or this process can write no more.
+// run runs passes until ctx ends, or this process can no longer write.
 func (m *Maintenance) run(ctx context.Context) {
 	defer func() { m.db.Engine().Container.DropReserve() }()
-	for rest := time.Duration(0); clock.Sleep(ctx, rest) == nil && !m.db.Engine().Orphaned(); {
+	for pause := time.Duration(0); clock.Sleep(ctx, pause) == nil && !m.db.Engine().IsOrphaned(); {
 		m.db.Engine().KeepReserve()
 		m.finishWipe(ctx)
-		took := m.step(ctx) // which includes its waits for pushes
-		rest = max(maintainPoll, min(maintainShortRest*took, maintainShortCap))
+		took := m.passIfDue(ctx) // includes the time spent waiting for pushes to end
+		pause = max(maintainPoll, min(maintainShortPauseFactor*took, maintainMaxShortPause))
 	}
 }
 
-// step makes a pass if one is due, and returns how long that took.
-func (m *Maintenance) step(ctx context.Context) time.Duration {
+// passIfDue runs a pass if one is due, and returns how long the pass took, or zero.
+func (m *Maintenance) passIfDue(ctx context.Context) time.Duration {
 	began := m.now()
-	activity, err := m.db.Engine().Activity(ctx)
-	if !m.isDue(activity, began) {
+	counters, err := m.db.Engine().ChangeCounters(ctx)
+	if !m.isDue(counters, began) {
 		return 0
 	}
-	var x Expiry
+	var x ExpireResult
 	if err == nil {
 		x, err = m.expire(ctx, ForgetOptions{Grace: Grace, Patient: true})
 	}
-	m.seen, m.ended, m.stored = &activity, m.now(), m.diskUse()
-	took := min(m.ended.Sub(began), time.Hour) // the clock may have jumped
-	m.plan(&x, took, err != nil)
+	m.lastCounters, m.lastEnd, m.lastDiskUse = &counters, m.now(), m.diskUse()
+	took := min(m.lastEnd.Sub(began), time.Hour) // the clock may have jumped
+	m.scheduleNext(&x, took, err != nil)
 	switch {
 	case err != nil && ctx.Err() == nil:
 		m.warn("cannot apply the retention policy", "error", err)
-	case m.blocked > 1:
+	case m.blockedPasses > 1:
 		m.warn("forgotten content keeps its space until another process ends a read; it may be stopped")
 	}
 	return took
 }
 
-// isDue reports whether a pass may find something to do, and the rest after the last one is over.
-func (m *Maintenance) isDue(activity Activity, now time.Time) bool {
-	if m.seen == nil {
+// isDue reports whether a pass may find work, and the pause after the last pass has ended.
+func (m *Maintenance) isDue(counters ChangeCounters, now time.Time) bool {
+	if m.lastCounters == nil {
 		return true
 	}
-	waited := now.Sub(m.ended).Abs()
+	waited := now.Sub(m.lastEnd).Abs()
 	passed := func(d time.Duration) bool { return d > 0 && waited >= d }
-	if *m.seen == activity && !passed(m.retry) && !passed(m.lasts) {
+	if *m.lastCounters == counters && !passed(m.retryAfter) && !passed(m.expiresAfter) {
 		return false
 	}
-	return waited >= m.rest || m.diskUse()-m.stored > m.stored/maintainGrowth
+	return waited >= m.pause || m.diskUse()-m.lastDiskUse > m.lastDiskUse/maintainGrowthDivisor
 }
 
-// plan sets when the next pass is due.
-func (m *Maintenance) plan(x *Expiry, took time.Duration, failed bool) {
-	m.rest, m.lasts = 0, 0
+// scheduleNext sets when the next pass is due, from the result and the duration of the last pass.
+func (m *Maintenance) scheduleNext(x *ExpireResult, took time.Duration, failed bool) {
+	m.pause, m.expiresAfter = 0, 0
 	if x.Choice != nil {
-		m.rest = min(maintainRest*took, maintainLongestRest, x.Rules.ShortestWindow())
-		m.lasts = x.Lasts
+		m.pause = min(maintainPauseFactor*took, maintainMaxPause, x.Rules.ShortestWindow())
+		m.expiresAfter = x.Lasts
 	}
 	if x.InUse || failed {
-		m.retry = clock.Backoff{Init: Grace, Max: maintainRetry}.Wait(m.repeats)
-		m.repeats++
+		m.retryAfter = clock.Backoff{Init: Grace, Max: maintainMaxRetryDelay}.Wait(m.retries)
+		m.retries++
 	} else {
-		m.retry, m.repeats = 0, 0
+		m.retryAfter, m.retries = 0, 0
 	}
 	if x.Blocked {
-		m.blocked++
+		m.blockedPasses++
 	} else {
-		m.blocked = 0
+		m.blockedPasses = 0
 	}
 }
 
 func (m *Maintenance) diskUse() int64 {
-	_, stored, _ := m.db.Engine().Container.Sizes() // without it, only time makes a pass due
+	_, stored, _ := m.db.Engine().Container.Sizes() // on an error, only elapsed time makes a pass due
 	return stored
 }
 
-// expire makes one pass.
-func (m *Maintenance) expire(ctx context.Context, o ForgetOptions) (x Expiry, err error) {
+// expire runs one pass, which applies the stored retention rules, and logs the result.
+func (m *Maintenance) expire(ctx context.Context, o ForgetOptions) (x ExpireResult, err error) {
 	err = m.db.Call(ctx, "expire", func(ctx context.Context) error {
 		var rules retain.Rules
 		err := m.db.Engine().Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
@@ -182,7 +185,7 @@ func (m *Maintenance) expire(ctx context.Context, o ForgetOptions) (x Expiry, er
 		if err != nil || rules.Empty() {
 			return err
 		}
-		m.announce(rules)
+		m.logPolicy(rules)
 		o.Zone, o.Unnamed = m.zone, rules.Unnamed
 		x, err = m.db.Engine().Expire(ctx, o)
 		if err == nil {
@@ -195,16 +198,16 @@ func (m *Maintenance) expire(ctx context.Context, o ForgetOptions) (x Expiry, er
 	return x, err
 }
 
-func (m *Maintenance) announce(rules retain.Rules) {
+func (m *Maintenance) logPolicy(rules retain.Rules) {
 	text := rules.Unattended().String()
-	if m.announces && text != m.announced {
+	if m.logsPolicy && text != m.loggedPolicy {
 		m.log.Info("applying the retention policy", "policy", text)
-		m.announced = text
+		m.loggedPolicy = text
 	}
 }
 
 // report logs what a pass forgot, if anything.
-func (m *Maintenance) report(x *Expiry) {
+func (m *Maintenance) report(x *ExpireResult) {
 	gone := x.Forgotten
 	if len(gone) == 0 && x.Freed.Payloads+x.Freed.Chunks == 0 {
 		return
@@ -219,27 +222,27 @@ func (m *Maintenance) report(x *Expiry) {
 
 func (m *Maintenance) warn(message string, args ...any) {
 	now := m.now()
-	if m.warned.IsZero() || now.Sub(m.warned).Abs() >= maintainWarning {
+	if m.lastWarning.IsZero() || now.Sub(m.lastWarning).Abs() >= maintainWarningInterval {
 		m.log.Warn(message, args...)
-		m.warned = now
+		m.lastWarning = now
 	}
 }
 
-// seriesWarning is what a maintenance knows of the series that keep more than their owner may expect.
+// seriesWarning is the state of the warning about series that retain more than the user may expect.
 type seriesWarning struct {
-	next time.Time // of the next search
-	ids  []string  // those of the last warning
+	next time.Time // the earliest time for the next search for such series
+	ids  []string  // the ids of the series that the last search found
 }
 
-// warnOfSeries tells of the series that keep deleted files, or pile up. The search for such files
-// may cost more than a pass, so it takes its own rests.
+// warnOfSeries logs a warning about series that retain deleted files, or that are idle and accumulating. The search
+// for deleted files may cost more than a pass, so it has its own pauses.
 func (m *Maintenance) warnOfSeries(ctx context.Context, choice *Choice) {
 	last, began := &m.series, m.now()
 	if began.Before(last.next) {
 		return
 	}
 	deleted, err := m.db.Engine().FindDeleted(ctx, choice)
-	if err != nil { // another forget may have come in between
+	if err != nil { // another forget may have made the choice outdated
 		return
 	}
 	idle := make(map[int64]bool)
@@ -255,18 +258,19 @@ func (m *Maintenance) warnOfSeries(ctx context.Context, choice *Choice) {
 			ids = append(ids, s.ID)
 		}
 	}
-	rest := min(maintainRest*m.now().Sub(began), maintainWarning)
+	pause := min(maintainPauseFactor*m.now().Sub(began), maintainWarningInterval)
 	if ids != nil && !slices.Equal(ids, last.ids) {
 		deleted = slices.DeleteFunc(deleted, func(path string) bool { return path == "" })
 		m.log.Warn("the retention policy keeps the last run of each series, with files that were deleted or replaced since; "+
 			"end the series of jobs that have stopped (forget --end-series), and name the series of a job whose host or destination changes",
 			"count", len(ids), "series", firstFew(ids), "deleted", firstFew(deleted))
-		rest = maintainWarning
+		pause = maintainWarningInterval
 	}
-	*last = seriesWarning{began.Add(rest), ids}
+	*last = seriesWarning{began.Add(pause), ids}
 }
 
-// warnOfLostPuts tells of deleted files that their owner may believe a series to keep.
+// warnOfLostPuts logs a warning about deleted files that were forgotten, although the user may expect a series to
+// retain them.
 func (m *Maintenance) warnOfLostPuts(paths []string) {
 	if len(paths) > 0 {
 		m.log.Warn("files that were deleted after a single put went for good; one put is no series, so name its series to keep it",
@@ -276,18 +280,20 @@ func (m *Maintenance) warnOfLostPuts(paths []string) {
 
 func firstFew(all []string) string { return strings.Join(all[:min(len(all), 3)], ", ") }
 
-// wipePatience is how long a [Maintenance] leaves a wipe to the erase that has begun it.
-const wipePatience = 4 * time.Second
+// wipeTakeoverDelay is how long a [Maintenance] waits for an erase to finish its own wipe, before it takes the wipe
+// over.
+const wipeTakeoverDelay = 4 * time.Second
 
-// wiping is what a maintenance knows of a purge whose bytes are still in the file.
-type wiping struct {
-	looked   bool
-	revision int64 // of the purge, or zero
-	due      time.Time
-	tries    int
+// wipeState tracks a purge whose bytes have not been erased from the database file yet.
+type wipeState struct {
+	hasChecked bool
+	revision   int64 // the purge's revision, or zero if no wipe is pending
+	due        time.Time
+	tries      int
 }
 
-// finishWipe compacts if an earlier process has left purged bytes, or an erase could not finish.
+// finishWipe runs an erasing compaction if an earlier process has left purged bytes in the file, or if an erase
+// could not finish.
 func (m *Maintenance) finishWipe(ctx context.Context) {
 	w, now := &m.wipe, m.now()
 	var pending catalog.PendingWipe
@@ -298,14 +304,14 @@ func (m *Maintenance) finishWipe(ctx context.Context) {
 		})
 	})
 	switch {
-	case err != nil: // the pass meets it too
+	case err != nil: // the next pass gets the same error, and logs it
 		return
-	case !w.looked:
-		*w = wiping{looked: true, revision: pending.Revision}
+	case !w.hasChecked:
+		*w = wipeState{hasChecked: true, revision: pending.Revision}
 	case pending.Revision == 0:
 		w.revision = 0
 	case pending.Begun && pending.Revision != w.revision:
-		*w = wiping{looked: true, revision: pending.Revision, due: now.Add(wipePatience)}
+		*w = wipeState{hasChecked: true, revision: pending.Revision, due: now.Add(wipeTakeoverDelay)}
 	}
 	if w.revision == 0 || now.Before(w.due) {
 		return
@@ -324,18 +330,19 @@ func (m *Maintenance) finishWipe(ctx context.Context) {
 	if err != nil && ctx.Err() == nil {
 		m.warn("cannot erase the bytes of purged files", "error", err)
 	}
-	w.due = m.now().Add(clock.Backoff{Init: wipePatience, Max: maintainLongestRest}.Wait(w.tries))
+	w.due = m.now().Add(clock.Backoff{Init: wipeTakeoverDelay, Max: maintainMaxPause}.Wait(w.tries))
 	w.tries++
 }
 
-// Activity changes whenever something may have expired.
-type Activity struct{ revision, released int64 }
+// ChangeCounters is a comparable value that changes whenever a commit or a released Scratch may have given a
+// retention pass new work.
+type ChangeCounters struct{ revision, scratchChanges int64 }
 
-// Activity returns the present one.
-func (e *Engine) Activity(ctx context.Context) (a Activity, err error) {
-	e.inUse.mu.Lock()
-	a.released = e.inUse.released
-	e.inUse.mu.Unlock()
+// ChangeCounters returns the database's current ChangeCounters.
+func (e *Engine) ChangeCounters(ctx context.Context) (a ChangeCounters, err error) {
+	e.uploads.mu.Lock()
+	a.scratchChanges = e.uploads.scratchChanges
+	e.uploads.mu.Unlock()
 	err = e.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		a.revision, err = v.LastRevision()
 		return err
@@ -343,51 +350,52 @@ func (e *Engine) Activity(ctx context.Context) (a Activity, err error) {
 	return a, err
 }
 
-// Expiry says what a pass of Expire did.
-type Expiry struct {
-	// Choice is nil if it could not look at the history.
+// ExpireResult describes what one call of [Engine.Expire] did.
+type ExpireResult struct {
+	// Choice is nil if the pass could not read the history.
 	*Choice
-	// Forgotten has the revisions that went, and Freed what went with them.
+	// Forgotten lists the forgotten revisions, and Freed counts what was deleted with them.
 	Forgotten []retain.Commit
 	Freed     Freed
-	// LostPuts is that of a [ForgetReport].
+	// LostPuts has the paths of deleted files that were put only once, and whose last version was forgotten.
 	LostPuts []string
-	// InUse says that something stays only while it is in use.
+	// InUse is true if something was retained only because it is in use, so that a later pass may delete it.
 	InUse bool
-	// Blocked says that a reader in another process keeps forgotten content from being reused.
+	// Blocked is true if a reader in another process keeps the space of forgotten content from being reused.
 	Blocked bool
 }
 
-// Expire is a forget by the stored rules that nobody watches, and a quick compaction if that freed
-// anything. Of the options it takes Zone, Grace, Patient and Unnamed. The result is valid after an error too.
-func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (x Expiry, err error) {
+// Expire runs a background forget by the stored rules, and then a quick compaction if anything was freed. It uses
+// only the options Zone, Grace, Patient and Unnamed. The result is valid even after an error.
+func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (x ExpireResult, err error) {
 	live := e.Catalog.IsLive() || e.Queue.HasUpstream()
-	o.Unnamed = o.Unnamed && !live // other writers' uploads may be waiting for their names
+	o.Unnamed = o.Unnamed && !live // another machine's upload may not be linked to its file yet
 	o.Stored, o.unattended = true, true
 	err = x.forget(ctx, e, o)
-	if e.compacted.Load() {
+	if e.isCompacted.Load() {
 		return x, err
 	}
-	// Also after a failure: on a full disk, this makes the room that forgetting needs.
+	// Compact even after a failure: on a full disk, that frees the space which the next forget needs.
 	report, failed := e.compact(ctx, compactOptions{quick: true, unattended: true}, nil)
-	e.compacted.Store(failed == nil && !report.Waiting)
+	e.isCompacted.Store(failed == nil && !report.Waiting)
 	x.InUse = x.InUse || report.Waiting
 	x.Blocked = report.Blocked
 	return x, errors.Join(err, failed)
 }
 
-// forget first looks whether anything is due, which makes no write wait.
-func (x *Expiry) forget(ctx context.Context, e *Engine, o ForgetOptions) error {
+// forget runs Engine.Forget and records the result in x. It first checks on a snapshot whether anything is due, so
+// that an idle pass blocks no write.
+func (x *ExpireResult) forget(ctx context.Context, e *Engine, o ForgetOptions) error {
 	if err := e.UpdateNeeds(ctx); err != nil {
 		return err
 	}
-	e.awaitCopies(ctx, &o)
+	e.awaitPushesAndBackups(ctx, &o)
 	var released []digest.Digest
 	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		if x.Choice, err = e.choose(v, &o); err != nil {
 			return err
 		}
-		released, err = e.released(v)
+		released, err = e.releasedTemporaries(v)
 		return err
 	})
 	if err != nil {
@@ -403,14 +411,15 @@ func (x *Expiry) forget(ctx context.Context, e *Engine, o ForgetOptions) error {
 	}
 	x.Choice, x.Freed, x.LostPuts = report.Choice, report.Freed, report.LostPuts
 	x.InUse = x.Held > 0 || x.Freed.Spared > 0
-	if errors.Is(err, catalog.ErrOutdated) { // the next pass goes on
+	if errors.Is(err, catalog.ErrOutdated) { // the next pass continues the forget
 		x.InUse, err = true, nil
 	}
 	return cmp.Or(err, e.Catalog.Read(context.WithoutCancel(ctx), catalog.Live, x.findForgotten))
 }
 
-// findForgotten asks the tables, since a pass may have ended before its last step.
-func (x *Expiry) findForgotten(v *catalog.View) error {
+// findForgotten sets x.Forgotten to the revisions that were really forgotten. It reads the tables, since a pass may
+// have ended before its last step.
+func (x *ExpireResult) findForgotten(v *catalog.View) error {
 	gaps, err := v.Gaps()
 	for i, commit := range x.Commits {
 		if x.Reasons[i] == nil && gaps.Has(commit.ID) {

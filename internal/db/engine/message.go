@@ -11,50 +11,77 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// messageVersion must be raised with any change to a message that the other side could
-// misunderstand; fields that it does not know, it ignores. Processes of different versions do not meet.
+// messageVersion is the version of the protocol between guests and holders. Raise it with any change that an older
+// peer could misunderstand; a peer ignores fields that it does not know. Processes with different versions fail the
+// handshake.
 const messageVersion = 1
 
-// operation is what a guest's call asks for.
+// operation is the kind of request that a guest sends to the holder. The comment of each operation names the fields
+// of message that it uses.
 type operation byte
 
 const (
-	opKeep     operation = iota + 1 // Draft, Digest, Data; answered with Number, the stored bytes
-	opComplete                      // Draft, Outline
-	opAbandon                       // Draft; not answered
-	opPin                           // Number, a revision; lasts until it is canceled. Only guests of release 812e4774 send it
-	opCompact                       // Quick, Unattended; answered with Progress, and last with Compacted
-	// opTurn has Patience and Forgets. It is answered with Turn; the guest sends Write, which is nil if it
-	// has nothing; the last answer has Number, the revision. A holder that says LendsTurns also knows Local,
-	// InTurn, NewTurn and Deadline, and its last answer has Deduplicated.
+	// opStoreChunk adds the chunk Data, with its Digest, to Draft. The answer has the stored size in Number.
+	opStoreChunk operation = iota + 1
+	// opComplete assembles the chunks of Draft into the payload that Outline describes.
+	opComplete
+	// opAbandon abandons Draft. It gets no answer.
+	opAbandon
+	// opPin pins the revision Number until the call is canceled. Only guests of release 0.3 send it.
+	opPin
+	// opCompact compacts the file, with the options Quick and Unattended. The answers have Progress, and the last
+	// one has Compacted.
+	opCompact
+	// opTurn asks for a turn (the write lock), with Patience and Forgets. The holder answers with Turn. The guest
+	// then sends Write, which is nil if it has nothing to commit. The last answer has the revision in Number. A
+	// holder that sets LendsTurns also understands Local, InTurn, NewTurn and Deadline, and its last answer has
+	// Deduplicated.
 	opTurn
-	// opHello has Shared, AsksForTurns and Awaited. It is answered with Shared and TakesEdits; holders up to release a38e37b7
-	// answer with a Failure.
+	// opHello greets the holder, with Shared, AsksForTurns and Awaited. The answer has Shared and the holder's
+	// capabilities, such as TakesEdits. Holders up to release 0.4 answer with a Failure.
 	opHello
-	// Only a holder that takes edits knows the rest.
-	opApply   // Change, Data, InTurn; answered with Result
-	opChunk   // Draft, Digest; answered with Data
-	opNeeds   // Reason, Needs
-	opReserve // not answered
-	// opForget has Decision, and is answered with Forgot. Only a holder that says TakesDecisions knows it.
+	// opApply commits Change, with Data and InTurn. The answer has Result. Only a holder that sets TakesEdits knows
+	// this operation and the following ones.
+	opApply
+	// opReadChunk reads the chunk Digest of Draft. The answer has Data.
+	opReadChunk
+	// opStoreNeeds stores Needs, the revisions that must be retained, under Reason.
+	opStoreNeeds
+	// opKeepReserve makes the holder call Engine.KeepReserve. It gets no answer.
+	opKeepReserve
+	// opForget commits the forget in Decision. The answer has Forgot. Only a holder that sets TakesDecisions knows
+	// it.
 	opForget
-	opAlive // Idle; sent within an opResume, or an opTurn that has NewTurn
-	// The readers of a live file send these, with Chunks, on a connection of their own.
-	opFetch  // answered with Data
-	opExpect // not answered
-	// opErase has Path, Author and Deadline. It is answered with Erased twice: with the plan and no Op, and with the result.
+	// opHeartbeat shows that a turn's owner is running, and has Idle. It is sent within an opResumeTurn call, or
+	// within an opTurn call that has NewTurn.
+	opHeartbeat
+	// opFetch reads the first chunk in Chunks. The answer has Data. Readers of a live database send opFetch and
+	// opExpect on a connection of their own.
+	opFetch
+	// opExpect is a hint that Chunks will be read soon. It gets no answer.
+	opExpect
+	// opErase purges Path, with Author and Deadline. It gets two answers that have Erased: first the plan, with Op
+	// unset, and then the result.
 	opErase
-	// Holders up to release b3226886 answer these with a Failure.
-	opResume // InTurn, Process, Idle; answered when the turn is over
-	opHurry  // not answered
-	// opCatchUp has Optional, and is answered with the same Op. The readers of a live file send it on their own
-	// connection. It names a chunk, so that a holder of release b3226886 answers it as an opFetch.
+	// opResumeTurn continues the turn InTurn with a new holder, and has Process and Idle. It is answered when the
+	// turn has ended. Holders up to release 0.7 answer it with a Failure.
+	opResumeTurn
+	// opHurry makes the holder call Engine.Hurry. It gets no answer, except a Failure from holders up to release
+	// 0.7.
+	opHurry
+	// opCatchUp makes the holder catch up with its bucket, and has Optional. The answer has the same Op. Readers of
+	// a live database send it on their own connection. It names a dummy chunk, so that a holder of release 0.7
+	// answers it as an opFetch.
 	opCatchUp
-	opFastCommits // On
-	opOffer       // Draft; holders up to release b3226886 answer it with a Failure
+	// opFastCommits sets the fast commits option to On.
+	opFastCommits
+	// opOfferRecords makes the holder call OfferRecords on Draft. Holders up to release 0.7 answer it with a
+	// Failure.
+	opOfferRecords
 )
 
-// message is what a guest and its holder send each other.
+// message is a request or an answer between a guest and its holder. Op determines which fields are used. Gob
+// matches fields by name, so no field may be renamed.
 type message struct {
 	Op         operation
 	Draft      uint64
@@ -66,32 +93,41 @@ type message struct {
 	Quick      bool
 	Optional   bool
 	On         bool
-	Unattended bool          // in any call; see commit.Unattended
-	Patience   time.Duration // zero asks for an exclusive turn
-	Forgets    bool
-	Local      bool      // see commit.Write
-	Deadline   time.Time // of the wait for a turn, or zero
-	// NewTurn numbers a turn that a batch keeps until it cancels the call. The answer and the commit have the turn's
-	// id in InTurn. If either process is of release b3226886, the commit has that number instead.
+	Unattended bool          // in any request: no caller waits for the result; see commit.Unattended
+	Patience   time.Duration // how long other writes wait for the turn; zero asks for an exclusive turn
+	// Forgets means that the guest may plan a forget in this turn, and so needs the holder to fill in Turn.
+	Forgets  bool
+	Local    bool      // the write conflicts with no other, and needs no turn; see commit.Write
+	Deadline time.Time // when to stop waiting for a turn; zero means never
+	// NewTurn is the guest's number for a turn that a batch keeps until it cancels the call. The holder's answer
+	// and the batch's commit have the turn's id in InTurn. If either process is of release 0.7, the commit has the
+	// guest's number in InTurn instead.
 	NewTurn, InTurn commit.TurnID
-	Process         int           // of a turn's owner
-	Idle            time.Duration // see commit.Activity
-	AsksForTurns    bool          // see oldRetries
-	// Shared says of a holder that it expects a guest to take over when it ends, and of a guest that it will.
-	Shared         bool
-	TakesEdits     bool
+	Process         int           // the process id of the turn's owner
+	Idle            time.Duration // how long the turn's owner has not used the turn; see commit.Activity
+	AsksForTurns    bool          // the guest takes turns for its own retries; see legacyRetryTurns
+	// Shared, from a holder, means that the holder expects a guest to take over when it exits. From a guest, it
+	// means that the guest is ready to take over.
+	Shared bool
+	// TakesEdits means that the holder understands opApply. Older holders commit only what a guest has planned in a
+	// turn.
+	TakesEdits bool
+	// TakesDecisions means that the holder understands opForget.
 	TakesDecisions bool
-	LendsTurns     bool
-	// TakesContent says of a holder that it knows a change's Contents, commit.Glob and commit.AsBefore.
+	// LendsTurns means that the holder grants turns to a guest's batches; see NewTurn.
+	LendsTurns bool
+	// TakesContent means that the holder understands guestChange.Contents, and the verbs commit.Glob and
+	// commit.AsBefore.
 	TakesContent bool
-	TakesPages   bool // see commit.Page
-	// Erases says of a holder that it knows opErase, and checks the tables for a Decision.
+	TakesPages   bool // the holder understands the verb commit.Page
+	// Erases means that the holder understands opErase, and itself checks that the tables are sound before it
+	// executes a Decision.
 	Erases bool
-	// Cuts says of a holder that it knows catalog.Also.Cut, and Expired in an opErase.
+	// Cuts means that the holder understands catalog.Also.Cut, and Expired in an opErase.
 	Cuts bool
-	// KnowsFastCommits says of a holder that it knows opFastCommits.
+	// KnowsFastCommits means that the holder understands opFastCommits.
 	KnowsFastCommits bool
-	// Awaited has the payloads that the guest has published, and may yet name; see inUse.fresh.
+	// Awaited lists the payloads that the guest has published and may yet link to a file; see uploadTracker.recent.
 	Awaited map[digest.Digest]int64
 	Reason  string
 	Needs   []Need
@@ -100,77 +136,81 @@ type message struct {
 	Result *commit.Result
 
 	Decision *decision
-	Forgot   carriedOut
+	// Forgot is the result of executing Decision.
+	Forgot decisionResult
 
 	Path, Author string
 	Expired      bool
 	Erased       Erased
 
-	Turn      *turn
+	Turn      *neededByHolder
 	Write     *guestWrite
 	Progress  *CompactProgress
 	Compacted CompactReport
-	// Deduplicated says for each of a Write's Drafts whether an equal payload was published already.
+	// Deduplicated has an element for each of Write.Drafts, which is true if an equal payload was already
+	// published.
 	Deduplicated []bool
 
-	Late    bool // see commit.ErrLate
+	Late    bool // the turn ended before the guest's write arrived; see commit.ErrLate
 	Failure *failure
 }
 
-// turn says what the holder's clients still need, to a guest that forgets.
-type turn struct {
-	Revisions []int64                 // for processes of release 812e4774, which neither take nor see pins
-	Payloads  map[int64]digest.Digest // by row
+// neededByHolder lists the revisions and payloads that the holder's clients are using. The holder sends it with a
+// turn to a guest that is planning a forget.
+type neededByHolder struct {
+	Revisions []int64                 // pinned revisions, for processes of release 0.3, which neither take nor see pins
+	Payloads  map[int64]digest.Digest // by row id
 }
 
-// guestWrite is one commit of a guest.
+// guestWrite is one commit that a guest has planned, and sends to the holder.
 type guestWrite struct {
 	Proposal commit.Proposal
-	Drafts   []uint64 // to publish
+	Drafts   []uint64 // the numbers of the drafts to publish
 	Forget   *guestForget
-	Scratch  int64 // the lease of the one that holds the drafts, or zero
+	Scratch  int64 // the lease of the Scratch that holds the drafts, or zero
 
-	own []*payload.Draft // the guest's side of Drafts, which is not sent
+	localDrafts []*payload.Draft // the guest's own drafts, parallel to Drafts; not sent
 }
 
-// guestChange is a [Change] on its way to the holder.
+// guestChange is the form in which a guest sends a [Change] to the holder.
 type guestChange struct {
 	Edits    commit.Edits
 	Drafts   []editDraft
 	Contents []editContent
-	Inline   bool // the message's Data are the change's Bytes
+	Inline   bool // message.Data has the content of Change.Bytes
 	Author   string
-	Deadline time.Time // or zero
+	Deadline time.Time // zero means no deadline
 	Receipt  *receipt
 }
 
-// editDraft says which draft the edit with an index brings.
+// editDraft links the edit at Index to its content, the draft with Number.
 type editDraft struct {
 	Index  int
 	Number uint64
 }
 
-// editContent is the content that the edit with an index brings.
+// editContent is the inline content of the edit at Index.
 type editContent struct {
 	Index int
 	Data  []byte
 }
 
-// guestForget is what a guest has chosen to keep.
+// guestForget describes a forget that a guest has planned: which revisions to retain, and what else to delete.
 type guestForget struct {
 	Keep    []int64
 	Also    catalog.Also
 	Unnamed bool
 	Detach  bool
 
-	cuts bool // as in forgetting; it is not sent
+	cutsVersions bool // see forgetJob.cutsVersions; not sent
 }
 
-// failure is a status.Error, with its cause as text. For a guest that sends edits, it may also be a refusal.
+// failure is the form in which the holder sends an error: a status.Error with its cause as text. If a guest's edits
+// were refused, it also has the refusal.
 type failure struct {
 	Status               status.Status
 	Code, Message, Cause string
 
 	Refusal *tree.RefusedError
-	Edit    int // the position of the edit that is refused, from 1; or zero
+	Edit    int // the one-based position of the refused edit, or zero
 }

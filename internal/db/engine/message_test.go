@@ -67,8 +67,8 @@ func addWireFields(fields map[string]bool, path string, of reflect.Type, outer [
 
 func TestOperationsKeepTheirNumbers(t *testing.T) {
 	for i, op := range []operation{
-		opKeep, opComplete, opAbandon, opPin, opCompact, opTurn, opHello, opApply, opChunk, opNeeds, opReserve,
-		opForget, opAlive, opFetch, opExpect, opErase, opResume, opHurry, opCatchUp, opFastCommits, opOffer,
+		opStoreChunk, opComplete, opAbandon, opPin, opCompact, opTurn, opHello, opApply, opReadChunk, opStoreNeeds, opKeepReserve,
+		opForget, opHeartbeat, opFetch, opExpect, opErase, opResumeTurn, opHurry, opCatchUp, opFastCommits, opOfferRecords,
 	} {
 		if int(op) != i+1 {
 			t.Errorf("operation %d of earlier releases has the number %d", i+1, op)

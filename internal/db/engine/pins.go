@@ -21,26 +21,27 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// The reasons that pins give for keeping a revision.
+// The values of retain.Pin.Reason, which explain why a revision is retained.
 const (
 	reasonRead   = "being read"
 	reasonShared = "shared with a replica"
 )
 
-// A reader waits this long at most for a forget that is under way, whose process may be stopped.
+// A reader waits for a forget in progress for at most forgetPolls times forgetPoll, since the forgetting process
+// may be suspended.
 const (
 	forgetPoll  = 10 * time.Millisecond
 	forgetPolls = 3000
 )
 
-// Pin keeps a revision from being forgotten, by any process, until unpin is called. A forget that
-// is under way may not notice; see PinSurely.
+// Pin keeps a revision from being forgotten, by any process, until unpin is called. A forget that is already in
+// progress may miss the pin; see PinSurely.
 func (e *Engine) Pin(revision int64) (unpin func()) {
 	return e.Container.Pin(container.PinRevision, revision)
 }
 
-// PinSurely is Pin that also waits for a forget that is under way. It returns a
-// *catalog.ForgottenError if the revision is gone by then.
+// PinSurely pins a revision like Pin, and also waits for any forget in progress. It returns a
+// *catalog.ForgottenError if the revision has been forgotten by then.
 func (e *Engine) PinSurely(ctx context.Context, revision int64) (unpin func(), err error) {
 	unpin = e.Pin(revision)
 	err = e.awaitForgets(ctx, revision)
@@ -54,7 +55,8 @@ func (e *Engine) PinSurely(ctx context.Context, revision int64) (unpin func(), e
 	return unpin, nil
 }
 
-// PinHistory keeps all revisions, also later ones, until unpin is called. It waits for a forget that is under way.
+// PinHistory keeps all revisions, including future ones, from being forgotten until unpin is called. It waits for
+// any forget in progress.
 func (e *Engine) PinHistory(ctx context.Context) (unpin func(), err error) {
 	unpin = e.Container.Pin(container.PinHistory, container.LastPin)
 	if err := e.awaitForgets(ctx, 0); err != nil {
@@ -64,14 +66,14 @@ func (e *Engine) PinHistory(ctx context.Context) (unpin func(), err error) {
 	return unpin, nil
 }
 
-// PinAll keeps all revisions and payloads that there are now until unpin is called, for a caller
-// that copies them. Later ones may still be forgotten.
+// PinAll keeps all existing revisions and payloads from being forgotten until unpin is called, for a caller that
+// copies them. Later revisions and payloads may still be forgotten.
 func (e *Engine) PinAll(ctx context.Context) (unpin func(), err error) {
-	return e.pinAllOf(ctx, func(*catalog.View) error { return nil })
+	return e.pinAllAndRead(ctx, func(*catalog.View) error { return nil })
 }
 
-// pinAllOf is PinAll, and also calls read with a view of the state that it has pinned.
-func (e *Engine) pinAllOf(ctx context.Context, read func(*catalog.View) error) (unpin func(), err error) {
+// pinAllAndRead pins like PinAll, and also calls read with a view of the pinned state.
+func (e *Engine) pinAllAndRead(ctx context.Context, read func(*catalog.View) error) (unpin func(), err error) {
 	pin := func(revision, payload int64) func() {
 		history := e.Container.Pin(container.PinHistory, revision)
 		payloads := e.Container.Pin(container.PinPayloads, payload)
@@ -80,7 +82,7 @@ func (e *Engine) pinAllOf(ctx context.Context, read func(*catalog.View) error) (
 			payloads()
 		}
 	}
-	unpin = pin(container.LastPin, container.LastPin) // while it is not known how far they reach
+	unpin = pin(container.LastPin, container.LastPin) // pin everything until the last revision and payload are known
 	err = e.awaitForgets(ctx, 0)
 	if err == nil {
 		err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
@@ -101,41 +103,42 @@ func (e *Engine) pinAllOf(ctx context.Context, read func(*catalog.View) error) (
 	return unpin, nil
 }
 
-// awaitCopies waits, if the options are patient, until nobody holds a pin of PinAll. Pushes that follow each
-// other closely would otherwise keep every pass from forgetting anything.
-func (e *Engine) awaitCopies(ctx context.Context, o *ForgetOptions) {
+// awaitPushesAndBackups waits a limited time until no push or backup holds a pin from PinAll, if o.Patient is set. Otherwise
+// pushes in quick succession would keep every background pass from forgetting anything.
+func (e *Engine) awaitPushesAndBackups(ctx context.Context, o *ForgetOptions) {
 	for polls := 0; o.Patient && polls < forgetPolls; polls++ {
-		copies, _ := e.Container.Pins(container.PinHistory) // the decision reports an error
+		copies, _ := e.Container.Pins(container.PinHistory) // on an error, the forget's decision reports it
 		if copies == nil || clock.Sleep(ctx, forgetPoll) != nil {
 			return
 		}
 	}
 }
 
-// The number of a forget's pin is the first revision from which all stay, times forgetTurns, plus a
-// count that tells one commit from the next. If any revision may go, it is the count alone.
-const forgetTurns = 256
+// A forget announces each of its commits by a pin with the number keepsFrom*forgetPinStride + count. keepsFrom is
+// the first revision from which all are retained, or zero if any revision may be deleted. count, which is below
+// forgetPinStride, distinguishes successive commits.
+const forgetPinStride = 256
 
-// forgetAnnouncer returns two functions, between whose calls new readers of earlier revisions than keepsFrom wait.
-// With zero, all wait. A forget's plan calls announce before it looks at the pins. So no reader waits for a
-// forget that is still in the line.
+// forgetAnnouncer returns two functions that take and release a forget's pin. Between announce and end, new readers
+// of revisions before keepsFrom wait; if keepsFrom is zero, all new readers wait. A forget calls announce in its
+// plan, just before it reads the readers' pins. So no reader waits for a forget that is still queued.
 func (e *Engine) forgetAnnouncer(keepsFrom int64) (announce, end func()) {
-	if keepsFrom >= container.LastPin/forgetTurns {
+	if keepsFrom >= container.LastPin/forgetPinStride {
 		keepsFrom = 0
 	}
 	unpin := func() {}
 	announce = sync.OnceFunc(func() {
-		unpin = e.Container.Pin(container.PinForget, keepsFrom*forgetTurns+e.forgets.Add(1)%forgetTurns)
+		unpin = e.Container.Pin(container.PinForget, keepsFrom*forgetPinStride+e.forgetCommits.Add(1)%forgetPinStride)
 	})
 	return announce, func() { unpin() }
 }
 
-// awaitForgets waits for the commits of forgets that may have looked at the pins already, and may take a
-// revision or a later one. Later commits see the caller's pin. It fails if one of them takes too long.
+// awaitForgets waits for the forget commits that may already have read the pins, and may delete the given revision
+// or a later one. Later commits see the caller's pin. awaitForgets fails if a commit takes too long.
 func (e *Engine) awaitForgets(ctx context.Context, revision int64) error {
-	awaited, _ := e.Container.Pins(container.PinForget) // it fails only on a medium without locks, where nobody writes
+	awaited, _ := e.Container.Pins(container.PinForget) // this fails only on a medium without locks, where nobody writes
 	awaited = slices.DeleteFunc(awaited, func(pin container.PinRange) bool {
-		return pin.First >= forgetTurns && pin.Last/forgetTurns <= revision
+		return pin.First >= forgetPinStride && pin.Last/forgetPinStride <= revision
 	})
 	for polls := 0; len(awaited) > 0 && polls < forgetPolls; polls++ {
 		if err := clock.Sleep(ctx, forgetPoll); err != nil {
@@ -155,9 +158,9 @@ func (e *Engine) awaitForgets(ctx context.Context, revision int64) error {
 	return nil
 }
 
-// pins returns all that somebody needs: needs, tags, the states shared with replicas unless the
-// file is being detached, and what readers in any process have pinned.
-func (e *Engine) pins(v *catalog.View, now time.Time, detaching *detaching) ([]retain.Pin, error) {
+// collectPins returns every reason to retain revisions: stored needs, tags, the revisions shared with remotes that
+// are not in detached, and the pins of readers in any process.
+func (e *Engine) collectPins(v *catalog.View, now time.Time, detached *detachedRemotes) ([]retain.Pin, error) {
 	pins, err := storedNeeds(v, now)
 	if err != nil {
 		return nil, err
@@ -173,11 +176,11 @@ func (e *Engine) pins(v *catalog.View, now time.Time, detaching *detaching) ([]r
 	if err != nil {
 		return nil, err
 	}
-	if e.Catalog.IsLive() { // it never has commits to replay
+	if e.Catalog.IsLive() { // a live database never has local commits to replay onto a remote
 		bookmarks = nil
 	}
 	for _, b := range bookmarks {
-		if !detaching.takes(b) {
+		if !detached.includes(b) {
 			pins = append(pins, retain.Pin{First: b.Revision, Last: b.Revision, Reason: reasonShared})
 		}
 	}
@@ -202,7 +205,8 @@ func readerPin(first, last int64) retain.Pin {
 	return retain.Pin{First: first, Last: last, Reason: reasonRead, Brief: true}
 }
 
-// readPins returns the pins of a kind. For a dry run it does not matter if there are no locks.
+// readPins returns the pins of one kind that any process holds. A read-only engine can make only dry runs, so it
+// ignores the error of a medium without locks.
 func (e *Engine) readPins(kind container.PinKind) ([]container.PinRange, error) {
 	pins, err := e.Container.Pins(kind)
 	if e.Queue == nil {
@@ -211,7 +215,8 @@ func (e *Engine) readPins(kind container.PinKind) ([]container.PinRange, error) 
 	return pins, err
 }
 
-// lastPinnedPayload returns the row up to which payloads are being copied, and whether any are.
+// lastPinnedPayload returns the highest payload row id that a backup or push has pinned for copying, and whether
+// there is such a pin.
 func (e *Engine) lastPinnedPayload() (row int64, pinned bool, err error) {
 	pins, err := e.readPins(container.PinPayloads)
 	for _, r := range pins {
@@ -220,31 +225,34 @@ func (e *Engine) lastPinnedPayload() (row int64, pinned bool, err error) {
 	return row, pins != nil, err
 }
 
-// settingNeeds, followed by a reason, names the setting that lists the needs with that reason.
+// settingNeeds is the name prefix of the settings that store needs. The rest of a setting's name is the needs'
+// reason.
 const settingNeeds = "needs/"
 
-// Need is a revision that something outside the database refers to, until some time.
+// Need asks that a revision be retained until a given time, because something outside the database refers to the
+// revision.
 type Need struct {
 	Revision int64     `json:"revision"`
 	Until    time.Time `json:"until"`
 }
 
-// needs has the sources of needs that this process knows.
-type needs struct {
-	mu      sync.Mutex // held while they are asked and their answers stored
+// needRegistry has the sources of needs that this process has registered with AddNeeds.
+type needRegistry struct {
+	mu      sync.Mutex // held while the sources are queried and their needs are stored
 	sources map[*needSource]bool
 }
 
+// needSource is a function that lists the revisions to retain for one reason.
 type needSource struct {
 	reason string
-	ask    func() []Need
-	unpins []func() // of an engine that cannot store its needs
+	list   func() []Need
+	unpins []func() // release the source's pins, which only an engine that does not hold the file takes
 }
 
-// AddNeeds has ask consulted by UpdateNeeds, and so before every forget, until remove is called.
-// Its last answer stays in the file, for the forgets of later processes.
+// AddNeeds registers ask, which lists revisions that must be retained. UpdateNeeds, and so every forget, calls ask
+// until remove is called. The last list stays stored in the database, for the forgets of later processes.
 func (e *Engine) AddNeeds(reason string, ask func() []Need) (remove func()) {
-	n, source := e.needs, &needSource{reason: reason, ask: ask}
+	n, source := e.needs, &needSource{reason: reason, list: ask}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.sources == nil {
@@ -255,22 +263,22 @@ func (e *Engine) AddNeeds(reason string, ask func() []Need) (remove func()) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		delete(n.sources, source)
-		source.pin(e, nil)
+		source.replacePins(e, nil)
 	}
 }
 
-// UpdateNeeds asks the sources, and stores the answers that have changed. An engine that does not
-// hold the file pins their revisions: it may be read-only, or have a holder of an earlier release.
+// UpdateNeeds queries the sources of needs, and stores the lists that have changed. An engine that does not hold
+// the file also pins the listed revisions, since it may be read-only, or its holder's release may not store needs.
 func (e *Engine) UpdateNeeds(ctx context.Context) error {
 	n := e.needs
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for source := range n.sources {
-		list := source.ask()
+		list := source.list()
 		if e.Queue == nil || e.guest != nil {
-			source.pin(e, list)
+			source.replacePins(e, list)
 		} else {
-			source.pin(e, nil) // those of the guest that it succeeds
+			source.replacePins(e, nil) // release any pins from before this engine took over as the holder
 		}
 		if e.Queue == nil {
 			continue
@@ -283,8 +291,8 @@ func (e *Engine) UpdateNeeds(ctx context.Context) error {
 	return nil
 }
 
-// pin replaces the source's pins.
-func (s *needSource) pin(e *Engine, list []Need) {
+// replacePins pins the revisions in list, and then releases the source's previous pins.
+func (s *needSource) replacePins(e *Engine, list []Need) {
 	old := s.unpins
 	s.unpins = nil
 	for _, need := range list {
@@ -313,7 +321,7 @@ func (e *Engine) storeNeeds(ctx context.Context, reason string, list []Need) err
 		return err
 	}
 	if e.guest != nil {
-		_, err = e.guest.link.ask(ctx, &message{Op: opNeeds, Reason: reason, Needs: list})
+		_, err = e.guest.link.ask(ctx, &message{Op: opStoreNeeds, Reason: reason, Needs: list})
 		return err
 	}
 	_, err = e.Queue.Commit(ctx, commit.Write{Local: true, Plan: func(p *commit.Plan) error {
@@ -325,7 +333,7 @@ func (e *Engine) storeNeeds(ctx context.Context, reason string, list []Need) err
 	return err
 }
 
-// storedNeeds returns the needs that have not ended, as pins.
+// storedNeeds returns the stored needs that have not expired, as pins.
 func storedNeeds(v *catalog.View, now time.Time) (pins []retain.Pin, err error) {
 	err = v.Settings(settingNeeds, func(reason, value string) error {
 		var list []Need
@@ -342,118 +350,126 @@ func storedNeeds(v *catalog.View, now time.Time) (pins []retain.Pin, err error) 
 	return pins, err
 }
 
-// A payload that was published without a name is expected to get one for at least namingTime,
-// or until namingCount others have followed.
+// A payload that was published without a file is protected while it awaits a name, that is, a file that references
+// it. The protection lasts for at least namingTimeout, or until maxRecentUploads further payloads have been
+// published.
 const (
-	namingTime  = 30 * time.Minute
-	namingCount = 1 << 16
+	namingTimeout    = 30 * time.Minute
+	maxRecentUploads = 1 << 16
 )
 
-// inUse has the payloads that calls under way need, although no file names them.
-type inUse struct {
-	mu       sync.Mutex
-	released int64 // counts the scratches that ended
-	// serving counts the callers of Serve. While there are any, in a guest and in a live database, fresh and
-	// older have the payloads that wait for a name, each with the first revision that could give it.
-	serving      int
-	fresh, older map[digest.Digest]int64
-	freshSince   time.Time
+// uploadTracker tracks the payloads that were recently published and that no file references yet, so that a forget
+// retains them.
+type uploadTracker struct {
+	mu             sync.Mutex
+	scratchChanges int64 // incremented whenever a temporary payload may have lost its Scratch
+	// protectors counts the active calls of Engine.Serve. recent and older are two generations of the payloads that
+	// await a name, each with the first revision that could name it. They are filled while protectors is positive,
+	// and always in a guest or a live database.
+	protectors    int
+	recent, older map[digest.Digest]int64
+	recentSince   time.Time
 }
 
-// Serve says that the engine has clients whom a forget must not surprise: until end is called,
-// it spares the payloads that were just uploaded.
+// Serve declares that the engine has clients that upload content and name it later. Until end is called, forgets
+// retain the recently uploaded payloads that no file references yet.
 func (e *Engine) Serve() (end func()) {
-	u := e.inUse
+	u := e.uploads
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.serving++
+	u.protectors++
 	return func() {
 		u.mu.Lock()
 		defer u.mu.Unlock()
-		if u.serving--; u.serving == 0 {
-			u.fresh, u.older = nil, nil
+		if u.protectors--; u.protectors == 0 {
+			u.recent, u.older = nil, nil
 		}
 	}
 }
 
-// age drops the payloads that have waited too long for a name. u.mu is held.
-func (u *inUse) age(now time.Time) {
-	if u.fresh == nil || len(u.fresh) >= namingCount || now.Sub(u.freshSince) > namingTime {
-		u.older, u.fresh, u.freshSince = u.fresh, make(map[digest.Digest]int64), now
+// rotate starts a new generation if the recent one is too old or too large, and drops the older generation. u.mu is
+// held.
+func (u *uploadTracker) rotate(now time.Time) {
+	if u.recent == nil || len(u.recent) >= maxRecentUploads || now.Sub(u.recentSince) > namingTimeout {
+		u.older, u.recent, u.recentSince = u.recent, make(map[digest.Digest]int64), now
 	}
 }
 
-// waiting returns the payloads that may wait for a name.
-func (u *inUse) waiting(now time.Time) map[digest.Digest]int64 {
+// awaitingName returns the tracked payloads, each with the first revision that could name it. Some may have been
+// named since.
+func (u *uploadTracker) awaitingName(now time.Time) map[digest.Digest]int64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.age(now)
+	u.rotate(now)
 	since := make(map[digest.Digest]int64)
 	maps.Copy(since, u.older)
-	maps.Copy(since, u.fresh)
+	maps.Copy(since, u.recent)
 	return since
 }
 
-// await adds to them.
-func (u *inUse) await(since map[digest.Digest]int64, now time.Time) {
+// addAwaitingName tracks further payloads, each with the first revision that could name it.
+func (u *uploadTracker) addAwaitingName(since map[digest.Digest]int64, now time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.age(now)
-	maps.Copy(u.fresh, since)
+	u.rotate(now)
+	maps.Copy(u.recent, since)
 }
 
-// Scratch holds temporary payloads, under a lease: so it holds them against the forgets of every process.
-// Its methods may be called concurrently.
+// Scratch protects temporary payloads from the forgets of every process, until Release. It records the payloads in
+// the database under a lease. Its methods may be called concurrently.
 type Scratch struct {
-	use   *inUse
-	lease int64
-	end   func()
+	uploads *uploadTracker
+	lease   int64
+	end     func()
 }
 
 type scratchKey struct{}
 
-// heldKey, followed by a digest in hexadecimal, is what a scratch keeps under its lease.
-const heldKey = "held/"
+// scratchHeldPrefix begins the key under which a Scratch records a payload in its lease. The payload's digest
+// follows, in hexadecimal.
+const scratchHeldPrefix = "held/"
 
-// NewScratch returns a scratch that holds nothing yet.
+// NewScratch returns a Scratch that protects no payloads yet.
 func (e *Engine) NewScratch() *Scratch {
-	s := &Scratch{use: e.inUse}
+	s := &Scratch{uploads: e.uploads}
 	s.lease, s.end = e.newLease()
 	return s
 }
 
-// Context returns a context whose uploads the scratch holds.
+// Context returns a child of ctx. The Scratch protects the payloads that are published with that context.
 func (s *Scratch) Context(ctx context.Context) context.Context {
 	return context.WithValue(ctx, scratchKey{}, s)
 }
 
-// Release lets the payloads expire. It may be called again.
+// Release ends the protection, so that a forget may delete the Scratch's payloads. It may be called again.
 func (s *Scratch) Release() {
 	s.end()
-	s.use.mu.Lock()
-	defer s.use.mu.Unlock()
-	s.use.released++
+	s.uploads.mu.Lock()
+	defer s.uploads.mu.Unlock()
+	s.uploads.scratchChanges++
 }
 
-// scratchOf returns the lease of a context's scratch, if that is of this database, or zero.
+// scratchOf returns the lease of the Scratch in ctx, or zero if ctx has no Scratch of this database.
 func (e *Engine) scratchOf(ctx context.Context) int64 {
 	s, ok := ctx.Value(scratchKey{}).(*Scratch)
-	if !ok || s.use != e.inUse {
+	if !ok || s.uploads != e.uploads {
 		return 0
 	}
 	return s.lease
 }
 
-// notePublished records why a payload is about to be published without a name. scratch is the lease of
-// the one that holds it, or zero. Content that anybody else has published is not temporary.
-func (e *Engine) notePublished(p *commit.Plan, d digest.Digest, scratch int64) error {
-	u := e.inUse
+// trackUnnamedPayload records why payload d, which is about to be published without a file, must be retained.
+// scratch is the lease of the Scratch that holds the payload, or zero. A payload is flagged as temporary only if it
+// has never been published outside a Scratch.
+func (e *Engine) trackUnnamedPayload(p *commit.Plan, d digest.Digest, scratch int64) error {
+	u := e.uploads
 	u.mu.Lock()
 	if scratch != 0 {
-		u.released++ // it may have ended
-	} else if u.serving > 0 || e.guest != nil || e.Queue.HasUpstream() { // see DepartForOthers
-		u.age(e.options.Now())
-		u.fresh[d] = p.Next()
+		u.scratchChanges++ // the Scratch may already have been released
+		// DepartForOthers needs the record if there is an upstream.
+	} else if u.protectors > 0 || e.guest != nil || e.Queue.HasUpstream() {
+		u.rotate(e.options.Now())
+		u.recent[d] = p.Next()
 	}
 	u.mu.Unlock()
 	if e.guest != nil {
@@ -461,7 +477,7 @@ func (e *Engine) notePublished(p *commit.Plan, d digest.Digest, scratch int64) e
 		return nil
 	}
 	if scratch != 0 {
-		if err := p.Tx().SetLeased(scratch, heldKey+d.String(), "1"); err != nil {
+		if err := p.Tx().SetLeased(scratch, scratchHeldPrefix+d.String(), "1"); err != nil {
 			return err
 		}
 		if _, found, err := p.Tx().Payload(d); err != nil || found {
@@ -471,32 +487,32 @@ func (e *Engine) notePublished(p *commit.Plan, d digest.Digest, scratch int64) e
 	return p.Tx().SetTemporary(d, scratch != 0)
 }
 
-// scratched returns the payloads that the scratches of all processes hold.
-func (e *Engine) scratched(v *catalog.View) (map[digest.Digest]bool, error) {
+// scratchPayloads returns the digests of the payloads that a Scratch of any process holds.
+func (e *Engine) scratchPayloads(v *catalog.View) (map[digest.Digest]bool, error) {
 	held := make(map[digest.Digest]bool)
-	leases, err := e.leases()
+	leases, err := e.activeLeases()
 	for i := 0; i < len(leases) && err == nil; i++ {
 		var keys []string
-		keys, err = v.LeasedKeys(leases[i], heldKey)
+		keys, err = v.LeasedKeys(leases[i], scratchHeldPrefix)
 		for _, key := range keys {
-			d, _ := digest.Parse(key) // the row has a checksum
+			d, _ := digest.Parse(key) // the row's checksum guarantees a valid digest
 			held[d] = true
 		}
 	}
 	return held, err
 }
 
-// awaited returns the rows of the payloads that a scratch holds, and of those that wait for
-// a name. If among is not nil, it looks only at the payloads in it.
-func (e *Engine) awaited(v *catalog.View, among map[digest.Digest]bool) (held, waiting map[int64]digest.Digest, err error) {
-	u := e.inUse
-	scratched, err := e.scratched(v)
+// pendingPayloads returns two sets of payloads by row id: held has those that a Scratch holds, and waiting has
+// recent uploads that no file references yet. If among is not nil, only the payloads in among are considered.
+func (e *Engine) pendingPayloads(v *catalog.View, among map[digest.Digest]bool) (held, waiting map[int64]digest.Digest, err error) {
+	u := e.uploads
+	scratched, err := e.scratchPayloads(v)
 	if err != nil {
 		return nil, nil, err
 	}
-	since := u.waiting(e.options.Now())
+	since := u.awaitingName(e.options.Now())
 	u.mu.Lock()
-	if u.serving == 0 {
+	if u.protectors == 0 {
 		since = nil
 	}
 	u.mu.Unlock()
@@ -522,7 +538,7 @@ func (e *Engine) awaited(v *catalog.View, among map[digest.Digest]bool) (held, w
 		case err != nil:
 			return nil, nil, err
 		case named:
-			u.named(d, revision)
+			u.markNamed(d, revision)
 		case found:
 			waiting[p.ID] = d
 		}
@@ -530,18 +546,19 @@ func (e *Engine) awaited(v *catalog.View, among map[digest.Digest]bool) (held, w
 	return held, waiting, nil
 }
 
-// named ends the wait for a payload's name, unless it was published again.
-func (u *inUse) named(d digest.Digest, since int64) {
+// markNamed stops tracking a payload that a file now references, unless the payload was published again after
+// revision since.
+func (u *uploadTracker) markNamed(d digest.Digest, since int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if delete(u.older, d); u.fresh[d] == since {
-		delete(u.fresh, d)
+	if delete(u.older, d); u.recent[d] == since {
+		delete(u.recent, d)
 	}
 }
 
-// released returns the temporary payloads that no scratch holds.
-func (e *Engine) released(v *catalog.View) ([]digest.Digest, error) {
+// releasedTemporaries returns the temporary payloads that no Scratch holds.
+func (e *Engine) releasedTemporaries(v *catalog.View) ([]digest.Digest, error) {
 	all, err := v.Temporaries()
-	held, failed := e.scratched(v)
+	held, failed := e.scratchPayloads(v)
 	return slices.DeleteFunc(all, func(d digest.Digest) bool { return held[d] }), cmp.Or(err, failed)
 }

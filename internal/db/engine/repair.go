@@ -21,24 +21,24 @@ import (
 
 // RepairOptions are the options of [Repair].
 type RepairOptions struct {
-	Credentials *seal.Credentials // of an encrypted file
+	Credentials *seal.Credentials // needed if the file is encrypted
 	Logger      *slog.Logger
 	Progress    func(SalvageProgress) // may be nil
 	Copies      salvage.OpenFunc      // may be nil
 	Hook        container.Hook        // for tests
 }
 
-// Repaired is what a repair found and saved, and where the damaged file is now.
+// Repaired describes what a repair found and saved. Aside is the new path of the damaged file.
 type Repaired struct {
 	Found *salvage.Found
 	Plan  *salvage.Plan
 	Aside string
-	// StillRead says that others have the damaged file open.
+	// StillRead is true if other processes still have the damaged file open.
 	StillRead bool
 }
 
-// Repair replaces a damaged file with everything verifiable in it, and keeps it under its
-// name with ".damaged" added. No writer gets in from the first read to the end.
+// Repair replaces a damaged database file with a new file that has all of its verifiable data. The damaged file is
+// kept, with ".damaged" appended to its name. Writers are locked out from the first read to the end.
 func Repair(ctx context.Context, path string, o RepairOptions) (*Repaired, error) {
 	wreck, err := container.OpenWreck(path, o.Credentials)
 	if err != nil {
@@ -48,9 +48,9 @@ func Repair(ctx context.Context, path string, o RepairOptions) (*Repaired, error
 	if !wreck.Recognized() {
 		return nil, &OpenError{path, container.ErrNotDatabase}
 	}
-	aside := wreck.Path() + ".damaged"
-	if err := wreck.CheckAside(aside); err != nil {
-		return nil, asideError(err)
+	damagedPath := wreck.Path() + ".damaged"
+	if err := wreck.CheckAside(damagedPath); err != nil {
+		return nil, explainDamagedPathTaken(err)
 	}
 	b, err := planRebuild(ctx, path, wreck, o.Copies, o.Progress)
 	if err != nil {
@@ -61,14 +61,15 @@ func Repair(ctx context.Context, path string, o RepairOptions) (*Repaired, error
 			return nil, ErrPartial
 		}
 	}
-	err = fillDraft(wreck.Path()+".repaired", container.Options{Logger: o.Logger, Seal: wreck.Sealing(), Hook: o.Hook},
+	err = writeTempFile(wreck.Path()+".repaired", container.Options{Logger: o.Logger, Seal: wreck.Sealing(), Hook: o.Hook},
 		func(target *File) error { return b.fill(ctx, target) },
-		func(c *container.Container) error { return asideError(c.CloseOver(wreck, aside)) })
-	return &Repaired{b.found, b.plan, aside, wreck.HasReaders()}, err
+		func(c *container.Container) error { return explainDamagedPathTaken(c.CloseOver(wreck, damagedPath)) })
+	return &Repaired{b.found, b.plan, damagedPath, wreck.HasReaders()}, err
 }
 
-// asideError says what to do about a file in the place for the damaged one.
-func asideError(err error) error {
+// explainDamagedPathTaken turns the error that a file already has the ".damaged" path into an ExistsError with
+// advice. Other errors are returned unchanged.
+func explainDamagedPathTaken(err error) error {
 	if taken, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrExist) {
 		return &ExistsError{taken.Path + " already exists, and that name is needed for the damaged database: move it away"}
 	}
@@ -77,22 +78,22 @@ func asideError(err error) error {
 
 // SalvageOptions are the options of [Salvage].
 type SalvageOptions struct {
-	Credentials *seal.Credentials  // of an encrypted file
-	Sealing     *container.Sealing // of the new one; nil means the old one's
+	Credentials *seal.Credentials  // needed if the damaged file is encrypted
+	Sealing     *container.Sealing // the new file's encryption; nil means the same as the damaged file's
 	Logger      *slog.Logger
 	Progress    func(SalvageProgress) // may be nil
 }
 
-// SalvageProgress counts the bytes read of the damaged file, then those saved.
+// SalvageProgress counts the bytes read from the damaged file, and then the bytes saved to the new file.
 type SalvageProgress struct {
 	Read, Size   int64
 	Saved, Total int64
 }
 
-// Salvage writes everything verifiable in a damaged file to a new one. It returns what
-// it found and the plan built from that.
+// Salvage writes all verifiable data of a damaged database file to a new file. It returns what it found, and the
+// plan by which it built the new file.
 func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.Found, *salvage.Plan, error) {
-	if err := checkNew(to, "a salvage"); err != nil {
+	if err := checkNotExist(to, "a salvage"); err != nil {
 		return nil, nil, err
 	}
 	wreck, err := container.ReadWreck(from, o.Credentials)
@@ -104,19 +105,19 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.F
 	if err != nil {
 		return nil, nil, err
 	}
-	err = writeDraft(to, o.Logger, cmp.Or(o.Sealing, wreck.Sealing()), func(target *File) error {
+	err = writeNewFile(to, o.Logger, cmp.Or(o.Sealing, wreck.Sealing()), func(target *File) error {
 		err := b.fill(ctx, target)
 		return cmp.Or(wreck.Overtaken(), err)
 	})
 	return b.found, b.plan, err
 }
 
-// planRebuild reads a wreck, and works out what a new file will have.
+// planRebuild reads a damaged database file, and plans the content of its replacement.
 func planRebuild(ctx context.Context, path string, wreck *container.Wreck, copies salvage.OpenFunc, progress func(SalvageProgress)) (b *rebuild, err error) {
 	b = &rebuild{report: progress}
 	b.found, err = salvage.Read(ctx, wreck, func(done, total int64) {
 		b.progress.Read, b.progress.Size = done, total
-		b.step()
+		b.reportProgress()
 	})
 	if errors.Is(err, catalog.ErrNewer) {
 		err = &OpenError{path, err}
@@ -127,8 +128,8 @@ func planRebuild(ctx context.Context, path string, wreck *container.Wreck, copie
 	if f := b.found; len(f.Log)+len(f.Nodes)+len(f.Payloads)+len(f.Stored) == 0 && f.Doubt != nil {
 		return nil, fmt.Errorf("%s: %w", path, ErrNothingLeft)
 	}
-	b.old = salvage.NewContent(b.found, heap.New(wreck), copies)
-	if b.plan, err = salvage.NewPlan(ctx, b.found, b.old); err != nil {
+	b.oldContent = salvage.NewContent(b.found, heap.New(wreck), copies)
+	if b.plan, err = salvage.NewPlan(ctx, b.found, b.oldContent); err != nil {
 		return nil, err
 	}
 	if b.plan.Rows.Kept {
@@ -140,35 +141,36 @@ func planRebuild(ctx context.Context, path string, wreck *container.Wreck, copie
 	return b, nil
 }
 
-// How much of a new file becomes durable together.
+// A rebuild writes the new file in commits of at most these sizes.
 const (
 	rebuildPayloads     = 1024
 	rebuildBytes        = 64 << 20
 	rebuildTransactions = 256
 )
 
-// rebuild writes a plan to a new file.
+// rebuild writes the data that a salvage plan selects to a new database file.
 type rebuild struct {
-	found *salvage.Found
-	plan  *salvage.Plan
-	old   *salvage.Content
-	// pushes are the places of the old file, if the new one continues it there.
+	found      *salvage.Found
+	plan       *salvage.Plan
+	oldContent *salvage.Content
+	// pushes lists the remotes that the damaged file was pushed to. It is set only if the new file keeps the old
+	// row ids, and so can continue to push there.
 	pushes []string
 
-	copied map[digest.Digest]bool // chunks that are in the new file
+	copied map[digest.Digest]bool // the chunks that are already in the new file
 	buffer []byte
 
 	progress SalvageProgress
 	report   func(SalvageProgress) // may be nil
 }
 
-func (b *rebuild) step() {
+func (b *rebuild) reportProgress() {
 	if b.report != nil {
 		b.report(b.progress)
 	}
 }
 
-// fill makes the tables of a new file, and writes the plan to it.
+// fill creates the tables of the new file target, and writes the planned data to it.
 func (b *rebuild) fill(ctx context.Context, target *File) error {
 	if err := target.Container.SetPushes(b.pushes); err != nil {
 		return err
@@ -194,12 +196,12 @@ func (b *rebuild) write(ctx context.Context, target *File, to *catalog.Catalog) 
 			bytes += rest[n].Size
 			n++
 		}
-		if err := b.payloads(ctx, target, to, rest[:n]); err != nil {
+		if err := b.copyPayloads(ctx, target, to, rest[:n]); err != nil {
 			return err
 		}
 		rest = rest[n:]
 		b.progress.Saved += bytes
-		b.step()
+		b.reportProgress()
 	}
 	if err := to.Write(ctx, func(tx *catalog.Tx) error { return tx.AllowEqualNames(true) }); err != nil {
 		return err
@@ -225,15 +227,16 @@ func (b *rebuild) write(ctx context.Context, target *File, to *catalog.Catalog) 
 	})
 }
 
-// payloads copies payloads, then publishes them.
-func (b *rebuild) payloads(ctx context.Context, target *File, to *catalog.Catalog, list []*salvage.Payload) error {
+// copyPayloads copies the chunks of the listed payloads to the new file, syncs the file, and then commits the
+// payloads' rows.
+func (b *rebuild) copyPayloads(ctx context.Context, target *File, to *catalog.Catalog, list []*salvage.Payload) error {
 	var fresh []catalog.Chunk
 	for _, p := range list {
 		for _, d := range p.Chunks {
 			if b.copied[d] {
 				continue
 			}
-			c, err := b.copy(ctx, target, d)
+			c, err := b.copyChunk(ctx, target, d)
 			if err != nil {
 				return err
 			}
@@ -255,8 +258,8 @@ func (b *rebuild) payloads(ctx context.Context, target *File, to *catalog.Catalo
 	return to.Write(ctx, func(tx *catalog.Tx) error { return tx.Replay(fresh, manifests) })
 }
 
-// copy copies a chunk, which is verified once more.
-func (b *rebuild) copy(ctx context.Context, target *File, d digest.Digest) (c catalog.Chunk, err error) {
+// copyChunk verifies a chunk once more, appends it to the new file, and returns its new row.
+func (b *rebuild) copyChunk(ctx context.Context, target *File, d digest.Digest) (c catalog.Chunk, err error) {
 	if err := ctx.Err(); err != nil {
 		return c, err
 	}
@@ -265,7 +268,7 @@ func (b *rebuild) copy(ctx context.Context, target *File, d digest.Digest) (c ca
 		b.buffer = make([]byte, loc.Size)
 	}
 	data := b.buffer[:loc.Size]
-	if err := b.old.Read(loc, d, data); err != nil {
+	if err := b.oldContent.Read(loc, d, data); err != nil {
 		return c, err
 	}
 	at, err := target.Heap.Append(d, data)

@@ -16,34 +16,36 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// Choice is a decision about what stays, with what it was made from.
+// Choice is a decision about which revisions to retain, together with the commits and rules that it was made from.
 type Choice struct {
 	retain.Decision
 	Commits []retain.Commit
 	Rules   retain.Rules
 
-	detaching detaching
-	skim      catalog.Skim
-	// listed, if not zero, is the revision after which Commits lacks some. All of those stay.
-	listed int64
+	detached detachedRemotes
+	skim     catalog.Skim
+	// completeUpTo, if not zero, is the revision after which Commits omits some revisions. All revisions after it
+	// are retained.
+	completeUpTo int64
 }
 
-// keepsAll reports whether no revision goes.
+// keepsAll reports whether the choice retains every revision.
 func (c *Choice) keepsAll() bool {
 	return !slices.ContainsFunc(c.Reasons, func(reasons []string) bool { return reasons == nil })
 }
 
-// kept returns the revisions that stay, ascending. So do all after the last of them.
+// kept returns the retained revisions in ascending order. All revisions after the last one returned are retained
+// too.
 func (c *Choice) kept() (revisions []int64) {
 	for i, reasons := range c.Reasons {
-		if reasons != nil && (c.listed == 0 || c.Commits[i].ID <= c.listed) {
+		if reasons != nil && (c.completeUpTo == 0 || c.Commits[i].ID <= c.completeUpTo) {
 			revisions = append(revisions, c.Commits[i].ID)
 		}
 	}
 	return revisions
 }
 
-// Choose returns which revisions a forget would keep, without looking for what it would free.
+// Choose returns which revisions a forget would retain, without computing the space that the forget would free.
 func (e *Engine) Choose(ctx context.Context, o ForgetOptions) (choice *Choice, err error) {
 	err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
 		choice, err = e.choose(v, &o)
@@ -52,7 +54,7 @@ func (e *Engine) Choose(ctx context.Context, o ForgetOptions) (choice *Choice, e
 	return choice, err
 }
 
-// choose gathers what package retain decides by, and asks it.
+// choose reads the rules, the history and the pins from view v, and passes them to retain.Decide.
 func (e *Engine) choose(v *catalog.View, o *ForgetOptions) (*Choice, error) {
 	rules, err := o.rules(v)
 	if err != nil {
@@ -63,20 +65,20 @@ func (e *Engine) choose(v *catalog.View, o *ForgetOptions) (*Choice, error) {
 	if o.unattended {
 		skim = skimFor(rules, now)
 	}
-	history, listed, err := readHistory(v, rules, skim)
+	history, completeUpTo, err := readHistory(v, rules, skim)
 	if err != nil {
 		return nil, err
 	}
-	detaching, err := e.findDetaching(v, o)
+	detached, err := e.findDetached(v, o)
 	if err != nil {
 		return nil, err
 	}
-	pins, err := e.pins(v, now, &detaching)
+	pins, err := e.collectPins(v, now, &detached)
 	if err != nil {
 		return nil, err
 	}
-	if listed != 0 {
-		pins = append(pins, retain.Pin{First: listed, Last: catalog.Live, Reason: "within"})
+	if completeUpTo != 0 {
+		pins = append(pins, retain.Pin{First: completeUpTo, Last: catalog.Live, Reason: "within"})
 	}
 	decision, err := retain.Decide(history, retain.Request{
 		Rules: rules, Now: now, Zone: o.Zone, Unattended: o.unattended, Grace: o.Grace,
@@ -91,17 +93,19 @@ func (e *Engine) choose(v *catalog.View, o *ForgetOptions) (*Choice, error) {
 	if err != nil {
 		return nil, tree.Refuse(tree.Invalid, "%v", err)
 	}
-	return &Choice{decision, history.Commits, rules, detaching, skim, listed}, nil
+	return &Choice{decision, history.Commits, rules, detached, skim, completeUpTo}, nil
 }
 
-// A pass must not cost the revisions of its window, which all stay. They matter only because they push older
-// ones out of the counts, so a decision without some of them can only keep more. It keeps hardly more if it has
-// the runs, the newest revisions, and one revision of each period that is counted.
+// A background pass must not pay for reading the revisions in the retention window, which are all retained. So it
+// skims: it skips most of those revisions. They matter only because they push older revisions out of the policy's
+// counts, so a decision that skips some can only retain more. It retains hardly more if it still reads the runs,
+// the newest revisions, and one revision of each counted period.
 
-// skimNewest is how many of the newest revisions it reads, besides those of the rule "last".
+// skimNewest is how many of the newest revisions a background pass always reads, in addition to those that the rule
+// "last" counts.
 const skimNewest = 256
 
-// skimFor returns which revisions a pass need not read.
+// skimFor returns which revisions a background pass may skip under the given rules.
 func skimFor(rules retain.Rules, now time.Time) catalog.Skim {
 	window, last, step := time.Duration(0), 0, 6*time.Hour
 	for _, policy := range append(slices.Collect(maps.Values(rules.In)), rules.Policy) {
@@ -116,8 +120,8 @@ func skimFor(rules retain.Rules, now time.Time) catalog.Skim {
 	return catalog.Skim{From: now.Add(-window), Until: now, Step: step, Newest: max(last, last+skimNewest)}
 }
 
-// rules returns the rules that a forget applies. The stored policies of destinations hold against
-// a general one that is only given, so that no job cuts another's backups short.
+// rules returns the retention rules that a forget applies. The stored policies for specific paths take precedence
+// over a general o.Policy, so that one job cannot shorten the retention of another job's backups.
 func (o *ForgetOptions) rules(v *catalog.View) (retain.Rules, error) {
 	if o.Policy.Empty() && !o.Stored {
 		return retain.Rules{}, nil
@@ -134,9 +138,9 @@ func (o *ForgetOptions) rules(v *catalog.View) (retain.Rules, error) {
 	return rules, nil
 }
 
-// readHistory returns the readable revisions, with their runs. If the skim has left some out, listed is the
-// revision before the first of those.
-func readHistory(v *catalog.View, rules retain.Rules, skim catalog.Skim) (history retain.History, listed int64, err error) {
+// readHistory returns the readable revisions, with their runs. If skim has omitted revisions, completeUpTo is the
+// last revision before the first omitted one; otherwise it is zero.
+func readHistory(v *catalog.View, rules retain.Rules, skim catalog.Skim) (history retain.History, completeUpTo int64, err error) {
 	rows, err := tree.RunRows(v)
 	if err != nil {
 		return history, 0, err
@@ -157,20 +161,21 @@ func readHistory(v *catalog.View, rules retain.Rules, skim catalog.Skim) (histor
 	history.Commits = make([]retain.Commit, len(revisions))
 	for i, r := range revisions {
 		history.Commits[i] = retain.Commit{ID: r.ID, Time: r.Time, Same: r.Same, Emptied: r.Emptied, Run: runs[r.ID]}
-		if listed == 0 && i > 0 && r.Before != revisions[i-1].ID {
-			listed = revisions[i-1].ID
+		if completeUpTo == 0 && i > 0 && r.Before != revisions[i-1].ID {
+			completeUpTo = revisions[i-1].ID
 		}
 	}
-	history.Skimmed = listed != 0
-	if err := readChanged(v, history.Commits, revisions, rules); err != nil {
+	history.Skimmed = completeUpTo != 0
+	if err := readChangedPaths(v, history.Commits, revisions, rules); err != nil {
 		return history, 0, err
 	}
-	history.Replaced, err = readReplaced(v, history.Commits, revisions)
-	return history, listed, err
+	history.Replaced, err = readReplacedVersions(v, history.Commits, revisions)
+	return history, completeUpTo, err
 }
 
-// readChanged notes in each commit under which policies of paths it changed something.
-func readChanged(v *catalog.View, commits []retain.Commit, revisions []catalog.Revision, rules retain.Rules) error {
+// readChangedPaths sets Changed in each commit, to the paths with their own policy under which the commit changed
+// something.
+func readChangedPaths(v *catalog.View, commits []retain.Commit, revisions []catalog.Revision, rules retain.Rules) error {
 	if len(rules.In) == 0 {
 		return nil
 	}
@@ -187,8 +192,9 @@ func readChanged(v *catalog.View, commits []retain.Commit, revisions []catalog.R
 	return nil
 }
 
-// readReplaced finds the versions from forgotten revisions that the first put to each path replaced.
-func readReplaced(v *catalog.View, commits []retain.Commit, revisions []catalog.Revision) (map[string]retain.Replaced, error) {
+// readReplacedVersions returns, by path, the file version that the first readable put to the path replaced, if a forgotten
+// revision wrote that version.
+func readReplacedVersions(v *catalog.View, commits []retain.Commit, revisions []catalog.Revision) (map[string]retain.Replaced, error) {
 	all := make(map[string]retain.Replaced)
 	seen := make(map[string]bool)
 	for i, commit := range commits {
@@ -213,7 +219,8 @@ func readReplaced(v *catalog.View, commits []retain.Commit, revisions []catalog.
 	return all, nil
 }
 
-// forgottenVersion returns the file that a revision has at a path, if a forgotten revision made it.
+// forgottenVersion describes the file version that a revision has at a path. found is true only if the revision
+// that wrote the version has been forgotten.
 func forgottenVersion(v *catalog.View, path string, revision int64) (r retain.Replaced, found bool, err error) {
 	file, found, err := tree.FileAt(v.At(revision), path)
 	if err != nil || !found {
@@ -227,9 +234,10 @@ func forgottenVersion(v *catalog.View, path string, revision int64) (r retain.Re
 	return r, true, err
 }
 
-// remark adds to the notes that a forget rewrites what later decisions must know: which runs have left
-// their series, and which jobs have put before. The newest mark has the latter, since that always stays.
-func (c *Choice) remark(v *catalog.View, notes map[catalog.AnnotationID][]byte) error {
+// updateRunInfos adds updated run infos to annotations, the annotations that the forget rewrites. They record what
+// later decisions must know: which runs have left their series, and which jobs have made an earlier put. The list
+// of jobs is stored in the newest run info, which is always retained.
+func (c *Choice) updateRunInfos(v *catalog.View, annotations map[catalog.AnnotationID][]byte) error {
 	if len(c.Ended) == 0 && c.keepsAll() {
 		return nil
 	}
@@ -246,16 +254,16 @@ func (c *Choice) remark(v *catalog.View, notes map[catalog.AnnotationID][]byte) 
 		if c.Ended[row.ID] == nil && slices.Equal(row.PutBefore, putBefore) {
 			continue
 		}
-		mark := row.RunInfo
-		if notes[row.AnnotationID] != nil { // a purge has scrubbed it
-			mark, err = tree.ParseRunInfo(notes[row.AnnotationID])
+		info := row.RunInfo
+		if annotations[row.AnnotationID] != nil { // a purge has already scrubbed this run info
+			info, err = tree.ParseRunInfo(annotations[row.AnnotationID])
 			if err != nil {
 				return err
 			}
 		}
-		mark.Ended = append(mark.Ended, c.Ended[row.ID]...)
-		mark.PutBefore = putBefore
-		notes[row.AnnotationID], err = json.Marshal(mark)
+		info.Ended = append(info.Ended, c.Ended[row.ID]...)
+		info.PutBefore = putBefore
+		annotations[row.AnnotationID], err = json.Marshal(info)
 		if err != nil {
 			return err
 		}
@@ -263,8 +271,9 @@ func (c *Choice) remark(v *catalog.View, notes map[catalog.AnnotationID][]byte) 
 	return nil
 }
 
-// findDeleted returns, for each series that alone keeps its newest run, the path of a file of that run
-// which was deleted since. Other series get an empty one. It only informs the owner, and decides nothing.
+// findDeleted returns a path for each of c.Series. If the series alone retains its newest run, the path is that of
+// a file in the run that has since been deleted. Otherwise the path is empty. The result only informs the user, and
+// affects no decision.
 func (c *Choice) findDeleted(v *catalog.View, also *catalog.Also) ([]string, error) {
 	series := c.Series
 	deleted := make([]string, len(series))
@@ -279,7 +288,7 @@ func (c *Choice) findDeleted(v *catalog.View, also *catalog.Also) ([]string, err
 	if waiting == nil {
 		return deleted, nil
 	}
-	paths, others := tree.NewPastPaths(v), c.keptForOthers()
+	paths, others := tree.NewPastPaths(v), c.keptWithoutLoneSeries()
 	err := v.RemovedFiles(oldest, func(file *catalog.Version) (more bool, err error) {
 		if also.Purges(catalog.VersionID{Entity: file.Entity, Revision: file.Revision}) {
 			return true, nil
@@ -298,8 +307,8 @@ func (c *Choice) findDeleted(v *catalog.View, also *catalog.Also) ([]string, err
 	return deleted, err
 }
 
-// findLostPuts returns the sorted paths of the files that were put only once, and of which the last version goes
-// because they were deleted. It only informs the owner.
+// findLostPuts returns the sorted paths of deleted files that were put only once, and whose last version the forget
+// deletes. The result only informs the user.
 func (c *Choice) findLostPuts(v *catalog.View, also *catalog.Also) (lost []string, _ error) {
 	if len(c.LonePuts) == 0 || c.keepsAll() {
 		return nil, nil
@@ -323,8 +332,9 @@ func (c *Choice) findLostPuts(v *catalog.View, also *catalog.Also) (lost []strin
 	return slices.Compact(lost), err
 }
 
-// keptForOthers returns the states that stay, ascending, without the runs of the series that are Alone.
-func (c *Choice) keptForOthers() (revisions []int64) {
+// keptWithoutLoneSeries returns the retained revisions in ascending order. It omits the runs of each series with
+// retain.Series.Alone set, and revisions outside any run that did not change the tree.
+func (c *Choice) keptWithoutLoneSeries() (revisions []int64) {
 	alone := make(map[int64]bool)
 	for _, s := range c.Series {
 		for _, revision := range s.Kept {
@@ -339,8 +349,9 @@ func (c *Choice) keptForOthers() (revisions []int64) {
 	return revisions
 }
 
-// deletedPath returns where the newest run of a series has a removed file, unless another has taken its
-// place. A file that is shared with other kept states counts only within the series' own paths.
+// deletedPath returns the path of a deleted file in the newest run of series s. It returns "" if that run lacks the
+// file, or if another file now has the path. shared means that other retained revisions have the file too; the file
+// then counts only within the series' own paths.
 func deletedPath(v *catalog.View, paths *tree.PastPaths, file *catalog.Version, s *retain.Series, shared bool) (string, error) {
 	if s.Newest < file.Revision || file.Until <= s.Newest {
 		return "", nil
@@ -356,7 +367,8 @@ func deletedPath(v *catalog.View, paths *tree.PastPaths, file *catalog.Version, 
 	return path, err
 }
 
-// FindDeleted returns the Deleted of a [ForgetReport] for a choice that was carried out. It may read all past versions.
+// FindDeleted computes [ForgetReport].Deleted for a choice whose forget has already been committed. It may read all
+// past versions.
 func (e *Engine) FindDeleted(ctx context.Context, c *Choice) (deleted []string, err error) {
 	err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
 		deleted, err = c.findDeleted(v, new(catalog.Also))
@@ -365,16 +377,18 @@ func (e *Engine) FindDeleted(ctx context.Context, c *Choice) (deleted []string, 
 	return deleted, err
 }
 
-// Remote is a file or a bucket that this file pushes to or pulls from.
+// Remote is another database file or a bucket that this database pushes to or pulls from.
 type Remote struct {
 	Name   string
 	Origin bool
-	// Bookmark is zero if none is known to be of this place.
+	// Bookmark is the last state known to be shared with the remote. It is zero if no bookmark is known to belong
+	// to this remote.
 	Bookmark container.Bookmark
 }
 
-// Remotes returns the origin, the places of pushes, and those of which only a bookmark is known.
-func (e *Engine) Remotes(v *catalog.View) (places []Remote, err error) {
+// Remotes returns the database's origin, the remotes that it was pushed to, and the remotes of which only a
+// bookmark is known.
+func (e *Engine) Remotes(v *catalog.View) (remotes []Remote, err error) {
 	origin, _, err := v.Origin()
 	if err != nil {
 		return nil, err
@@ -391,67 +405,69 @@ func (e *Engine) Remotes(v *catalog.View) (places []Remote, err error) {
 		names = slices.Insert(names, 0, origin.URL)
 	}
 	for _, name := range names {
-		place := Remote{Name: name, Origin: name == origin.URL}
+		remote := Remote{Name: name, Origin: name == origin.URL}
 		i := slices.IndexFunc(bookmarks, func(b container.Bookmark) bool {
-			return b.IsOf(name) || place.Origin && b.Remote == container.RemoteID(origin.Identity[:])
+			return b.IsOf(name) || remote.Origin && b.Remote == container.RemoteID(origin.Identity[:])
 		})
 		if i >= 0 {
-			place.Bookmark = bookmarks[i]
+			remote.Bookmark = bookmarks[i]
 			bookmarks = slices.Delete(bookmarks, i, i+1)
 		}
-		places = append(places, place)
+		remotes = append(remotes, remote)
 	}
-	return withNameless(places, bookmarks), nil
+	return addNamelessBookmarks(remotes, bookmarks), nil
 }
 
-// withNameless adds the bookmarks that do not tell the names of their places. If there is one, and
-// one place without a bookmark, these belong together.
-func withNameless(places []Remote, bookmarks []container.Bookmark) []Remote {
+// addNamelessBookmarks adds a remote for each bookmark that matched no remote's name. As an exception, a single
+// nameless bookmark is assigned to the only remote without a bookmark, if there is exactly one.
+func addNamelessBookmarks(remotes []Remote, bookmarks []container.Bookmark) []Remote {
 	lacksOne := func(p Remote) bool { return p.Bookmark.Remote == 0 }
-	first := slices.IndexFunc(places, lacksOne)
-	if len(bookmarks) == 1 && bookmarks[0].Name == 0 && first >= 0 && !slices.ContainsFunc(places[first+1:], lacksOne) {
-		places[first].Bookmark = bookmarks[0]
-		return places
+	first := slices.IndexFunc(remotes, lacksOne)
+	if len(bookmarks) == 1 && bookmarks[0].Name == 0 && first >= 0 && !slices.ContainsFunc(remotes[first+1:], lacksOne) {
+		remotes[first].Bookmark = bookmarks[0]
+		return remotes
 	}
 	for _, b := range bookmarks {
-		places = append(places, Remote{Name: fmt.Sprintf("unnamed-%016x", b.Remote), Bookmark: b})
+		remotes = append(remotes, Remote{Name: fmt.Sprintf("unnamed-%016x", b.Remote), Bookmark: b})
 	}
-	return places
+	return remotes
 }
 
-// detaching is the places that a forget makes the file forget. The zero value has none.
-type detaching struct {
+// detachedRemotes selects the remotes that a forget removes from the database: all, or one. The zero value selects
+// none.
+type detachedRemotes struct {
 	all bool
 	one Remote
 }
 
-// findDetaching refuses a place that the file does not know.
-func (e *Engine) findDetaching(v *catalog.View, o *ForgetOptions) (detaching, error) {
+// findDetached returns the remotes that o.Detach or o.DetachFrom selects. It fails if o.DetachFrom names an unknown
+// remote.
+func (e *Engine) findDetached(v *catalog.View, o *ForgetOptions) (detachedRemotes, error) {
 	if o.DetachFrom == "" {
-		return detaching{all: o.Detach}, nil
+		return detachedRemotes{all: o.Detach}, nil
 	}
-	places, err := e.Remotes(v)
+	remotes, err := e.Remotes(v)
 	if err != nil {
-		return detaching{}, err
+		return detachedRemotes{}, err
 	}
 	var names []string
-	for _, place := range places {
-		if place.Name == o.DetachFrom {
-			return detaching{one: place}, nil
+	for _, remote := range remotes {
+		if remote.Name == o.DetachFrom {
+			return detachedRemotes{one: remote}, nil
 		}
-		names = append(names, place.Name)
+		names = append(names, remote.Name)
 	}
-	return detaching{}, tree.Refuse(tree.Missing, "the file has no such place; its places are %q", names)
+	return detachedRemotes{}, tree.Refuse(tree.Missing, "the file has no such place; its places are %q", names)
 }
 
-func (d *detaching) takesOrigin() bool { return d.all || d.one.Origin }
+func (d *detachedRemotes) includesOrigin() bool { return d.all || d.one.Origin }
 
-func (d *detaching) takes(b container.Bookmark) bool {
+func (d *detachedRemotes) includes(b container.Bookmark) bool {
 	return d.all || b.Remote == d.one.Bookmark.Remote
 }
 
-// clear removes the places from the list of pushes, with their bookmarks.
-func (d *detaching) clear(c *container.Container) error {
+// clear removes the selected remotes, and their bookmarks, from the container's list of push destinations.
+func (d *detachedRemotes) clear(c *container.Container) error {
 	switch {
 	case d.all:
 		return c.ClearRemotes()

@@ -30,9 +30,9 @@ func writeDays(tx *catalog.Tx, random *rand.Rand, now time.Time, wrongClocks boo
 		case kind < 10:
 			t.Facts = []catalog.Fact{catalog.Raw(catalog.Root, tree.AttributeMessage, fmt.Append(nil, id))}
 		case kind < 12:
-			mark := tree.RunInfo{ID: fmt.Sprint(id), Finished: true, Host: fmt.Sprint(kind), Destinations: []string{"/a"}}
-			value, _ := json.Marshal(mark)
-			t.Facts = append(t.Facts, catalog.Raw(catalog.Root, mark.Attributes()[0], value))
+			info := tree.RunInfo{ID: fmt.Sprint(id), Finished: true, Host: fmt.Sprint(kind), Destinations: []string{"/a"}}
+			value, _ := json.Marshal(info)
+			t.Facts = append(t.Facts, catalog.Raw(catalog.Root, info.Attributes()[0], value))
 		case kind < 16 && wrongClocks:
 			t.Time = t.Time.Add(time.Duration(random.IntN(3000)-2000) * []time.Duration{time.Minute, 24 * time.Hour}[random.IntN(2)])
 		}
@@ -41,9 +41,9 @@ func writeDays(tx *catalog.Tx, random *rand.Rand, now time.Time, wrongClocks boo
 	return err
 }
 
-// goingOf returns the revisions that a pass forgets under some rules, those that a decision from all
+// forgottenRevisions returns the revisions that a pass forgets under some rules, those that a decision from all
 // revisions forgets, and how many the pass has read.
-func goingOf(t *testing.T, e *Engine, rules retain.Rules) (skimmed, whole []int64, read int) {
+func forgottenRevisions(t *testing.T, e *Engine, rules retain.Rules) (skimmed, whole []int64, read int) {
 	t.Helper()
 	kit.Must(t, e.Catalog.Write(t.Context(), func(tx *catalog.Tx) error {
 		last, err := tx.LastRevision()
@@ -86,7 +86,7 @@ func TestAPassThatSkimsTakesNothingThatTheRulesKeep(t *testing.T) {
 			{Policy: retain.Policy{Within: window, Daily: 6, Yearly: 2}},
 			{Policy: retain.Policy{Within: window}, In: map[string]retain.Policy{"/b": {Within: window + 5*time.Hour, Last: 3}}},
 		} {
-			skimmed, whole, read := goingOf(t, e, rules)
+			skimmed, whole, read := forgottenRevisions(t, e, rules)
 			more := slices.DeleteFunc(slices.Clone(skimmed), func(id int64) bool { return slices.Contains(whole, id) })
 			if len(more) > 0 || len(skimmed) < 200 || !wrongClocks && (len(skimmed) < len(whole)-2 || read > 1700) {
 				t.Errorf("seed %d, %v: after reading %d revisions it takes %d, not %d; the rules keep %v", seed, rules, read, len(skimmed), len(whole), more)

@@ -14,41 +14,47 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// A guest's exclusive turn outlives the holder that has lent it.
+// A guest's exclusive turn (write lock) outlives the holder that has granted the turn.
 //
-// The problem: the line is in the holder's memory, and that process may end at any moment.
+// The problem: the queue of turns is in the holder's memory, and the holder may exit at any moment.
 //
-// Invariant: a guest uses an exclusive turn only if it has pinned the turn's id while the lender still held
-// the file. So every later holder finds the pin.
+// Invariant: a guest uses an exclusive turn only if it has pinned the turn's id, by a lock on the database file,
+// while the granting holder still held the file. So every later holder finds the pin.
 //
 // Steps:
 //
-//  1. The guest gets the turn, pins it, and checks that the lender is still there. Otherwise it asks the next holder.
-//  2. It reports regularly for how long its batch has been idle. It unpins the turn when either side has ended that.
-//  3. A new holder begins with the latest pinned turn under way. Any earlier one was over before that began.
-//  4. The guest resumes its reports there. The turn ends if the pin goes, or if the reports stay away.
+//  1. The guest gets the turn, pins its id, and checks that the granting holder is still there. Otherwise the guest
+//     asks the next holder.
+//  2. The guest sends heartbeats that report how long its batch has been idle. It removes the pin once the guest or
+//     the holder has ended the turn.
+//  3. A new holder starts with the latest pinned turn in progress. Every earlier turn had ended before that turn
+//     began.
+//  4. The guest resumes its heartbeats with the new holder. The turn ends if the pin is removed, or if the
+//     heartbeats stop.
 //
-// This file has the owner's side, and turn.go the holder's.
+// The guest's part begins at guest.borrowTurn, and the holder's at guestSession.lendTurnToBatch and
+// Engine.inheritTurn.
 
-// A guest that has an exclusive turn sends a heartbeat every alivePeriod. It loses the turn after silenceLimit without one.
+// A guest that has an exclusive turn sends a heartbeat every heartbeatPeriod. The guest loses the turn after
+// heartbeatTimeout without a heartbeat.
 const (
-	alivePeriod  = time.Second
-	silenceLimit = 10 * time.Second
+	heartbeatPeriod  = time.Second
+	heartbeatTimeout = 10 * time.Second
 )
 
-// Turn is a transaction's right to make the next commit, in the holder or in a guest. It may be lost at any
-// time. The commit then waits like any other write.
+// Turn is a transaction's right to make the next commit, in the holder or in a guest. A turn may be lost at any
+// time; the transaction's commit then waits like any other write.
 type Turn struct {
-	// ID is for the commit, which ends the turn; see [commit.WithTurn].
+	// ID identifies the turn. Pass it with [commit.WithTurn] to the commit, which ends the turn.
 	ID commit.TurnID
-	// Activity is where the transaction records its calls.
+	// Activity records when the transaction last made a call, so that an idle turn can be ended.
 	Activity *commit.Activity
-	// End may be called again, and concurrently.
+	// End gives up the turn. It may be called again, and concurrently.
 	End func()
 }
 
-// TakeTurn is [commit.Queue.TakeTurn] in whichever process holds the file. It returns nil, and no
-// error, if that one gives no turns to batches, as those up to release c762c764 do not.
+// TakeTurn waits for a turn (the write lock) from whichever process holds the file; see [commit.Queue.TakeTurn]. It
+// returns nil and no error if the holder grants no turns to batches, as holders up to release 0.6 do not.
 func (e *Engine) TakeTurn(ctx context.Context, patience time.Duration) (*Turn, error) {
 	if err := commit.CheckOwner(ctx); err != nil {
 		return nil, err
@@ -56,25 +62,26 @@ func (e *Engine) TakeTurn(ctx context.Context, patience time.Duration) (*Turn, e
 	if e.guest != nil {
 		return e.guest.borrowTurn(ctx, patience)
 	}
-	e.loans.asked.Add(1)
-	t, err := e.ownTurn(ctx, commit.TurnOptions{Patience: patience, Process: os.Getpid()})
+	e.lentTurns.requests.Add(1)
+	t, err := e.takeLocalTurn(ctx, commit.TurnOptions{Patience: patience, Process: os.Getpid()})
 	if err != nil {
 		return nil, err
 	}
 	return &Turn{t.ID(), &t.Activity, t.End}, nil
 }
 
-// ownTurn takes a turn in this engine's queue.
-func (e *Engine) ownTurn(ctx context.Context, options commit.TurnOptions) (*commit.Turn, error) {
+// takeLocalTurn takes a turn in this engine's own commit queue.
+func (e *Engine) takeLocalTurn(ctx context.Context, options commit.TurnOptions) (*commit.Turn, error) {
 	t, err := e.Queue.TakeTurn(ctx, options)
 	if err != nil {
 		return nil, err
 	}
-	return t, e.reserve(ctx, t)
+	return t, e.reserveTurn(ctx, t)
 }
 
-// reserve calls [commit.Queue.Reserve] for a turn that begins. An error ends the turn.
-func (e *Engine) reserve(ctx context.Context, t *commit.Turn) error {
+// reserveTurn extends a new turn to other machines, if the database has a bucket; see [commit.Queue.Reserve]. An
+// error ends the turn.
+func (e *Engine) reserveTurn(ctx context.Context, t *commit.Turn) error {
 	t.Activity.Begin()
 	defer t.Activity.End()
 	err := e.Queue.Reserve(ctx, t)
@@ -84,22 +91,25 @@ func (e *Engine) reserve(ctx context.Context, t *commit.Turn) error {
 	return err
 }
 
-// Hurry is [commit.Queue.Hurry] in whichever process holds the file. It does not wait.
+// Hurry tells the commit queue of whichever process holds the file that a waiting write is about to give up; see
+// [commit.Queue.Hurry]. It does not wait.
 func (e *Engine) Hurry() {
 	if e.guest != nil {
-		e.guest.link.tell(&message{Op: opHurry})
+		e.guest.link.sendOneWay(&message{Op: opHurry})
 	} else if e.Queue != nil {
 		e.Queue.Hurry()
 	}
 }
 
+// borrowTurn asks the holder for a turn for a batch. It returns nil and no error if the holder's release grants no
+// such turns.
 func (g *guest) borrowTurn(ctx context.Context, patience time.Duration) (t *Turn, err error) {
-	g.numbering.Lock()
+	g.lastTurnMu.Lock()
 	g.lastTurn = g.lastTurn.Next()
 	m := &message{Op: opTurn, Patience: patience, NewTurn: g.lastTurn, Process: os.Getpid()}
-	g.numbering.Unlock()
+	g.lastTurnMu.Unlock()
 	m.Deadline, _ = ctx.Deadline()
-	err = g.link.use(ctx, func(to *peer) error {
+	err = g.link.withHolder(ctx, func(to *holderConn) error {
 		if !to.hello.LendsTurns {
 			return nil
 		}
@@ -108,7 +118,7 @@ func (g *guest) borrowTurn(ctx context.Context, patience time.Duration) (t *Turn
 			return err
 		}
 		answer, err := receive(ctx, call)
-		if err != nil || ctx.Err() != nil { // a canceled call has no turn, whatever its answer
+		if err != nil || ctx.Err() != nil { // canceling the call has ended the turn, even if the answer granted it
 			hangUp(call)
 			return cmp.Or(err, ctx.Err())
 		}
@@ -116,7 +126,7 @@ func (g *guest) borrowTurn(ctx context.Context, patience time.Duration) (t *Turn
 		if patience != 0 {
 			return nil
 		}
-		g.keepTurn(t, call)
+		g.pinAndHeartbeat(t, call)
 		if !to.IsAnnounced(g.engine.Container) {
 			t.End()
 			t = nil
@@ -132,45 +142,48 @@ func hangUp(call *holder.Call[message]) {
 	call.Close()
 }
 
-// keepTurn pins an exclusive turn, and reports on it to each holder until it ends. It takes the turn's call over.
-func (g *guest) keepTurn(t *Turn, call *holder.Call[message]) {
+// pinAndHeartbeat pins an exclusive turn. Until the turn ends, it sends heartbeats to the current holder, and to
+// any later one. It takes ownership of call, the turn's opTurn call.
+func (g *guest) pinAndHeartbeat(t *Turn, call *holder.Call[message]) {
 	unpin := g.engine.Container.Pin(container.PinTurn, int64(t.ID))
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	t.Activity = new(commit.Activity)
 	t.Activity.Touch()
 	t.End = func() {
-		unpin() // first, or the holder would wait for the pin to go
+		unpin() // unpin first, or the holder would wait for the pin to be removed
 		cancel()
 		work.Wait()
 	}
 	work.Go(func() {
 		defer unpin()
-		err := t.report(ctx, call)
-		if g.link.lost(err) {
-			_ = g.link.use(ctx, func(to *peer) error { return t.resume(ctx, to) }) // the turn is over either way
+		err := t.sendHeartbeats(ctx, call)
+		if g.link.isHolderLost(err) {
+			// The turn has ended, with or without an error.
+			_ = g.link.withHolder(ctx, func(to *holderConn) error { return t.resume(ctx, to) })
 		}
 	})
 }
 
-// resume is report to a holder that has inherited the turn.
-func (t *Turn) resume(ctx context.Context, to *peer) error {
-	call, err := to.call(ctx, &message{Op: opResume, InTurn: t.ID, Process: os.Getpid(), Idle: t.Activity.Idle()})
+// resume reclaims the turn from a new holder that has inherited it, and sends heartbeats to that holder.
+func (t *Turn) resume(ctx context.Context, to *holderConn) error {
+	call, err := to.call(ctx, &message{Op: opResumeTurn, InTurn: t.ID, Process: os.Getpid(), Idle: t.Activity.Idle()})
 	if err != nil {
 		return err
 	}
-	return t.report(ctx, call)
+	return t.sendHeartbeats(ctx, call)
 }
 
-// report tells the holder that this process runs, and then ends the call. It returns nil if the holder has ended the turn.
-func (t *Turn) report(ctx context.Context, call *holder.Call[message]) error {
+// sendHeartbeats sends opHeartbeat messages on call until the turn, the connection or ctx ends, and then closes the
+// call. It returns nil if the holder has ended the turn.
+func (t *Turn) sendHeartbeats(ctx context.Context, call *holder.Call[message]) error {
 	defer hangUp(call)
 	for {
-		_, err := receiveWithin(ctx, call, alivePeriod)
+		_, err := receiveWithin(ctx, call, heartbeatPeriod)
 		if !errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
-		call.Send(&message{Op: opAlive, Idle: t.Activity.Idle()})
+		call.Send(&message{Op: opHeartbeat, Idle: t.Activity.Idle()})
 	}
 }
 
@@ -180,7 +193,7 @@ func receiveWithin(ctx context.Context, call *holder.Call[message], limit time.D
 	return call.Receive(ctx)
 }
 
-// withDeadline is context.WithDeadline, for which the zero time is none.
+// withDeadline works like context.WithDeadline, except that the zero time means no deadline.
 func withDeadline(ctx context.Context, deadline time.Time) (context.Context, context.CancelFunc) {
 	if deadline.IsZero() {
 		return ctx, func() {}
@@ -188,28 +201,29 @@ func withDeadline(ctx context.Context, deadline time.Time) (context.Context, con
 	return context.WithDeadline(ctx, deadline)
 }
 
-// pinPoll is how often a holder looks at the pin of a turn whose owner is not connected.
+// pinPoll is how often a holder checks the pin of a turn whose owner is not connected.
 const pinPoll = 10 * time.Millisecond
 
-// loans is what a holder knows of the turns of batches.
-type loans struct {
-	asked    atomic.Int64 // counts the turns that batches have asked for
-	awaiting sync.Map     // has each *commit.Turn whose owner is not connected
-	work     sync.WaitGroup
+// lentTurns is a holder's state about the turns that it grants to batches.
+type lentTurns struct {
+	requests      atomic.Int64 // counts the turns that batches have asked for
+	awaitingOwner sync.Map     // the keys are each *commit.Turn whose owner is not connected
+	work          sync.WaitGroup
 }
 
-// close ends the waits for owners. Their pins stay for the next holder.
-func (l *loans) close() {
-	l.awaiting.Clear()
+// close stops waiting for disconnected owners, without ending their turns. The turns stay pinned for the next
+// holder.
+func (l *lentTurns) close() {
+	l.awaitingOwner.Clear()
 	l.work.Wait()
 }
 
-// drain refuses new exclusive turns, and waits at most MaxWait for the present one. Each of them holds
-// a read lock on lending, so drain takes the write lock.
-func drain(lending *sync.RWMutex) {
+// drainExclusiveTurns makes the holder refuse new exclusive turns, and waits at most commit.MaxWait for the current
+// one to end. Each exclusive turn holds a read lock on exclusiveTurns, so this function takes the write lock.
+func drainExclusiveTurns(exclusiveTurns *sync.RWMutex) {
 	returned := make(chan struct{})
 	go func() {
-		lending.Lock() // for good
+		exclusiveTurns.Lock() // never unlocked
 		close(returned)
 	}()
 	select {
@@ -218,11 +232,12 @@ func drain(lending *sync.RWMutex) {
 	}
 }
 
-// lendToPlan gives a guest a turn, unless its batch has one, and commits what it plans in that.
-func (v *visit) lendToPlan(ctx context.Context, call *holder.Call[message], m, answer *message) (err error) {
+// lendTurnToPlan grants a guest a turn, unless the guest's batch already has one. It then receives the write that
+// the guest has planned, and commits the write in that turn.
+func (v *guestSession) lendTurnToPlan(ctx context.Context, call *holder.Call[message], m, answer *message) (err error) {
 	e := v.engine
 	if m.Forgets {
-		if err := e.needSound(ctx); err != nil {
+		if err := e.requireSoundTables(ctx); err != nil {
 			return err
 		}
 		if err := e.UpdateNeeds(ctx); err != nil {
@@ -241,9 +256,9 @@ func (v *visit) lendToPlan(ctx context.Context, call *holder.Call[message], m, a
 		}
 		write = t.Commit
 	}
-	used := new(turn) // the content in use, which a forget must keep
+	used := new(neededByHolder) // the content in use, which a forget must retain
 	if m.Forgets {
-		if err := e.describeUse(ctx, used); err != nil {
+		if err := e.listNeeded(ctx, used); err != nil {
 			return err
 		}
 	}
@@ -255,39 +270,40 @@ func (v *visit) lendToPlan(ctx context.Context, call *holder.Call[message], m, a
 	return v.commit(ctx, planned.Write, write, answer)
 }
 
-// lendToBatch gives a guest's batch a turn. The batch sends its edits by another call.
-func (v *visit) lendToBatch(ctx context.Context, call *holder.Call[message], m *message) error {
-	v.engine.loans.asked.Add(1)
+// lendTurnToBatch grants a turn to a guest's batch, and returns when the turn or the call has ended. The batch
+// sends its edits in a separate call.
+func (v *guestSession) lendTurnToBatch(ctx context.Context, call *holder.Call[message], m *message) error {
+	v.engine.lentTurns.requests.Add(1)
 	v.retries.stop()
 	t, err := v.takeTurn(ctx, m)
 	if err != nil {
 		return err
 	}
 	if m.Patience == 0 {
-		if !v.lending.TryRLock() { // the guest asks the next holder, once this one has hung up
+		if !v.exclusiveTurns.TryRLock() { // this holder is closing; after the disconnect, the guest asks the next holder
 			t.End()
 			<-ctx.Done()
 			return ctx.Err()
 		}
-		defer v.lending.RUnlock()
+		defer v.exclusiveTurns.RUnlock()
 	}
 	v.turns.Store(m.NewTurn, t)
 	defer v.turns.Delete(m.NewTurn)
 	call.Send(&message{Op: opTurn, InTurn: t.ID()})
-	v.engine.followOwner(ctx, call, t, m.Patience == 0)
+	v.engine.receiveHeartbeats(ctx, call, t, m.Patience == 0)
 	return nil
 }
 
-// takeTurn waits for the turn that an opTurn asks for.
-func (v *visit) takeTurn(ctx context.Context, m *message) (*commit.Turn, error) {
+// takeTurn waits for the turn that the opTurn message m asks for.
+func (v *guestSession) takeTurn(ctx context.Context, m *message) (*commit.Turn, error) {
 	ctx, cancel := withDeadline(ctx, m.Deadline)
 	defer cancel()
-	return v.engine.ownTurn(ctx, commit.TurnOptions{Patience: m.Patience, Plan: m.NewTurn == 0, Process: m.Process})
+	return v.engine.takeLocalTurn(ctx, commit.TurnOptions{Patience: m.Patience, Plan: m.NewTurn == 0, Process: m.Process})
 }
 
-// findTurn returns a turn, or nil unless that is under way. It accepts the holder's id, and also the
-// number that the guest has given its request in NewTurn.
-func (v *visit) findTurn(id commit.TurnID) *commit.Turn {
+// findTurn returns the turn with an id, or nil if that turn is not in progress. id is either the holder's id for
+// the turn, or the number that the guest sent in NewTurn.
+func (v *guestSession) findTurn(id commit.TurnID) *commit.Turn {
 	stored, _ := v.turns.Load(id)
 	numbered, found := stored.(*commit.Turn)
 	if found {
@@ -296,11 +312,13 @@ func (v *visit) findTurn(id commit.TurnID) *commit.Turn {
 	return v.engine.Queue.FindTurn(id)
 }
 
-// followOwner takes a guest's reports until its turn or its call is over. Only an exclusive turn needs them.
-func (e *Engine) followOwner(ctx context.Context, call *holder.Call[message], t *commit.Turn, exclusive bool) {
-	// Periods are counted, so that a pause of this process is not taken for the guest's silence.
-	for silence := time.Duration(0); silence < silenceLimit && !t.IsOver(); {
-		m, err := receiveWithin(ctx, call, alivePeriod)
+// receiveHeartbeats receives a guest's heartbeats until the guest's turn or call has ended. Missing heartbeats end
+// only an exclusive turn.
+func (e *Engine) receiveHeartbeats(ctx context.Context, call *holder.Call[message], t *commit.Turn, exclusive bool) {
+	// Count periods instead of reading the clock, so that a pause of this process is not mistaken for the guest's
+	// silence.
+	for silence := time.Duration(0); silence < heartbeatTimeout && !t.IsOver(); {
+		m, err := receiveWithin(ctx, call, heartbeatPeriod)
 		switch {
 		case err == nil:
 			silence = 0
@@ -309,22 +327,22 @@ func (e *Engine) followOwner(ctx context.Context, call *holder.Call[message], t 
 			e.awaitOwner(t)
 			return
 		case exclusive:
-			silence += alivePeriod
+			silence += heartbeatPeriod
 		}
 	}
 	t.End()
 }
 
-// pinnedTurn returns the latest turn that any process has pinned, or zero.
+// pinnedTurn returns the id of the latest turn that any process has pinned, or zero.
 func (e *Engine) pinnedTurn() (latest commit.TurnID) {
-	pins, _ := e.Container.Pins(container.PinTurn) // an error only loses the turn, which is safe: its commit is checked
+	pins, _ := e.Container.Pins(container.PinTurn) // an error only loses the turn; that is safe, since each commit is validated
 	for _, pin := range pins {
 		latest = max(latest, commit.TurnID(pin.Last))
 	}
 	return latest
 }
 
-// inheritTurn continues the turn that the previous holder has lent, if there is one.
+// inheritTurn continues the exclusive turn that the previous holder had granted, if a guest still pins one.
 func (e *Engine) inheritTurn() {
 	id := e.pinnedTurn()
 	if id != 0 {
@@ -332,69 +350,72 @@ func (e *Engine) inheritTurn() {
 	}
 }
 
-// awaitOwner ends a turn whose owner is not connected, unless that keeps its pin and resumes in time. It returns at once.
+// awaitOwner waits in the background for the disconnected owner of a turn. It ends the turn if the owner removes
+// its pin, or does not resume within heartbeatTimeout.
 func (e *Engine) awaitOwner(t *commit.Turn) {
-	e.loans.awaiting.Store(t, nil)
-	e.loans.work.Go(func() {
-		for range silenceLimit / pinPoll {
-			_, awaited := e.loans.awaiting.Load(t)
+	e.lentTurns.awaitingOwner.Store(t, nil)
+	e.lentTurns.work.Go(func() {
+		for range heartbeatTimeout / pinPoll {
+			_, awaited := e.lentTurns.awaitingOwner.Load(t)
 			if !awaited || t.IsOver() || e.pinnedTurn() != t.ID() {
 				break
 			}
 			<-time.After(pinPoll)
 		}
-		if e.loans.awaiting.CompareAndDelete(t, nil) {
+		if e.lentTurns.awaitingOwner.CompareAndDelete(t, nil) {
 			t.End()
 		}
 	})
 }
 
-// resume gives an inherited turn back to its owner.
-func (v *visit) resume(ctx context.Context, call *holder.Call[message], m *message) error {
+// resumeTurn handles an opResumeTurn: it returns an inherited turn to its owner, and receives the owner's
+// heartbeats.
+func (v *guestSession) resumeTurn(ctx context.Context, call *holder.Call[message], m *message) error {
 	e := v.engine
 	t := e.Queue.FindTurn(m.InTurn)
-	if !e.loans.awaiting.CompareAndDelete(t, nil) {
+	if !e.lentTurns.awaitingOwner.CompareAndDelete(t, nil) {
 		return commit.ErrLate
 	}
-	if v.lending.TryRLock() { // or else the turn goes on to the next holder
-		defer v.lending.RUnlock()
+	if v.exclusiveTurns.TryRLock() { // if this holder is closing, the next holder inherits the turn instead
+		defer v.exclusiveTurns.RUnlock()
 	}
 	t.SetProcess(m.Process)
-	if err := e.reserve(ctx, t); err != nil {
+	if err := e.reserveTurn(ctx, t); err != nil {
 		return err
 	}
 	t.Activity.SetIdle(m.Idle)
-	e.followOwner(ctx, call, t, true)
+	e.receiveHeartbeats(ctx, call, t, true)
 	return nil
 }
 
-// retryRest is for how long a guest gets no unasked turn, after it has left one unused.
-const retryRest = 10 * commit.Patience
+// legacyTurnBackoff is how long legacyRetryTurns takes no turn for a guest, after the guest has left one unused.
+const legacyTurnBackoff = 10 * commit.Patience
 
-// oldRetries takes turns on behalf of a guest of release c762c764. That asks for none, and so would lose every
-// race against batches that do. After a conflict, its holder waits for a turn before it answers. The guest's next
-// write is that turn's commit. It may be used concurrently.
-type oldRetries struct {
-	mu      sync.Mutex
-	turn    *commit.Turn // or nil
-	asked   int64        // loans.asked at the guest's last conflict
-	resumes time.Time    // the end of a retryRest
-	stopped bool
+// legacyRetryTurns takes turns on behalf of a guest of release 0.6. Such a guest never asks for a turn, and so
+// would lose every race against batches that do. After a conflict, the holder therefore waits for a turn before it
+// answers the guest. The guest's next write is committed in that turn. The methods may be called concurrently.
+type legacyRetryTurns struct {
+	mu           sync.Mutex
+	turn         *commit.Turn // the turn for the guest's next write, or nil
+	lastRequests int64        // the value of lentTurns.requests at the guest's last conflict
+	backoffUntil time.Time    // no turn is taken before this time; see legacyTurnBackoff
+	stopped      bool
 }
 
-// prepare takes a turn for the guest's next try, if other batches have asked for any since its last conflict.
-func (r *oldRetries) prepare(ctx context.Context, e *Engine) {
+// prepare takes a turn for the guest's next attempt, if other batches have asked for turns since the guest's last
+// conflict.
+func (r *legacyRetryTurns) prepare(ctx context.Context, e *Engine) {
 	r.mu.Lock()
-	before := r.asked
-	r.asked = e.loans.asked.Load()
-	needed := r.asked != before && !r.stopped && e.options.Now().After(r.resumes)
+	before := r.lastRequests
+	r.lastRequests = e.lentTurns.requests.Load()
+	needed := r.lastRequests != before && !r.stopped && e.options.Now().After(r.backoffUntil)
 	r.mu.Unlock()
 	if !needed {
 		return
 	}
-	t, err := e.ownTurn(commit.Unattended(ctx), commit.TurnOptions{Patience: commit.Patience})
+	t, err := e.takeLocalTurn(commit.Unattended(ctx), commit.TurnOptions{Patience: commit.Patience})
 	if err != nil {
-		return // the guest tries without one
+		return // the guest retries without a turn
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -404,20 +425,21 @@ func (r *oldRetries) prepare(ctx context.Context, e *Engine) {
 	}
 }
 
-// take returns the turn that prepare has taken, or nil.
-func (r *oldRetries) take(now time.Time) *commit.Turn {
+// take returns and clears the turn that prepare has taken. It returns nil if there is none.
+func (r *legacyRetryTurns) take(now time.Time) *commit.Turn {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	t := r.turn
 	r.turn = nil
-	if t != nil && t.IsOver() { // others have waited in vain: the program may not try again at all
-		r.resumes = now.Add(retryRest)
+	if t != nil && t.IsOver() { // the turn expired unused while others waited; this guest may never retry
+		r.backoffUntil = now.Add(legacyTurnBackoff)
 	}
 	return t
 }
 
-// stop is called when the guest has left, or has shown that it asks for its own turns.
-func (r *oldRetries) stop() {
+// stop ends any pending turn, and prevents further ones. It is called when the guest has disconnected, or has shown
+// that it asks for its own turns.
+func (r *legacyRetryTurns) stop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stopped = true

@@ -11,16 +11,16 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// Usage is the space that some files take. The root package's Usage describes the fields.
+// Usage is the space that a set of files takes. The root package's Usage documents the fields.
 type Usage struct {
 	Path                           string
 	Files, Logical, Unique, Stored int64
 }
 
-// MeasureUsage adds up the files of a walk: all of them, and those of each directory at the walk's top.
-// read must show the revision of the walk. The first error ends the measurement.
+// MeasureUsage adds up the space of the files in a walk: in total, and for each top-level directory of the walk.
+// read must show the same revision as the walk. The first error ends the measurement.
 func MeasureUsage(read tree.Reader, walk iter.Seq2[tree.Step, error]) (total Usage, directories []Usage, err error) {
-	m := meter{read: read, chunks: make(counted), payloads: make(counted)}
+	m := usageMeter{read: read, chunks: make(countedRows), payloads: make(countedRows)}
 	for step, err := range walk {
 		if err == nil {
 			err = m.add(step)
@@ -32,58 +32,59 @@ func MeasureUsage(read tree.Reader, walk iter.Seq2[tree.Step, error]) (total Usa
 	if err := m.flush(); err != nil {
 		return Usage{}, nil, err
 	}
-	return m.total, m.parts, nil
+	return m.total, m.directories, nil
 }
 
-// meteredAtOnce is how many files get their chunks from one read transaction.
-const meteredAtOnce = 1024
+// filesPerRead is the number of files whose chunks a usageMeter looks up in one read transaction.
+const filesPerRead = 1024
 
-// meter adds up the files of a walk.
-type meter struct {
-	read  tree.Reader
-	total Usage
-	parts []Usage
-	// files have yet to be counted.
-	files []meteredFile
-	// payloads has only those of several chunks.
-	chunks, payloads counted
+// usageMeter adds up the space of the files in a walk.
+type usageMeter struct {
+	read        tree.Reader
+	total       Usage
+	directories []Usage
+	// pending has the files that have not been counted yet.
+	pending []meteredFile
+	// chunks and payloads record the rows that have been counted. payloads has only payloads of several chunks.
+	chunks, payloads countedRows
 }
 
 type meteredFile struct {
 	tree.Step
-	part int // one-based position in parts; zero for a file that is in none
+	directory int // one-based index into usageMeter.directories; zero for a top-level file
 }
 
-// counted has, by row, the last part in which something was counted.
-type counted map[int64]int
+// countedRows maps a row id to the last directory in which the row was counted, as in meteredFile.directory.
+type countedRows map[int64]int
 
-// count notes a row, and reports whether it is new to the total and to a part.
-func (c counted) count(row int64, part int) (inTotal, inPart bool) {
+// count records that a row is used in a directory. It reports whether the row is new to the total, and whether it
+// is new to the directory.
+func (c countedRows) count(row int64, directory int) (inTotal, inDirectory bool) {
 	last, known := c[row]
-	c[row] = max(last, part)
-	return !known, part > last
+	c[row] = max(last, directory)
+	return !known, directory > last
 }
 
-func (m *meter) add(step tree.Step) error {
+func (m *usageMeter) add(step tree.Step) error {
 	nested := strings.Contains(step.Path, "/")
 	switch {
 	case step.Node.File && nested:
-		m.files = append(m.files, meteredFile{step, len(m.parts)})
+		m.pending = append(m.pending, meteredFile{step, len(m.directories)})
 	case step.Node.File:
-		m.files = append(m.files, meteredFile{step, 0})
+		m.pending = append(m.pending, meteredFile{step, 0})
 	case !nested && step.Path != "":
-		m.parts = append(m.parts, Usage{Path: step.Path})
+		m.directories = append(m.directories, Usage{Path: step.Path})
 	}
-	if len(m.files) < meteredAtOnce {
+	if len(m.pending) < filesPerRead {
 		return nil
 	}
 	return m.flush()
 }
 
-// flush counts the files that wait.
-func (m *meter) flush() error {
-	files := m.files
-	m.files = m.files[:0]
+// flush counts the pending files.
+func (m *usageMeter) flush() error {
+	files := m.pending
+	m.pending = m.pending[:0]
 	rows := make([]int64, len(files))
 	for i := range files {
 		rows[i] = files[i].Node.Payload
@@ -100,19 +101,19 @@ func (m *meter) flush() error {
 	})
 }
 
-// addFile counts a file, whose only chunk may be known.
-func (m *meter) addFile(view *catalog.View, f *meteredFile, only *catalog.Chunk) error {
+// addFile counts one file. only is the file's single chunk, or has a zero ID if the chunks must be looked up.
+func (m *usageMeter) addFile(view *catalog.View, f *meteredFile, only *catalog.Chunk) error {
 	m.total.Files++
 	m.total.Logical += f.Node.Size
-	if f.part > 0 {
-		m.parts[f.part-1].Files++
-		m.parts[f.part-1].Logical += f.Node.Size
+	if f.directory > 0 {
+		m.directories[f.directory-1].Files++
+		m.directories[f.directory-1].Logical += f.Node.Size
 	}
 	if only.ID != 0 {
-		m.addChunk(only, f.part)
+		m.addChunk(only, f.directory)
 		return nil
 	}
-	if inTotal, inPart := m.payloads.count(f.Node.Payload, f.part); !inTotal && !inPart {
+	if inTotal, inDirectory := m.payloads.count(f.Node.Payload, f.directory); !inTotal && !inDirectory {
 		return nil
 	}
 	p, _, err := view.FindPayload(f.Node.Payload)
@@ -120,20 +121,20 @@ func (m *meter) addFile(view *catalog.View, f *meteredFile, only *catalog.Chunk)
 		var chunks []catalog.Chunk
 		chunks, at, err = payload.Run(view, &p, at)
 		for i := range chunks {
-			m.addChunk(&chunks[i], f.part)
+			m.addChunk(&chunks[i], f.directory)
 		}
 	}
 	return err
 }
 
-func (m *meter) addChunk(c *catalog.Chunk, part int) {
-	inTotal, inPart := m.chunks.count(c.ID, part)
+func (m *usageMeter) addChunk(c *catalog.Chunk, directory int) {
+	inTotal, inDirectory := m.chunks.count(c.ID, directory)
 	if inTotal {
 		m.total.Unique += c.Size
 		m.total.Stored += c.Kept()
 	}
-	if inPart {
-		m.parts[part-1].Unique += c.Size
-		m.parts[part-1].Stored += c.Kept()
+	if inDirectory {
+		m.directories[directory-1].Unique += c.Size
+		m.directories[directory-1].Stored += c.Kept()
 	}
 }

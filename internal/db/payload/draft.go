@@ -79,8 +79,8 @@ func (d *Draft) Digest() digest.Digest { return d.published.Digest }
 // Number returns the number that identifies the draft in a guest's messages to the holder.
 func (d *Draft) Number() uint64 { return d.number }
 
-// IsOf reports whether the draft belongs to store s.
-func (d *Draft) IsOf(s *Store) bool { return d.store == s }
+// BelongsTo reports whether the draft belongs to store s.
+func (d *Draft) BelongsTo(s *Store) bool { return d.store == s }
 
 // Size returns the payload's size in bytes.
 func (d *Draft) Size() int64 { return d.published.Size }
@@ -658,8 +658,7 @@ func (s *Store) Hold(data []byte) *Draft {
 	return d
 }
 
-// Hold ends the upload, and returns its content as an in-memory draft; see [Store.Hold]. If that is not possible,
-// Hold returns nil and the upload stays open.
+// Hold ends the upload, and returns its content as an in-memory draft; see [Store.Hold]. If that is not possible, the result is nil and the upload stays open.
 func (u *Upload) Hold() (d *Draft) {
 	all, ok := u.inlineContent()
 	if ok {
@@ -680,7 +679,7 @@ func (u *Upload) inlineContent() (all []byte, ok bool) {
 	return u.spool.Bytes()
 }
 
-// Held returns the content of an in-memory draft made by Hold, and nil for any other draft. The caller must not
+// Held returns the content of an in-memory draft from Store.Hold, and nil for any other draft. The caller must not
 // modify the bytes.
 func (d *Draft) Held() []byte { return d.content }
 

@@ -20,7 +20,7 @@ func TestPublishingLooksAtTheRowsThatAreThereThen(t *testing.T) {
 	p, other := newFixture(t, 64<<20), newFixture(t, 64<<20)
 	data := noise.Bytes(1, 1000)
 	p.upload(t, data)
-	other.upload(t, noise.Bytes(2, 1000)) // takes the row that the first place had
+	other.upload(t, noise.Bytes(2, 1000)) // takes the row id that the first store had
 	d, late := p.draft(t, data), p.draft(t, data)
 	defer d.Abandon()
 	defer late.Abandon()

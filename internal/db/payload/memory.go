@@ -24,8 +24,8 @@ const minReusableSize = 64 << 10
 // keeps the sum within limit. It also allocates the buffers and pools them for reuse, so the count equals the
 // memory that is really allocated.
 type memory struct {
-	limit int64
-	fixed int64 // bytes reserved permanently; already subtracted from limit
+	limit          int64
+	permanentBytes int64 // bytes reserved permanently; already subtracted from limit
 	// reclaim evicts one cache entry or read-ahead chunk, and releases its memory through put or releaseCacheBytes.
 	// It reports false if nothing is left to evict. It is called without mu held.
 	reclaim func() bool
@@ -53,7 +53,7 @@ func (m *memory) reservePermanently(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.limit -= n
-	m.fixed += n
+	m.permanentBytes += n
 }
 
 // inUse returns how many bytes are in use, not counting the caches and idle buffers.
@@ -185,14 +185,14 @@ func (m *memory) get(ctx context.Context, size int64, what string) (*buffer, err
 }
 
 // getUploadBuffer returns a buffer for an upload, and waits like get. size is smallBuffer, mediumBuffer or
-// workingBuffer. A small or medium buffer is a piece of a slab if the budget allows a slab, and otherwise is
+// largeBuffer. A small or medium buffer is a piece of a slab if the budget allows a slab, and otherwise is
 // allocated alone.
 func (m *memory) getUploadBuffer(ctx context.Context, size int64, what string) (*buffer, error) {
 	large := func() *buffer {
-		if m.used-m.cacheBytes-m.idle.bytes+workingBuffer > m.limit {
-			return m.idle.take(workingBuffer)
+		if m.used-m.cacheBytes-m.idle.bytes+largeBuffer > m.limit {
+			return m.idle.take(largeBuffer)
 		}
-		return m.takeWhole(workingBuffer)
+		return m.takeWhole(largeBuffer)
 	}
 	medium := func() *buffer {
 		if b := m.takePiece(&m.medium, large); b != nil {
@@ -297,7 +297,7 @@ func (m *memory) await(ctx context.Context, what string, size int64, try func() 
 func (m *memory) outOfMemoryError(size int64, what string) error {
 	return newError(ErrNoMemory,
 		"%s of %d bytes does not fit: %d bytes of the memory budget of %d are in use; close streams or raise Options.MemoryBudget",
-		what, size, m.fixed+m.used-m.cacheBytes-m.idle.bytes, m.fixed+m.limit)
+		what, size, m.permanentBytes+m.used-m.cacheBytes-m.idle.bytes, m.permanentBytes+m.limit)
 }
 
 // checkWithinLimit returns an ErrNoMemory error if a buffer of size bytes is larger than the whole budget.
@@ -541,9 +541,9 @@ func (b *Buffer) Release() {
 // ordinary buffer again when all pieces are free. So no garbage is left when uploads change the sizes that they
 // need.
 const (
-	smallBuffer   = workingBuffer / piecesPerSlab / piecesPerSlab
-	mediumBuffer  = workingBuffer / piecesPerSlab
-	workingBuffer = chunk.Max
+	smallBuffer  = largeBuffer / piecesPerSlab / piecesPerSlab
+	mediumBuffer = largeBuffer / piecesPerSlab
+	largeBuffer  = chunk.Max
 
 	piecesPerSlab = 16
 	allPiecesUsed = 1<<piecesPerSlab - 1

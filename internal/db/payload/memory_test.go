@@ -151,7 +151,7 @@ func (p *fixture) tryDraft(t *testing.T, data []byte, watch *heapWatch) (*Draft,
 // TestIdleWorkAheadStarvesNobody has as many large uploads under way as the budget
 // has working buffers for, although each may take four while there is room.
 func TestIdleWorkAheadStarvesNobody(t *testing.T) {
-	p := newFixture(t, 4*workingBuffer+mediumBuffer) // one that grows has both buffers for a moment
+	p := newFixture(t, 4*largeBuffer+mediumBuffer) // one that grows has both buffers for a moment
 	data := noise.Bytes(1, 12<<20)
 	for i := range 4 {
 		u, err := p.NewUpload(t.Context())
@@ -222,14 +222,14 @@ func TestSmallUploadsTakeLittle(t *testing.T) {
 // TestASmallUploadNeedsLittleRoom starts an upload with less memory free than a large
 // upload's buffer needs.
 func TestASmallUploadNeedsLittleRoom(t *testing.T) {
-	p := newFixture(t, 2*workingBuffer+mediumBuffer/2)
+	p := newFixture(t, 2*largeBuffer+mediumBuffer/2)
 	for range 2 {
 		large, err := p.NewUpload(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer large.Close()
-		if _, err := large.Write(t.Context(), noise.Bytes(1, workingBuffer)); err != nil {
+		if _, err := large.Write(t.Context(), noise.Bytes(1, largeBuffer)); err != nil {
 			t.Fatal(err)
 		}
 	}

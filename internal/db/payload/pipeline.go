@@ -246,7 +246,7 @@ func (p *pipeline) tryExtraBuffer() *buffer {
 	if !may {
 		return nil
 	}
-	b := p.store.memory.getForBackground(workingBuffer)
+	b := p.store.memory.getForBackground(largeBuffer)
 	if b != nil {
 		p.mu.Lock()
 		p.buffers++

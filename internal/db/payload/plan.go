@@ -70,21 +70,21 @@ type Plan struct {
 	stop     context.CancelFunc
 	work     sync.WaitGroup
 
-	mu      sync.Mutex
-	changed sync.Cond
-	waiting [][]*PlannedRead // batches of reads whose chunks are in no window yet
-	open    []*window
-	filling *window             // the last open window, until its fetch begins; otherwise nil
-	written map[int64]localCopy // where earlier reads wrote each chunk, by row id
+	mu            sync.Mutex
+	changed       sync.Cond
+	unscheduled   [][]*PlannedRead // batches of reads whose chunks are in no window yet
+	openWindows   []*window
+	fillingWindow *window             // the last open window, until its fetch begins; otherwise nil
+	written       map[int64]localCopy // where earlier reads wrote each chunk, by row id
 }
 
 // window is a group of chunks that are fetched from the upstream together.
 type window struct {
-	chunks map[int64]*Wanted // by row id
-	fetch  []*Wanted         // the chunks to request: those in no other open window and in no local file
-	bytes  int64
-	pieces int
-	unread int // number of pieces that are neither read nor released
+	chunks  map[int64]*Wanted // by row id
+	toFetch []*Wanted         // the chunks to request: those in no other open window and in no local file
+	bytes   int64
+	pieces  int
+	unread  int // number of pieces that are neither read nor released
 }
 
 // plannedPiece is one occurrence of a chunk in a planned read.
@@ -134,7 +134,7 @@ func (p *Plan) Close() {
 
 // Add appends reads to the plan. The caller must start the reads in this order, and must release each read.
 func (p *Plan) Add(reads []*PlannedRead) {
-	p.update(func() { p.waiting = append(p.waiting, reads) })
+	p.update(func() { p.unscheduled = append(p.unscheduled, reads) })
 }
 
 // AddMissing adds a read for each of chunks that is not in the database file. The result is parallel to chunks,
@@ -186,12 +186,12 @@ func (p *Plan) run() {
 // records where the chunks lie there.
 func (p *Plan) scheduleRead(r *PlannedRead) {
 	var old *oldFile
-	if r.to.Old != nil && r.onlyChunk == nil {
-		old = &oldFile{file: r.to.Old}
+	if r.destination.Old != nil && r.onlyChunk == nil {
+		old = &oldFile{file: r.destination.Old}
 	}
 	offset := int64(0)
 	for c := range r.chunks {
-		if r.to.Present {
+		if r.destination.Present {
 			p.update(func() { r.recordWritten(c, offset) })
 		} else if !p.schedulePiece(r, c, old.find(c, offset)) {
 			return
@@ -200,12 +200,14 @@ func (p *Plan) scheduleRead(r *PlannedRead) {
 	}
 }
 
+// nextReads waits for the next batch of added reads, and removes it from p.unscheduled. It returns nil if the plan
+// has ended.
 func (p *Plan) nextReads() (reads []*PlannedRead) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.await(func() bool { return len(p.waiting) > 0 }) {
-		reads = p.waiting[0]
-		p.waiting = slices.Delete(p.waiting, 0, 1)
+	if p.await(func() bool { return len(p.unscheduled) > 0 }) {
+		reads = p.unscheduled[0]
+		p.unscheduled = slices.Delete(p.unscheduled, 0, 1)
 	}
 	return reads
 }
@@ -216,15 +218,15 @@ func (p *Plan) nextReads() (reads []*PlannedRead) {
 func (p *Plan) schedulePiece(r *PlannedRead, c *catalog.Chunk, old localCopy) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	hasCapacity := func() bool { return p.filling != nil || len(p.open) < maxOpenWindows }
+	hasCapacity := func() bool { return p.fillingWindow != nil || len(p.openWindows) < maxOpenWindows }
 	if !p.await(hasCapacity) || r.released {
 		return false
 	}
-	if p.filling == nil {
-		p.filling = &window{chunks: make(map[int64]*Wanted)}
-		p.open = append(p.open, p.filling)
+	if p.fillingWindow == nil {
+		p.fillingWindow = &window{chunks: make(map[int64]*Wanted)}
+		p.openWindows = append(p.openWindows, p.fillingWindow)
 	}
-	w := p.filling
+	w := p.fillingWindow
 	if w.chunks[c.ID] == nil {
 		w.chunks[c.ID] = p.findOrRequest(c, old)
 		if w.chunks[c.ID].local.file == nil {
@@ -243,7 +245,7 @@ func (p *Plan) schedulePiece(r *PlannedRead, c *catalog.Chunk, old localCopy) bo
 // findOrRequest returns the request for chunk c from an open window, or else creates one. The window that is being
 // filled fetches a new request, unless the database file or a local file has the chunk. p.mu is held.
 func (p *Plan) findOrRequest(c *catalog.Chunk, old localCopy) *Wanted {
-	for _, w := range p.open {
+	for _, w := range p.openWindows {
 		if w.chunks[c.ID] != nil {
 			return w.chunks[c.ID]
 		}
@@ -255,34 +257,34 @@ func (p *Plan) findOrRequest(c *catalog.Chunk, old localCopy) *Wanted {
 	if c.Local() || wanted.local.file != nil {
 		wanted.Deliver(nil, nil)
 	} else {
-		p.filling.fetch = append(p.filling.fetch, wanted)
+		p.fillingWindow.toFetch = append(p.fillingWindow.toFetch, wanted)
 	}
 	return wanted
 }
 
 // fetchWindow starts to fetch the window that is being filled, if any. p.mu is held.
 func (p *Plan) fetchWindow() {
-	if p.filling == nil {
+	if p.fillingWindow == nil {
 		return
 	}
-	chunks := p.filling.fetch
+	chunks := p.fillingWindow.toFetch
 	p.work.Go(func() { p.upstream.ReadAll(p.ctx, chunks) })
-	p.filling = nil
+	p.fillingWindow = nil
 	p.closeFinishedWindows()
 }
 
 // closeFinishedWindows closes the windows whose pieces are all read or released. p.mu is held.
 func (p *Plan) closeFinishedWindows() {
-	p.open = slices.DeleteFunc(p.open, func(w *window) bool { return w.unread == 0 && w != p.filling })
+	p.openWindows = slices.DeleteFunc(p.openWindows, func(w *window) bool { return w.unread == 0 && w != p.fillingWindow })
 	p.changed.Broadcast()
 }
 
 // PlannedRead is one read of a whole payload in a [Plan]. One goroutine uses it at a time.
 type PlannedRead struct {
-	plan      *Plan
-	digest    digest.Digest
-	onlyChunk *catalog.Chunk
-	to        Destination
+	plan        *Plan
+	digest      digest.Digest
+	onlyChunk   *catalog.Chunk
+	destination Destination
 
 	// plan.mu guards the fields below.
 	pieces      []plannedPiece // the scheduled pieces that have not been written yet
@@ -293,7 +295,7 @@ type PlannedRead struct {
 // NewRead returns a read of a payload, to pass to [Plan.Add]. only is the payload's single chunk if the caller
 // knows it, and otherwise nil.
 func (p *Plan) NewRead(payload digest.Digest, only *catalog.Chunk, to Destination) *PlannedRead {
-	return &PlannedRead{plan: p, digest: payload, onlyChunk: only, to: to}
+	return &PlannedRead{plan: p, digest: payload, onlyChunk: only, destination: to}
 }
 
 // chunks yields the payload's chunks in order. It stops silently if the catalog cannot be read.
@@ -441,8 +443,8 @@ func (l localCopy) read(c *catalog.Chunk, data []byte) bool {
 // recordWritten records that the read's destination file has chunk c at offset. plan.mu is held.
 func (r *PlannedRead) recordWritten(c *catalog.Chunk, offset int64) {
 	written := r.plan.written
-	if r.to.New != nil && (c.Size >= chunk.Min || len(written) < maxSmallWritten) {
-		written[c.ID] = localCopy{r.to.New, offset}
+	if r.destination.New != nil && (c.Size >= chunk.Min || len(written) < maxSmallWritten) {
+		written[c.ID] = localCopy{r.destination.New, offset}
 	}
 }
 

@@ -16,7 +16,7 @@ const readAheadChunks = 4
 type readAhead struct {
 	current *fetch
 	next    []*fetch    // the chunks that directly follow current, in order
-	planned []chunkRead // reads that plan has prepared and launch has not started yet
+	planned []chunkRead // reads that prepareFetch has prepared and launch has not started yet
 	work    sync.WaitGroup
 }
 
@@ -59,7 +59,7 @@ func (a *readAhead) advance(ctx context.Context, r *Reader, offset int64) error 
 		a.close(r.store) // the next chunk's memory was reclaimed, so start over
 	}
 	whole := sequential || offset == 0
-	f, err := a.plan(ctx, r, offset, true, whole)
+	f, err := a.prepareFetch(ctx, r, offset, true, whole)
 	if err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (a *readAhead) fill(ctx context.Context, r *Reader) {
 		if end >= r.payload.Size {
 			return
 		}
-		f, err := a.plan(ctx, r, end, false, true)
+		f, err := a.prepareFetch(ctx, r, end, false, true)
 		if err != nil || f == nil {
 			return // an error is reported when the caller reaches this chunk
 		}
@@ -115,9 +115,9 @@ func (a *readAhead) launch(ctx context.Context, s *Store) {
 	a.planned = nil
 }
 
-// plan prepares the read of the chunk that contains offset. If memory is short, it returns an error if required is
+// prepareFetch prepares the read of the chunk that contains offset. If memory is short, it returns an error if required is
 // set, and otherwise a nil fetch. whole means that the following chunks will be read too.
-func (a *readAhead) plan(ctx context.Context, r *Reader, offset int64, required, whole bool) (*fetch, error) {
+func (a *readAhead) prepareFetch(ctx context.Context, r *Reader, offset int64, required, whole bool) (*fetch, error) {
 	at, err := r.locate(ctx, offset)
 	if err != nil {
 		return nil, err

@@ -108,13 +108,14 @@ func (r *Reader) locate(ctx context.Context, offset int64) (span, error) {
 	return span{}, newError(ErrDamaged, "manifest of payload %v: no chunk holds byte %d", r.payload.Digest, offset)
 }
 
+// onlySpan returns the span of a payload that has a single chunk.
 func (r *Reader) onlySpan() span {
 	return span{row: r.onlyChunk.ID, size: r.onlyChunk.Size, hint: r.onlyChunk}
 }
 
 // explainIfForgotten turns a damage error into ErrForgotten if the payload no longer exists. That happens when a
-// process of an older release, which ignores pins, forgets a payload that is being read. Other errors are returned
-// unchanged.
+// process of release 0.4 or earlier, which ignores the pins of open payloads, forgets a payload that is being read.
+// Other errors are returned unchanged.
 func (s *Store) explainIfForgotten(ctx context.Context, p *catalog.Payload, err error) error {
 	if !IsDamage(err) {
 		return err

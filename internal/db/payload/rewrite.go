@@ -26,6 +26,7 @@ func Appending(ctx context.Context) context.Context { return context.WithValue(c
 // IsAppend reports whether a context comes from Appending.
 func IsAppend(ctx context.Context) bool { return ctx.Value(appendKey{}) != nil }
 
+// cutFuncFor returns the function that finds the chunk boundaries for an upload with context ctx.
 func cutFuncFor(ctx context.Context) func(window []byte, final bool) int {
 	if IsAppend(ctx) {
 		return chunk.CutAppended

@@ -75,7 +75,7 @@ func New(c *catalog.Catalog, h *heap.Heap, memory int64, log *slog.Logger) *Stor
 }
 
 // Uploads returns how many large uploads can run in parallel at full speed within the memory budget.
-func (s *Store) Uploads() int64 { return s.memory.limit / (pipelineBuffers * workingBuffer) }
+func (s *Store) Uploads() int64 { return s.memory.limit / (pipelineBuffers * largeBuffer) }
 
 // Held returns how many bytes of the memory budget are in use, not counting the caches and idle buffers.
 func (s *Store) Held() int64 { return s.memory.inUse() }
@@ -93,7 +93,7 @@ func (s *Store) cachedChunk(at span) (*buffer, error) {
 	}
 	if size := int64(len(b.data)); size != at.size {
 		s.releaseBuffer(b)
-		return nil, at.wrongSize(size)
+		return nil, at.wrongSizeError(size)
 	}
 	return b, nil
 }
@@ -293,7 +293,7 @@ func Run(v *catalog.View, p *catalog.Payload, offset int64) (chunks []catalog.Ch
 			return nil, 0, err
 		}
 		if chunks[i].Size != e.Size {
-			return nil, 0, span{row: e.Chunk, size: e.Size}.wrongSize(chunks[i].Size)
+			return nil, 0, span{row: e.Chunk, size: e.Size}.wrongSizeError(chunks[i].Size)
 		}
 	}
 	return chunks, segment.End(), nil

@@ -75,7 +75,7 @@ func (u *Upload) freeSpace(ctx context.Context, more int) ([]byte, error) {
 	}
 	if len(u.buffer.data) == cap(u.buffer.data) {
 		var err error
-		if cap(u.buffer.data) < workingBuffer {
+		if cap(u.buffer.data) < largeBuffer {
 			err = u.grow(ctx, more)
 		} else {
 			err = u.flush(ctx)
@@ -94,7 +94,7 @@ func (u *Upload) grow(ctx context.Context, more int) error {
 		u.buffer = whole
 		return nil
 	}
-	size := int64(workingBuffer)
+	size := int64(largeBuffer)
 	if len(u.buffer.data)+more <= mediumBuffer && cap(u.buffer.data) < mediumBuffer {
 		size = mediumBuffer
 	}
@@ -178,6 +178,7 @@ func (u *Upload) readOnce(ctx context.Context, r io.Reader) (n int, source, err 
 	return n, source, nil
 }
 
+// readChecked calls r.Read, and returns an error if r reports an impossible count.
 func readChecked(r io.Reader, p []byte) (int, error) {
 	n, err := r.Read(p)
 	if n < 0 || n > len(p) {

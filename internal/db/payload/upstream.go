@@ -34,7 +34,7 @@ func (s *Store) SetUpstream(r Upstream) {
 	s.upstream.Store(&upstreamRef{r})
 }
 
-func notLocal(c *catalog.Chunk) error {
+func notLocalError(c *catalog.Chunk) error {
 	return newError(ErrNotLocal, "the file has only a part of its content, and chunk %v is only in the bucket; open the file with the bucket", c.Digest)
 }
 
@@ -54,6 +54,7 @@ func (s *Store) readUpstream(ctx context.Context, c *catalog.Chunk, data []byte,
 	return err
 }
 
+// reportUse tells the upstream, if there is one, that a chunk was read from the database file.
 func (s *Store) reportUse(chunk int64) {
 	if r := s.upstream.Load(); r != nil {
 		r.Used(chunk)

@@ -27,7 +27,7 @@ func RecordLocation(c *catalog.Chunk) heap.Location {
 
 func (at span) end() int64 { return at.start + at.size }
 
-func (at span) wrongSize(size int64) error {
+func (at span) wrongSizeError(size int64) error {
 	return newError(ErrDamaged, "chunk row %d has %d bytes, its manifest says %d", at.row, size, at.size)
 }
 
@@ -46,7 +46,7 @@ func (s *Store) chunkRow(ctx context.Context, at span) (c catalog.Chunk, err err
 		return err
 	})
 	if err == nil && c.Size != at.size {
-		err = at.wrongSize(c.Size)
+		err = at.wrongSizeError(c.Size)
 	}
 	return c, err
 }
@@ -208,7 +208,7 @@ func (s *Store) withChunk(ctx context.Context, at span, read recordReader) (c ca
 			return catalog.Chunk{}, err
 		}
 		if !c.Local() {
-			return c, notLocal(&c)
+			return c, notLocalError(&c)
 		}
 		if try > 0 && c.Offset == last {
 			break

@@ -42,7 +42,7 @@ type slots chan struct{}
 // newSlots returns the two semaphores for waiting uploads, sized for a memory budget in bytes. streaming limits the
 // uploads that hold a buffer between calls, and draining those that are storing their spool.
 func newSlots(budget int64) (streaming, draining slots) {
-	buffers := min(budget/workingBuffer, 1<<20)
+	buffers := min(budget/largeBuffer, 1<<20)
 	return make(slots, max(buffers/5, min(buffers/2, 1))), make(slots, max(buffers/8, 1))
 }
 
@@ -91,7 +91,7 @@ func (u *Upload) writeSpooled(ctx context.Context, p []byte) (int, error) {
 		if u.beginStreaming(ctx) {
 			return u.Write(ctx, p)
 		}
-		if err := u.store.memory.checkWithinLimit(min(size, workingBuffer), "the upload's working buffer"); err != nil {
+		if err := u.store.memory.checkWithinLimit(min(size, largeBuffer), "the upload's working buffer"); err != nil {
 			return 0, err
 		}
 	}
@@ -110,7 +110,7 @@ func (u *Upload) beginStreaming(ctx context.Context) bool {
 	if !s.streamingSlots.tryTake() {
 		return false
 	}
-	b, err := s.memory.get(ctx, workingBuffer, "the upload's working buffer")
+	b, err := s.memory.get(ctx, largeBuffer, "the upload's working buffer")
 	if err != nil {
 		s.streamingSlots.release()
 		return false
@@ -126,7 +126,7 @@ func (u *Upload) drain(ctx context.Context) error {
 		return err
 	}
 	// Ask for one extra byte. Otherwise the full buffer would be grown before the spool's EOF is read.
-	b, err := s.memory.get(ctx, min(u.Size()+1, workingBuffer), "the upload's working buffer")
+	b, err := s.memory.get(ctx, min(u.Size()+1, largeBuffer), "the upload's working buffer")
 	if err != nil {
 		s.drainingSlots.release()
 		return err
