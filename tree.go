@@ -128,8 +128,7 @@ func (v Tree) lookupRows(fn func(*catalog.Lookup) error) error {
 	return v.db.engine().Catalog.Look(v.context(), v.revision, fn)
 }
 
-// apply commits a change. Every call that edits the tree outside a batch or an upload goes through it. If an edit
-// is refused, the error is a *commit.EditError.
+// apply commits a change through the engine. If an edit is refused, the error is a *commit.EditError.
 func (v Tree) apply(c *engine.Change) (commit.Result, error) {
 	if err := v.db.beginCall(); err != nil {
 		return commit.Result{}, err

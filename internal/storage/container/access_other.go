@@ -8,8 +8,9 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// writableDir reports whether files can be made in a directory. Only a try tells, given access lists.
-func writableDir(dir string) bool {
+// isWritableDir reports whether files can be created in a directory. It tries to create one, because permission
+// bits do not reflect access control lists.
+func isWritableDir(dir string) bool {
 	f, err := system.CreateNameless(dir, ".stardust-probe-")
 	if err != nil {
 		return !system.IsReadOnly(err)
@@ -17,7 +18,7 @@ func writableDir(dir string) bool {
 	return f.Close() == nil
 }
 
-func writableFile(path string) bool {
+func isWritableFile(path string) bool {
 	f, err := system.OpenFile(path, os.O_RDWR, 0)
 	return err == nil && f.Close() == nil
 }

@@ -12,76 +12,77 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// Locks belong to a file, but the log and the shared memory to its name. So a Container
-// uses those names only while its file is at its path, and does not begin while another
-// file's process still uses them.
+// Locks belong to a file, but the WAL and the shared-memory file are found by the file's name. So a Container uses
+// those auxiliary files only while its file is still at its path. It also does not begin writing while a process of
+// a replaced file still uses them.
 
-// CheckAtPath returns ErrMoved when the file that is open is not the one at its path, a
-// writer's log or its index is not the one beside it, or another file was copied over it. Later writes
-// would be lost. Other failures, such as a directory that is no longer searchable, are
-// ignored.
+// CheckAtPath returns ErrMoved if later writes would be lost: the open file is no longer at its path, a writer's
+// WAL or shared-memory file was removed or replaced, or another file was copied over the open file. Other failures,
+// such as a directory that is no longer searchable, are ignored.
 func (c *Container) CheckAtPath() error {
-	if err := c.filePlaced(); err != nil {
+	if err := c.checkMainFileAtPath(); err != nil {
 		return err
 	}
-	if own := c.ownLog.Load(); own != nil && isGone(*own, c.logPath()) {
-		return fmt.Errorf("%w: its log %s was removed or replaced; close the database and open it again", ErrMoved, c.logPath())
+	if own := c.openedWAL.Load(); own != nil && isNoLongerAt(*own, c.walPath()) {
+		return fmt.Errorf("%w: its log %s was removed or replaced; close the database and open it again", ErrMoved, c.walPath())
 	}
-	if c.ownIndex.stillLost(c.memoryPath()) {
-		return fmt.Errorf("%w: %s was removed or replaced; close the database and open it again", ErrMoved, c.memoryPath())
+	if c.shmWatcher.isStillMissing(c.shmPath()) {
+		return fmt.Errorf("%w: %s was removed or replaced; close the database and open it again", ErrMoved, c.shmPath())
 	}
-	return c.disk.unchanged()
+	return c.disk.checkNotOverwritten()
 }
 
-func (c *Container) filePlaced() error {
-	if c.opened != nil && system.SurelyAt(c.opened, c.path) {
+// checkMainFileAtPath returns ErrMoved if the open database file is no longer at its path. It ignores the auxiliary
+// files.
+func (c *Container) checkMainFileAtPath() error {
+	if c.infoAtOpen != nil && system.SurelyAt(c.infoAtOpen, c.path) {
 		return nil
 	}
 	open, err := c.Stat()
-	if err == nil && isGone(open, c.path) {
+	if err == nil && isNoLongerAt(open, c.path) {
 		err = fmt.Errorf("%w: put it back at %s, or close the database and open it again", ErrMoved, c.path)
 	}
 	return err
 }
 
-// IsReplaced reports whether another file is at the path.
+// IsReplaced reports whether a different file is now at the open file's path.
 func (c *Container) IsReplaced() bool {
-	if c.filePlaced() == nil {
+	if c.checkMainFileAtPath() == nil {
 		return false
 	}
 	_, err := os.Lstat(c.path)
 	return err == nil
 }
 
-// WarnIfStale logs once that a reader will see no later commit. That happens when its file is replaced
-// or moved, or when another machine writes it on a share. It looks at most once a second, so every
-// read may call it.
+// WarnIfStale logs a warning, once, if this reader will see no later commits. That happens when its file is
+// replaced or moved, or when another machine writes the file on a network share. It checks at most once a second,
+// so every read may call it.
 func (c *Container) WarnIfStale() {
 	if !c.readOnly {
 		return
 	}
 	now := time.Since(processStart)
-	due := c.nextLook.Load()
-	if int64(now) < due || !c.nextLook.CompareAndSwap(due, int64(now+time.Second)) {
+	due := c.nextStaleCheck.Load()
+	if int64(now) < due || !c.nextStaleCheck.CompareAndSwap(due, int64(now+time.Second)) {
 		return
 	}
-	if c.filePlaced() != nil {
-		c.nextLook.Store(math.MaxInt64)
-		c.log.Warn("the database's file was replaced or moved; this reader sees no later commit until it opens the database again", "path", c.path)
+	if c.checkMainFileAtPath() != nil {
+		c.nextStaleCheck.Store(math.MaxInt64)
+		c.logger.Warn("the database's file was replaced or moved; this reader sees no later commit until it opens the database again", "path", c.path)
 	}
-	if c.disk.claim.standsBy() {
-		system.Refresh(c.path) // or this machine's caches would hide the writer
+	if c.disk.lockFile.isLocklessReader() {
+		system.Refresh(c.path) // otherwise this machine's caches would hide the other machine's writes
 	}
-	if c.disk.claim.overtaken() != nil {
-		c.nextLook.Store(math.MaxInt64)
-		c.log.Warn("another machine wrote the database; this reader sees no later commit, and may fail, until it opens the database again", "path", c.path)
+	if c.disk.lockFile.checkNoForeignWrite() != nil {
+		c.nextStaleCheck.Store(math.MaxInt64)
+		c.logger.Warn("another machine wrote the database; this reader sees no later commit, and may fail, until it opens the database again", "path", c.path)
 	}
 }
 
 var processStart = time.Now() //nolint:forbidigo // the origin of a monotonic clock
 
-// isGone reports whether a path is known not to lead to a file.
-func isGone(file fs.FileInfo, path string) bool {
+// isNoLongerAt reports whether path is known not to refer to file. It is false if that cannot be determined.
+func isNoLongerAt(file fs.FileInfo, path string) bool {
 	if system.SurelyAt(file, path) {
 		return false
 	}
@@ -89,14 +90,15 @@ func isGone(file fs.FileInfo, path string) bool {
 	return errors.Is(err, fs.ErrNotExist) || err == nil && !system.MayBeSame(file, at)
 }
 
-// openLog opens the log by its name. A writer keeps to the first one that it opens.
-func (c *Container) openLog(flag int) (*os.File, error) {
+// openWAL opens the WAL by its path. A writer remembers the first WAL file that it opens, so that CheckAtPath can
+// detect a replacement.
+func (c *Container) openWAL(flag int) (*os.File, error) {
 	if flag&os.O_CREATE != 0 {
 		if err := c.CheckAtPath(); err != nil {
 			return nil, err
 		}
 	}
-	f, err := c.openSide(c.logPath(), flag, c.mode)
+	f, err := c.openAuxFile(c.walPath(), flag, c.mode)
 	if err != nil {
 		return nil, err
 	}
@@ -108,29 +110,29 @@ func (c *Container) openLog(flag int) (*os.File, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	if !c.readOnly {
-		c.ownLog.CompareAndSwap(nil, &info)
+		c.openedWAL.CompareAndSwap(nil, &info)
 	}
 	return f, nil
 }
 
-// unchanged returns ErrMoved once another file was copied over a writer's: the first note
-// then names another process, or none. A note that is merely damaged proves nothing.
-// It does the same once the claim was lifted.
-func (d *disk) unchanged() error {
-	if err := d.claim.check(); err != nil {
+// checkNotOverwritten returns ErrMoved if another file was copied over a writer's file. It detects that from the
+// head control record, which then names another process or none. A damaged control record proves nothing. It also
+// returns ErrMoved once this machine's lock file has been removed.
+func (d *disk) checkNotOverwritten() error {
+	if err := d.lockFile.check(); err != nil {
 		return err
 	}
-	pid := d.holder.Load()
+	pid := d.expectedPID.Load()
 	if pid == 0 {
 		return nil
 	}
 	if !d.overwritten.Load() {
-		var p [noteSize]byte
-		n, err := d.file.ReadAt(p[:], holderOff)
-		if n == noteSize && int64(binary.LittleEndian.Uint64(p[notePID:])) == pid || n < noteSize && !isEOF(err) {
+		var p [controlSize]byte
+		n, err := d.file.ReadAt(p[:], headControlOff)
+		if n == controlSize && int64(binary.LittleEndian.Uint64(p[controlPIDOff:])) == pid || n < controlSize && !isEOF(err) {
 			return nil
 		}
-		if _, kind := decodeNote(p[:]); kind == noteDamaged || kind == noteGone {
+		if _, kind := decodeControlRecord(p[:]); kind == controlDamaged || kind == controlOverwritten {
 			return nil
 		}
 		d.overwritten.Store(true)
@@ -142,9 +144,9 @@ func (d *disk) errOverwritten() error {
 	return fmt.Errorf("%w: another file was copied over %s; close the database and open it again", ErrMoved, d.file.Name())
 }
 
-// sameSuperblock is unchanged for a writer that has not put its name into the note yet.
-// c.mu is held.
-func (c *Container) sameSuperblock() error {
+// checkSameIdentity returns ErrMoved if another database was copied over the file. It replaces checkNotOverwritten
+// for a writer that has not stored its process ID in the control record yet. c.mu must be held.
+func (c *Container) checkSameIdentity() error {
 	s, _, _, err := readSuperblock(c.disk.readAt, nil)
 	if err == nil && s.identity != c.identity {
 		err = c.disk.errOverwritten()
@@ -152,39 +154,40 @@ func (c *Container) sameSuperblock() error {
 	return err
 }
 
-// SQLite's own locks: every connection shares a range of the database before it opens the
-// shared memory, and a byte of the shared memory for as long as it has that open.
+// The locations of SQLite's own locks. Every connection takes a shared lock on a range of the database file before
+// it opens the shared-memory file. It also holds a shared lock on one byte of the shared-memory file while that
+// file is open.
 const (
-	sqliteLocks, sqliteLockBytes = 1 << 30, 512
-	sqliteMemoryByte             = 128
+	sqliteLockOffset, sqliteLockBytes = 1 << 30, 512
+	sqliteSHMLockByte                 = 128
 )
 
-// errSideTaken says that the side files are another file's.
-var errSideTaken = fmt.Errorf("%w: another process still has the file open that had this name before it was replaced, "+
+// errAuxFilesInUse means that the auxiliary files are still used by a process of the file that this one replaced.
+var errAuxFilesInUse = fmt.Errorf("%w: another process still has the file open that had this name before it was replaced, "+
 	"and uses the log beside it; stop that process first", ErrLocked)
 
-// waitForSide returns errSideTaken when, after the timeout, the shared memory is still in
-// use by the connections of another file. It goes by SQLite's locks, so it notices
-// processes of any release.
-func (c *Container) waitForSide(timeout time.Duration) error {
+// waitForAuxFiles waits until no connection to another database file uses the shared-memory file. After the timeout
+// it returns errAuxFilesInUse. It inspects SQLite's locks, so it detects processes of any release.
+func (c *Container) waitForAuxFiles(timeout time.Duration) error {
 	if system.Windows {
 		return nil // a file that has connections cannot be replaced there
 	}
-	// A connection to this file may come and go between two of the questions.
-	err := retry(max(timeout, 5*lockPoll), nil, func() error {
-		f, err := system.Open(c.memoryPath())
+	// Retry a few times even without a timeout: a connection to this file may open and close between two of the
+	// lock probes.
+	err := retryWhileLocked(max(timeout, 5*lockPollInterval), nil, func() error {
+		f, err := system.Open(c.shmPath())
 		if err != nil {
-			return nil // nobody's, or not ours to use either
+			return nil // the file does not exist, or this process cannot use it anyway
 		}
 		defer f.Close()
-		connected := func() bool { return c.locks.free(sqliteLocks, sqliteLockBytes) != nil }
-		if !connected() && errors.Is(newLocks(f).free(sqliteMemoryByte, 1), errLockTaken) && !connected() {
+		connected := func() bool { return c.locks.checkUnlocked(sqliteLockOffset, sqliteLockBytes) != nil }
+		if !connected() && errors.Is(newLocks(f).checkUnlocked(sqliteSHMLockByte, 1), errLockTaken) && !connected() {
 			return errLockTaken
 		}
 		return nil
 	})
 	if err != nil {
-		return errSideTaken
+		return errAuxFilesInUse
 	}
 	return nil
 }

@@ -19,42 +19,44 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// side is what is known of the files beside the database's own: the log and its
-// shared memory.
-type side struct {
-	names    logNames
-	fate     logFate
-	hidden   bool   // SQLite must not see the existing log
-	skipped  bool   // the log is spent, and a reader's recovery takes it for empty: see beforeRecovery
-	closed   bool   // according to its notes, the file has no log
-	named    bool   // its notes name a writer, which did not close it
-	accepted error  // what is missing, if the caller accepted the older state
-	memory   []byte // the shared memory as it was, nil when there was none
-	recalled bool   // memory is known
+// auxState is what Open found out about the database's auxiliary files: the write-ahead log (WAL) and the
+// shared-memory file.
+type auxState struct {
+	names             auxNaming
+	walStatus         walStatus
+	hidesWAL          bool   // SQLite must not see the existing WAL
+	skipsRetiredWAL   bool   // the WAL is fully checkpointed, so a reader treats it as empty; see beforeRecovery
+	hasNoWAL          bool   // according to the control records, the file has no WAL
+	hadUnclosedWriter bool   // the control record names a writer, so that writer did not close the file
+	acceptedErr       error  // describes the missing commits, if the caller accepted the older state
+	savedSHM          []byte // the shared-memory file's content at open; nil if there was no such file
+	hasSavedSHM       bool   // savedSHM is valid
 
-	// How many frames of the file's own log its first and its second note record.
-	acknowledged, checkpointed uint64
-	beforeLast                 uint64 // how many precede its last commit
-	inherited                  bool   // see LastCommitInherited
-	void                       mark   // the commit that SQLite's recovery must not see, if any
+	// acknowledgedFrames and checkpointedFrames are the numbers of frames of the file's own WAL that the head and
+	// the trailer control record store, respectively.
+	acknowledgedFrames, checkpointedFrames uint64
+	framesBeforeLastCommit                 uint64      // number of WAL frames that precede the last commit
+	lastCommitInherited                    bool        // the result of LastCommitInherited
+	discardedCommit                        walPosition // end of the commit that SQLite's recovery must not see; zero if there is none
 }
 
-func (c *Container) logPath() string    { return c.path + c.side.names.log() }
-func (c *Container) memoryPath() string { return c.path + c.side.names.memory() }
+func (c *Container) walPath() string { return c.path + c.aux.names.walSuffix() }
+func (c *Container) shmPath() string { return c.path + c.aux.names.shmSuffix() }
 
-// Beside returns the paths of the open file's side files.
+// Beside returns the paths of the open file's auxiliary files: the WAL, the shared-memory file, and the lock file
+// if one is held.
 func (c *Container) Beside() []string {
-	paths := []string{c.logPath(), c.memoryPath()}
-	if c.disk.claim.isHeld() {
-		paths = append(paths, c.disk.claim.path())
+	paths := []string{c.walPath(), c.shmPath()}
+	if c.disk.lockFile.isHeld() {
+		paths = append(paths, c.disk.lockFile.path())
 	}
 	return paths
 }
 
-// openSide is system.OpenFile for a side file. One that it makes gets the database's owner and group,
-// and the mode whatever the umask is: whoever may write the database must be able to take it over.
-// One that is there keeps its own, since it may be a link to anything.
-func (c *Container) openSide(path string, flag int, mode os.FileMode) (*os.File, error) {
+// openAuxFile opens an auxiliary file, like system.OpenFile. A newly created file gets the database's owner and
+// group, and mode regardless of the umask, because anyone who may write the database must be able to take the file
+// over. An existing file keeps its owner and mode, since it may be a link to anything.
+func (c *Container) openAuxFile(path string, flag int, mode os.FileMode) (*os.File, error) {
 	if flag&os.O_CREATE == 0 {
 		return system.OpenFile(path, flag, mode)
 	}
@@ -69,32 +71,32 @@ func (c *Container) openSide(path string, flag int, mode os.FileMode) (*os.File,
 	return f, nil
 }
 
-// chooseNames picks names for the log and shared memory that no unrelated file has.
-// Names already in use are kept.
-func (c *Container) chooseNames(n *note, kind noteKind) error {
-	if kind == noteWhole && n.log.exists() {
-		c.side.names = n.names
+// chooseAuxNames picks names for the WAL and the shared-memory file that no unrelated file has. If the control
+// record n has a WAL, the names stored in n are kept.
+func (c *Container) chooseAuxNames(n *controlRecord, kind controlKind) error {
+	if kind == controlIntact && n.wal.exists() {
+		c.aux.names = n.auxNames
 		return nil
 	}
-	for names := range endOfNames {
-		free, err := nameIsFree(c.path+names.log(), looksLikeLog)
+	for names := range auxNamingCount {
+		free, err := nameIsFree(c.path+names.walSuffix(), looksLikeWAL)
 		if err == nil && free {
-			free, err = nameIsFree(c.path+names.memory(), looksLikeMemory)
+			free, err = nameIsFree(c.path+names.shmSuffix(), looksLikeSHM)
 		}
 		if err != nil {
 			return err
 		}
 		if free {
-			c.side.names = names
+			c.aux.names = names
 			return nil
 		}
 	}
 	return fmt.Errorf("%w: %s, or %s, and %s, or %s, are unrelated files; move them away", ErrOccupied,
-		c.path+usualNames.log(), c.path+usualNames.memory(), c.path+otherNames.log(), c.path+otherNames.memory())
+		c.path+defaultAuxNames.walSuffix(), c.path+defaultAuxNames.shmSuffix(), c.path+alternateAuxNames.walSuffix(), c.path+alternateAuxNames.shmSuffix())
 }
 
-// nameIsFree reports whether path is unused or holds only a file that SQLite could have
-// left.
+// nameIsFree reports whether path is unused, or names a file that SQLite could have left. ours decides that from
+// the file's first 16 bytes.
 func nameIsFree(path string, ours func([]byte) bool) (bool, error) {
 	info, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -111,7 +113,7 @@ func nameIsFree(path string, ours func([]byte) bool) (bool, error) {
 		return true, nil // removed meanwhile
 	}
 	if errors.Is(err, fs.ErrPermission) {
-		return true, nil // left to a process that may read it
+		return true, nil // a process that may read the file will decide
 	}
 	if err != nil {
 		return false, err
@@ -125,78 +127,79 @@ func nameIsFree(path string, ours func([]byte) bool) (bool, error) {
 	return ours(p[:n]), nil
 }
 
-// looksLikeMemory reports whether these are the first bytes of SQLite's shared memory:
-// its version, in little-endian byte order, or nothing yet.
-func looksLikeMemory(p []byte) bool {
+// looksLikeSHM reports whether p could be the start of SQLite's shared-memory file: the WAL index version in
+// little-endian byte order, zeros, or an empty file.
+func looksLikeSHM(p []byte) bool {
 	if len(p) < 4 {
 		return len(p) == 0
 	}
 	return [4]byte(p) == [4]byte{} || [4]byte(p) == [4]byte{0x18, 0xe2, 0x2d, 0x00}
 }
 
-// examine finds out what the log beside the file is. Nobody writes meanwhile.
-func (c *Container) examine(accept bool) error {
-	e := evidence{}
+// examineWAL reads the control records and the WAL, classifies the WAL, and initializes c.aux and c.control. It
+// returns an error if commits are missing, unless accept is set. No writer may be active meanwhile.
+func (c *Container) examineWAL(accept bool) error {
+	e := walEvidence{}
 	var err error
-	if e.head, e.headKind, err = c.readNote(holderOff); err != nil {
+	if e.head, e.headKind, err = c.readControlRecord(headControlOff); err != nil {
 		return err
 	}
-	at := c.super.noteOffset()
-	if e.oneNote = at == 0; !e.oneNote {
-		if e.trailer, e.trailerKind, err = c.readNote(at); err != nil {
+	at := c.super.trailerControlOffset()
+	if e.hasNoTrailer = at == 0; !e.hasNoTrailer {
+		if e.trailer, e.trailerKind, err = c.readControlRecord(at); err != nil {
 			return err
 		}
 	}
 	known, kind := e.head, e.headKind
-	if kind != noteWhole {
+	if kind != controlIntact {
 		known, kind = e.trailer, e.trailerKind
 	}
-	if err := c.chooseNames(&known, kind); err != nil {
+	if err := c.chooseAuxNames(&known, kind); err != nil {
 		return err
 	}
-	if e.log, err = c.scan(&e); err != nil {
+	if e.wal, err = c.scanWALFile(&e); err != nil {
 		return err
 	}
-	c.side.fate, err = e.judge()
+	c.aux.walStatus, err = e.classify()
 	if err != nil && !accept {
 		return err
 	}
-	if c.side.accepted = err; err != nil && c.side.fate == logForeign && !e.log.header {
-		c.side.fate = logAbsent
+	if c.aux.acceptedErr = err; err != nil && c.aux.walStatus == walForeign && !e.wal.hasValidHeader {
+		c.aux.walStatus = walAbsent
 	}
-	c.side.hidden = c.side.fate != logOurs
-	c.side.skipped = c.side.fate == logSpent && e.headKind == noteWhole && e.head.hasSpent(e.log.salts)
-	c.side.closed = err == nil && c.side.fate == logAbsent && kind == noteWhole && !known.log.exists()
-	c.side.named = known.holder.PID != 0
-	c.log0 = note{draft: known.draft, sequence: max(e.head.sequence, e.trailer.sequence), names: c.side.names}
+	c.aux.hidesWAL = c.aux.walStatus != walOurs
+	c.aux.skipsRetiredWAL = c.aux.walStatus == walRetired && e.headKind == controlIntact && e.head.isRetiredWAL(e.wal.salts)
+	c.aux.hasNoWAL = err == nil && c.aux.walStatus == walAbsent && kind == controlIntact && !known.wal.exists()
+	c.aux.hadUnclosedWriter = known.holder.PID != 0
+	c.control = controlRecord{isTemporary: known.isTemporary, sequence: max(e.head.sequence, e.trailer.sequence), auxNames: c.aux.names}
 	if err != nil {
-		known = note{} // if its log comes back, it must not pass for one that is spent
+		known = controlRecord{} // if the missing WAL reappears, it must not be mistaken for a fully checkpointed one
 	}
-	if c.side.fate == logOurs {
-		c.log0.log = mark{e.log.salts, e.log.commits, e.log.sum}
-		c.side.acknowledged, c.side.checkpointed = e.reached(&e.head), e.reached(&e.trailer)
-		c.side.beforeLast, c.side.inherited = e.log.beforeLast, err == nil && e.inherited(c.log0.log)
-		if c.side.inherited && c.voidsLast {
-			c.side.void = c.log0.log
+	if c.aux.walStatus == walOurs {
+		c.control.wal = walPosition{e.wal.salts, e.wal.committedFrames, e.wal.checksum}
+		c.aux.acknowledgedFrames, c.aux.checkpointedFrames = e.recordedFrames(&e.head), e.recordedFrames(&e.trailer)
+		c.aux.framesBeforeLastCommit, c.aux.lastCommitInherited = e.wal.framesBeforeLastCommit, err == nil && e.isInherited(c.control.wal)
+		if c.aux.lastCommitInherited && c.discardsLastCommit {
+			c.aux.discardedCommit = c.control.wal
 		}
 	}
-	if known.log.exists() && c.side.fate == logSpent {
-		known.log = mark{} // it never began: nothing was ever written to it
+	if known.wal.exists() && c.aux.walStatus == walRetired {
+		known.wal = walPosition{} // the recorded WAL never began: nothing was written to it
 	}
-	for _, m := range []mark{known.log, known.spent} {
-		if m.exists() && m.salts != c.log0.log.salts {
-			c.log0.spent = m
+	for _, m := range []walPosition{known.wal, known.retiredWAL} {
+		if m.exists() && m.salts != c.control.wal.salts {
+			c.control.retiredWAL = m
 			break
 		}
 	}
 	return nil
 }
 
-// scan reads the log, if there is one.
-func (c *Container) scan(e *evidence) (*scannedLog, error) {
-	f, err := system.Open(c.logPath())
+// scanWALFile opens and scans the file's WAL. If there is no WAL, it returns an empty result.
+func (c *Container) scanWALFile(e *walEvidence) (*walScan, error) {
+	f, err := system.Open(c.walPath())
 	if errors.Is(err, fs.ErrNotExist) {
-		return &scannedLog{}, nil
+		return &walScan{}, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the log: %w", err)
@@ -206,135 +209,137 @@ func (c *Container) scan(e *evidence) (*scannedLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	salts := e.head.log.salts
-	if !e.head.log.exists() {
-		salts = e.trailer.log.salts
+	salts := e.head.wal.salts
+	if !e.head.wal.exists() {
+		salts = e.trailer.wal.salts
 	}
-	other, err := c.othersLog(f)
+	other, err := c.scanIfOtherKey(f)
 	if other != nil || err != nil {
 		return other, err
 	}
 	read, size := io.ReaderAt(f), info.Size()
 	if c.keys != nil {
-		read, size = &logReader{f, c.keys}, plainLogSize(size)
+		read, size = &sealedWALReader{f, c.keys}, plainWALSize(size)
 	}
-	s, err := scanLog(read, size, salts,
-		e.head.log.frames, e.head.spent.frames, e.trailer.log.frames, e.trailer.spent.frames)
+	s, err := scanWAL(read, size, salts,
+		e.head.wal.frames, e.head.retiredWAL.frames, e.trailer.wal.frames, e.trailer.retiredWAL.frames)
 	if err != nil {
 		return nil, err
 	}
-	s.sum = markSum(s.sum, c.keys)
-	for n, sum := range s.sums {
-		s.sums[n] = markSum(sum, c.keys)
+	s.checksum = storedFrameChecksum(s.checksum, c.keys)
+	for n, sum := range s.checksumsAt {
+		s.checksumsAt[n] = storedFrameChecksum(sum, c.keys)
 	}
 	return s, nil
 }
 
-// othersLog recognizes a log that cannot be the file's own, since it is
-// encrypted with another key, or only one of the two is encrypted. It returns
-// nil for any other.
-func (c *Container) othersLog(f *os.File) (*scannedLog, error) {
-	p := make([]byte, sealedLogHeader)
+// scanIfOtherKey detects a WAL that cannot belong to the database because it is encrypted with another key, or
+// because only one of the two files is encrypted. It returns a scan result that classifies as foreign. For any
+// other WAL it returns nil.
+func (c *Container) scanIfOtherKey(f *os.File) (*walScan, error) {
+	p := make([]byte, sealedWALHeaderSize)
 	n, err := f.ReadAt(p, 0)
 	if err != nil && !isEOF(err) {
 		return nil, fmt.Errorf("read the log: %w", err)
 	}
-	encrypted := string(p[:len(logKind)]) == logKind
+	encrypted := string(p[:len(sealedWALMagic)]) == sealedWALMagic
 	switch {
-	case !encrypted && (c.keys == nil || !wholeHeader(p[:n])), encrypted && n < len(p):
+	case !encrypted && (c.keys == nil || !isValidWALHeader(p[:n])), encrypted && n < len(p):
 		return nil, nil
 	case encrypted && c.keys != nil:
-		header := make([]byte, logHeader)
-		if _, err := (&logReader{f, c.keys}).ReadAt(header, 0); err != nil || wholeHeader(header) {
+		header := make([]byte, walHeaderSize)
+		if _, err := (&sealedWALReader{f, c.keys}).ReadAt(header, 0); err != nil || isValidWALHeader(header) {
 			return nil, err
 		}
 	}
-	// These salts are in no note of this file.
-	return &scannedLog{exists: true, size: int64(n), header: true, salts: [8]byte(p[len(logKind):])}, nil
+	// Use arbitrary bytes as the salts. They match no control record of this file.
+	return &walScan{exists: true, size: int64(n), hasValidHeader: true, salts: [8]byte(p[len(sealedWALMagic):])}, nil
 }
 
-func (c *Container) readNote(off int64) (note, noteKind, error) {
-	p := make([]byte, noteSize)
+func (c *Container) readControlRecord(off int64) (controlRecord, controlKind, error) {
+	p := make([]byte, controlSize)
 	if n, err := c.disk.readAt(p, off); n < len(p) && !isEOF(err) {
-		return note{}, noteDamaged, err
+		return controlRecord{}, controlDamaged, err
 	}
-	n, kind := decodeNote(p)
-	if kind == noteWhole && !checkNote(p, c.keys) {
-		return note{}, noteDamaged, nil
+	n, kind := decodeControlRecord(p)
+	if kind == controlIntact && !isAuthenticControlRecord(p, c.keys) {
+		return controlRecord{}, controlDamaged, nil
 	}
 	return n, kind, nil
 }
 
-// recall saves the leftover shared memory, so that a refused open leaves it as it was.
-// Whoever opens it first rebuilds it.
-func (c *Container) recall() error {
-	if system.Windows && c.lies(c.memoryPath()) {
+// saveSHM keeps a copy of a leftover shared-memory file in memory, so that a refused open can leave that file
+// unchanged. SQLite rebuilds the file when the first connection opens it.
+func (c *Container) saveSHM() error {
+	if system.Windows && c.exists(c.shmPath()) {
 		return nil // a reader may have locked some of its bytes
 	}
-	p, err := os.ReadFile(c.memoryPath())
+	p, err := os.ReadFile(c.shmPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		p, err = nil, nil
 	}
-	c.side.memory, c.side.recalled = p, err == nil
+	c.aux.savedSHM, c.aux.hasSavedSHM = p, err == nil
 	if errors.Is(err, fs.ErrPermission) {
 		err = nil
 	}
 	return err
 }
 
-// restore undoes what SQLite did to the shared memory.
-func (c *Container) restore() error {
-	if !c.side.recalled || c.CheckAtPath() != nil || c.checkClaimedSince() != nil || c.locks.Set(presentByte, true) != nil {
-		return nil // somebody uses it
+// restoreSHM resets the shared-memory file to the state that saveSHM saw, unless somebody else has the database
+// open.
+func (c *Container) restoreSHM() error {
+	if !c.aux.hasSavedSHM || c.CheckAtPath() != nil || c.checkNoNewLockFile() != nil || c.locks.Set(presenceByte, true) != nil {
+		return nil // nothing was saved, or somebody else may be using the file
 	}
-	if c.side.memory == nil {
-		err := system.Remove(c.memoryPath())
+	if c.aux.savedSHM == nil {
+		err := system.Remove(c.shmPath())
 		if errors.Is(err, fs.ErrNotExist) {
 			err = nil
 		}
 		return err
 	}
-	f, err := c.openSide(c.memoryPath(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, c.mode) // SQLite may have removed it
+	f, err := c.openAuxFile(c.shmPath(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, c.mode) // SQLite may have removed it
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(c.side.memory)
+	_, err = f.Write(c.aux.savedSHM)
 	return errors.Join(err, f.Close())
 }
 
-// setAside renames a foreign log to mark it as such, and keeps a copy of the file's own
-// log if that is damaged.
-func (c *Container) setAside() error {
-	_, err := os.Lstat(c.logPath())
+// setAsideUnusableWAL deals with a WAL that a new writer cannot simply continue. It renames a foreign WAL, keeps a
+// copy of the file's own WAL if that is damaged, and empties a WAL that has no needed commits.
+func (c *Container) setAsideUnusableWAL() error {
+	_, err := os.Lstat(c.walPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	switch {
 	case err != nil:
 		return err
-	case c.side.fate == logForeign:
-		to := c.logPath() + ".foreign-" + randomHex()
-		c.log.Warn("setting aside write-ahead log that does not belong to this database", "path", c.path, "log", to)
-		return c.removeLog(func(path string) error { return newfile.Name(path, to) })
-	case c.side.fate == logOurs && c.side.accepted != nil:
-		to := c.logPath() + ".damaged-" + randomHex()
-		c.log.Warn("write-ahead log is damaged; setting aside a copy", "path", c.path, "log", to)
-		return copyNew(c.logPath(), to)
-	case c.side.fate == logSpent, c.side.fate == logAbsent:
-		f, err := c.openLog(os.O_RDWR)
+	case c.aux.walStatus == walForeign:
+		to := c.walPath() + ".foreign-" + randomHex()
+		c.logger.Warn("setting aside write-ahead log that does not belong to this database", "path", c.path, "log", to)
+		return c.removeWAL(func(path string) error { return newfile.Name(path, to) })
+	case c.aux.walStatus == walOurs && c.aux.acceptedErr != nil:
+		to := c.walPath() + ".damaged-" + randomHex()
+		c.logger.Warn("write-ahead log is damaged; setting aside a copy", "path", c.path, "log", to)
+		return copyToNewFile(c.walPath(), to)
+	case c.aux.walStatus == walRetired, c.aux.walStatus == walAbsent:
+		f, err := c.openWAL(os.O_RDWR)
 		if err != nil {
 			return err
 		}
-		return errors.Join(c.truncateLog(f, 0), f.Close())
+		return errors.Join(c.truncateWAL(f, 0), f.Close())
 	}
 	return nil
 }
 
-// asideSuffix matches what follows a database's name in that of a log that setAside keeps, and of a file that
-// a replay, a repair or a restore has replaced.
+// asideSuffix matches the suffix, after the database's name, of files that were set aside: a WAL that
+// setAsideUnusableWAL kept, or a database file that a replay, a repair or a restore replaced.
 var asideSuffix = regexp.MustCompile(`^((-stardust)?-wal\.(foreign|damaged)-\w+|\.diverged(-\d+)?|\.damaged|\.early-\w+)$`)
 
-// SetAside returns the paths of the earlier files and logs that lie beside the file, as far as its directory can be listed.
+// SetAside returns the paths of the older database files and WALs that were set aside in the file's directory. It
+// ignores errors from listing the directory.
 func (c *Container) SetAside() (paths []string) {
 	entries, _ := os.ReadDir(filepath.Dir(c.path))
 	for _, entry := range entries {
@@ -346,8 +351,9 @@ func (c *Container) SetAside() (paths []string) {
 	return paths
 }
 
-// copyNew copies a file to a new one with the same permissions.
-func copyNew(from, to string) (err error) {
+// copyToNewFile copies the file from to the path to, which must not exist. The copy gets the same permissions, and
+// is synced.
+func copyToNewFile(from, to string) (err error) {
 	in, err := system.Open(from)
 	if err != nil {
 		return err
@@ -368,32 +374,32 @@ func copyNew(from, to string) (err error) {
 	return errors.Join(err, out.Sync(), out.Close())
 }
 
-// logNames says what the log and the shared memory are called.
-type logNames byte
+// auxNaming selects the file name suffixes of the WAL and the shared-memory file.
+type auxNaming byte
 
-// The names are the file's with these suffixes. The second kind is used when an
-// unrelated file has a name of the first.
+// The auxiliary files have the database's name plus a suffix. The alternate suffixes are used when an unrelated
+// file has one of the default names.
 const (
-	usualNames logNames = iota
-	otherNames
-	endOfNames
+	defaultAuxNames auxNaming = iota
+	alternateAuxNames
+	auxNamingCount
 )
 
-func (n logNames) log() string    { return [...]string{"-wal", "-stardust-wal"}[n] }
-func (n logNames) memory() string { return [...]string{"-shm", "-stardust-shm"}[n] }
+func (n auxNaming) walSuffix() string { return [...]string{"-wal", "-stardust-wal"}[n] }
+func (n auxNaming) shmSuffix() string { return [...]string{"-shm", "-stardust-shm"}[n] }
 
-// journal is what SQLite calls a rollback journal, which no database here has.
-const journal = "-journal"
+// journalSuffix is the suffix of SQLite's rollback journal. Our databases never have one.
+const journalSuffix = "-journal"
 
 // socketSuffix ends every [Container.SocketPath].
 const socketSuffix = "-guests.socket"
 
-// AuxiliarySuffixes returns every suffix that a database's side files may have.
+// AuxiliarySuffixes returns every suffix that the name of a database's auxiliary file may have.
 func AuxiliarySuffixes() []string {
-	return []string{usualNames.log(), usualNames.memory(), otherNames.log(), otherNames.memory(), journal, claimSuffix, socketSuffix}
+	return []string{defaultAuxNames.walSuffix(), defaultAuxNames.shmSuffix(), alternateAuxNames.walSuffix(), alternateAuxNames.shmSuffix(), journalSuffix, lockFileSuffix, socketSuffix}
 }
 
-func isThere(path string) bool {
+func pathExists(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, fs.ErrNotExist)
 }
@@ -403,28 +409,30 @@ func isRegular(path string) bool {
 	return err == nil && system.IsRegular(info)
 }
 
-// sideLog is the file of a write-ahead log, as one connection has it open. A
-// log that SQLite must not see looks empty, and one that is missing is made when
-// it is first written.
-type sideLog struct {
-	c     *Container
-	file  *os.File
-	named bool // its name is known to be durable
+// bufferedWAL is one connection's handle on the WAL file. It coalesces writes, and encrypts them if the database is
+// encrypted. A WAL that SQLite must not see appears empty. A missing WAL is created at the first write.
+type bufferedWAL struct {
+	c             *Container
+	file          *os.File
+	isNameDurable bool // the file's directory entry has been synced
 
-	// SQLite writes each frame in two pieces. Adjacent ones wait here, to be written together.
+	// pending buffers adjacent writes, starting at the file offset pendingAt. SQLite writes each frame's header and
+	// page separately, so this saves system calls.
 	pending   []byte
 	pendingAt int64
-	// last is the latest piece. It waits apart, since a page may come before the header that precedes it.
-	last   []byte
-	lastAt int64
+	// lastWrite buffers the most recent write, at the file offset lastWriteAt. It is kept apart from pending
+	// because SQLite may write a page before the frame header that precedes the page.
+	lastWrite   []byte
+	lastWriteAt int64
 }
 
-// mostPending bounds those, in bytes.
-const mostPending = 256 << 10
+// maxPendingBytes is the size at which buffered WAL writes are written to the file.
+const maxPendingBytes = 256 << 10
 
-// open returns the file, or nil when there is none to see.
-func (l *sideLog) open(create bool) (*os.File, error) {
-	if l.file != nil || l.c.logHidden() {
+// open returns the WAL file, opening it on first use. It returns nil if the WAL is hidden from SQLite, or is
+// missing and create is false.
+func (l *bufferedWAL) open(create bool) (*os.File, error) {
+	if l.file != nil || l.c.isWALHidden() {
 		return l.file, nil
 	}
 	flag := os.O_RDWR
@@ -434,7 +442,7 @@ func (l *sideLog) open(create bool) (*os.File, error) {
 	if create {
 		flag |= os.O_CREATE
 	}
-	f, err := l.c.openLog(flag)
+	f, err := l.c.openWAL(flag)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -446,7 +454,7 @@ func (l *sideLog) open(create bool) (*os.File, error) {
 }
 
 // ReadAt implements vfs.File.
-func (l *sideLog) ReadAt(p []byte, off int64) (int, error) {
+func (l *bufferedWAL) ReadAt(p []byte, off int64) (int, error) {
 	if err := l.flush(); err != nil {
 		return 0, writeError(err)
 	}
@@ -457,11 +465,11 @@ func (l *sideLog) ReadAt(p []byte, off int64) (int, error) {
 	if f == nil {
 		return 0, io.EOF
 	}
-	return l.c.plainLog(f).ReadAt(p, off)
+	return l.c.plaintextWAL(f).ReadAt(p, off)
 }
 
 // WriteAt implements vfs.File.
-func (l *sideLog) WriteAt(p []byte, off int64) (int, error) {
+func (l *bufferedWAL) WriteAt(p []byte, off int64) (int, error) {
 	f, err := l.open(true)
 	if err != nil {
 		return 0, err
@@ -475,57 +483,59 @@ func (l *sideLog) WriteAt(p []byte, off int64) (int, error) {
 	return l.write(p, off)
 }
 
-// write writes bytes of the file, at the latest with the next flush.
-func (l *sideLog) write(p []byte, off int64) (int, error) {
-	precedes := len(l.last) > 0 && off+int64(len(p)) == l.lastAt
+// write buffers p for the file offset off. The bytes reach the file at the next flush, or earlier.
+func (l *bufferedWAL) write(p []byte, off int64) (int, error) {
+	precedes := len(l.lastWrite) > 0 && off+int64(len(p)) == l.lastWriteAt
 	if precedes {
-		l.last, l.lastAt = slices.Insert(l.last, 0, p...), off
+		l.lastWrite, l.lastWriteAt = slices.Insert(l.lastWrite, 0, p...), off
 		return len(p), nil
 	}
 	if err := l.queueLast(); err != nil {
 		return 0, err
 	}
-	l.last, l.lastAt = append(l.last, p...), off
+	l.lastWrite, l.lastWriteAt = append(l.lastWrite, p...), off
 	return len(p), nil
 }
 
-// queueLast adds the latest piece to the pending ones, which it writes first unless they are adjacent.
-func (l *sideLog) queueLast() error {
-	p := l.last
-	l.last = l.last[:0]
-	if l.lastAt != l.pendingAt+int64(len(l.pending)) || len(l.pending) >= mostPending {
+// queueLast moves lastWrite to the pending buffer. It first writes the pending bytes to the file if they are not
+// adjacent to lastWrite, or if the buffer is full.
+func (l *bufferedWAL) queueLast() error {
+	p := l.lastWrite
+	l.lastWrite = l.lastWrite[:0]
+	if l.lastWriteAt != l.pendingAt+int64(len(l.pending)) || len(l.pending) >= maxPendingBytes {
 		if err := l.writePending(); err != nil {
 			return err
 		}
-		l.pendingAt = l.lastAt
+		l.pendingAt = l.lastWriteAt
 	}
 	l.pending = append(l.pending, p...)
 	return nil
 }
 
-// flush writes all that waits, or drops it if that fails: SQLite then gives up its transaction.
-func (l *sideLog) flush() error {
+// flush writes all buffered bytes to the file. If that fails, the bytes are dropped, since SQLite then abandons its
+// transaction.
+func (l *bufferedWAL) flush() error {
 	if err := l.queueLast(); err != nil {
 		return err
 	}
 	return l.writePending()
 }
 
-func (l *sideLog) writePending() error {
+func (l *bufferedWAL) writePending() error {
 	if len(l.pending) == 0 {
 		return nil
 	}
 	p := l.pending
 	l.pending = l.pending[:0]
-	return l.c.writeLog(l.file, p, l.pendingAt)
+	return l.c.writeWAL(l.file, p, l.pendingAt)
 }
 
-// writeSealed writes to the log of an encrypted file. SQLite writes whole
-// units, except at the end of some syncs.
-func (l *sideLog) writeSealed(f *os.File, p []byte, off int64) (n int, err error) {
+// writeSealed encrypts p and writes it to the WAL of an encrypted database. SQLite writes whole units (see
+// walUnit), except at the end of some syncs; a partial unit is read, merged and encrypted again.
+func (l *bufferedWAL) writeSealed(f *os.File, p []byte, off int64) (n int, err error) {
 	for n < len(p) {
 		u := unitAt(off + int64(n))
-		begin := off + int64(n) - u.off
+		begin := off + int64(n) - u.plainOff
 		plain := p[n:min(int64(len(p)), int64(n)+u.size-begin)]
 		m := len(plain)
 		if int64(m) < u.size {
@@ -533,15 +543,15 @@ func (l *sideLog) writeSealed(f *os.File, p []byte, off int64) (n int, err error
 				return n, err
 			}
 			whole := make([]byte, u.size)
-			if _, err := (&logReader{f, l.c.keys}).ReadAt(whole, u.off); err != nil && !isEOF(err) {
+			if _, err := (&sealedWALReader{f, l.c.keys}).ReadAt(whole, u.plainOff); err != nil && !isEOF(err) {
 				return n, err
 			}
 			copy(whole[begin:], plain)
 			plain = whole
 		}
-		sealed, at := u.seal(l.c.keys, plain), u.at
+		sealed, at := u.seal(l.c.keys, plain), u.fileOff
 		if u.number == 0 {
-			sealed, at = append([]byte(logKind), sealed...), 0
+			sealed, at = append([]byte(sealedWALMagic), sealed...), 0
 		}
 		if _, err := l.write(sealed, at); err != nil {
 			return n, err
@@ -552,34 +562,35 @@ func (l *sideLog) writeSealed(f *os.File, p []byte, off int64) (n int, err error
 }
 
 // Truncate implements vfs.File.
-func (l *sideLog) Truncate(size int64) error {
-	l.pending, l.last = l.pending[:0], l.last[:0] // of a transaction that was rolled back, if anything: a commit is written at once
+func (l *bufferedWAL) Truncate(size int64) error {
+	// Anything buffered belongs to a rolled-back transaction, since commits are flushed immediately.
+	l.pending, l.lastWrite = l.pending[:0], l.lastWrite[:0]
 	f, err := l.open(false)
 	if f == nil || err != nil {
 		return err
 	}
 	if l.c.keys != nil {
-		size = sealedLogSize(size)
+		size = sealedWALSize(size)
 	}
-	return l.c.truncateLog(f, size)
+	return l.c.truncateWAL(f, size)
 }
 
-// Sync implements vfs.File. The first one makes the log's name durable too.
-func (l *sideLog) Sync(vfs.SyncFlag) error {
+// Sync implements vfs.File. The first call also syncs the directory, so that the WAL's name is durable.
+func (l *bufferedWAL) Sync(vfs.SyncFlag) error {
 	f, err := l.open(false)
 	if f == nil || err != nil {
 		return err
 	}
-	if err := syncFile(f); err != nil || l.named || l.c.CheckAtPath() != nil {
+	if err := syncFile(f); err != nil || l.isNameDurable || l.c.CheckAtPath() != nil {
 		return err
 	}
 	err = syncDir(l.c.dir(), nil)
-	l.named = err == nil
+	l.isNameDurable = err == nil
 	return err
 }
 
 // Size implements vfs.File.
-func (l *sideLog) Size() (int64, error) {
+func (l *bufferedWAL) Size() (int64, error) {
 	f, err := l.open(false)
 	if f == nil || err != nil {
 		return 0, err
@@ -589,13 +600,13 @@ func (l *sideLog) Size() (int64, error) {
 		return 0, err
 	}
 	if l.c.keys != nil {
-		return plainLogSize(info.Size()), nil
+		return plainWALSize(info.Size()), nil
 	}
 	return info.Size(), nil
 }
 
 // Close implements vfs.File.
-func (l *sideLog) Close() error {
+func (l *bufferedWAL) Close() error {
 	if l.file == nil {
 		return nil
 	}
@@ -603,93 +614,95 @@ func (l *sideLog) Close() error {
 }
 
 // Lock implements vfs.File. SQLite locks the main database only.
-func (l *sideLog) Lock(vfs.LockLevel) error { return nil }
+func (l *bufferedWAL) Lock(vfs.LockLevel) error { return nil }
 
 // Unlock implements vfs.File.
-func (l *sideLog) Unlock(vfs.LockLevel) error { return nil }
+func (l *bufferedWAL) Unlock(vfs.LockLevel) error { return nil }
 
 // CheckReservedLock implements vfs.File.
-func (l *sideLog) CheckReservedLock() (bool, error) { return false, nil }
+func (l *bufferedWAL) CheckReservedLock() (bool, error) { return false, nil }
 
 // SectorSize implements vfs.File.
-func (l *sideLog) SectorSize() int { return PageSize }
+func (l *bufferedWAL) SectorSize() int { return PageSize }
 
 // DeviceCharacteristics implements vfs.File.
-func (l *sideLog) DeviceCharacteristics() vfs.DeviceCharacteristic {
+func (l *bufferedWAL) DeviceCharacteristics() vfs.DeviceCharacteristic {
 	return vfs.IOCAP_POWERSAFE_OVERWRITE
 }
 
-// plainLog returns the log as SQLite sees it.
-func (c *Container) plainLog(log *os.File) io.ReaderAt {
+// plaintextWAL returns a reader of the WAL as SQLite sees it, which decrypts the WAL if necessary.
+func (c *Container) plaintextWAL(log *os.File) io.ReaderAt {
 	if c.keys != nil {
-		return &logReader{log, c.keys}
+		return &sealedWALReader{log, c.keys}
 	}
 	return log
 }
 
-// logSize returns the size in bytes of a log file with so many frames.
-func (c *Container) logSize(frames uint64) int64 {
-	size := logHeader + int64(frames)*frameSize
+// walFileSize returns the size in bytes of a WAL file with the given number of frames.
+func (c *Container) walFileSize(frames uint64) int64 {
+	size := walHeaderSize + int64(frames)*frameSize
 	if c.keys != nil {
-		return sealedLogSize(size)
+		return sealedWALSize(size)
 	}
 	return size
 }
 
-func (c *Container) writeLog(log *os.File, p []byte, at int64) error {
+func (c *Container) writeWAL(log *os.File, p []byte, at int64) error {
 	return c.hook.run(Op{Kind: OpWrite, WAL: true, Offset: at, Data: [][]byte{p}}, func() error {
 		_, err := log.WriteAt(p, at)
 		return err
 	})
 }
 
-func (c *Container) truncateLog(log *os.File, size int64) error {
+func (c *Container) truncateWAL(log *os.File, size int64) error {
 	return c.hook.run(Op{Kind: OpTruncate, WAL: true, Offset: size}, func() error { return log.Truncate(size) })
 }
 
-func (c *Container) syncLog(log *os.File) error {
+func (c *Container) syncWAL(log *os.File) error {
 	return c.hook.run(Op{Kind: OpSync, WAL: true}, func() error { return syncFile(log) })
 }
 
-// ownIndex notices when the shared memory, which has the log's index, is removed while connections use
-// it. The next process would make another, learn nothing of later commits, and write over them.
-type ownIndex struct {
-	mu    sync.Mutex
-	users int         // connections; SQLite itself removes the file with the last
-	file  fs.FileInfo // nil until it was seen
-	lost  fs.FileInfo // that file, if the last look missed it
+// shmWatcher detects that the shared-memory file, which has the WAL index, was removed or replaced while
+// connections use it. The next process would create a new index, miss this process's later commits, and overwrite
+// them.
+type shmWatcher struct {
+	mu          sync.Mutex
+	connections int         // open connections; SQLite removes the file when the last one closes
+	file        fs.FileInfo // identity of the shared-memory file; nil until check has seen it
+	missingFile fs.FileInfo // equals file if the last check found the file gone, and is nil otherwise
 }
 
-// use counts a connection in, or out if change is -1.
-func (x *ownIndex) use(change int) {
+// addConnections adjusts the number of open connections by change, which is 1 or -1.
+func (x *shmWatcher) addConnections(change int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.users += change
-	if x.users == 0 {
+	x.connections += change
+	if x.connections == 0 {
 		x.file = nil
 	}
 }
 
-// look sets lost unless path leads to the same file as at the first look.
-func (x *ownIndex) look(path string) {
+// check records whether path still names the file that the first check saw there.
+func (x *shmWatcher) check(path string) {
 	if system.Windows {
-		return // a mapped file cannot be removed there, and os.SameFile may fail to recognize it
+		return // on Windows a mapped file cannot be removed, and os.SameFile may fail to recognize it
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.file == nil {
-		x.file, _ = os.Lstat(path) // SQLite may not have made it yet
+		x.file, _ = os.Lstat(path) // SQLite may not have created the file yet
 		return
 	}
-	x.lost = nil
-	if isGone(x.file, path) {
-		x.lost = x.file
+	x.missingFile = nil
+	if isNoLongerAt(x.file, path) {
+		x.missingFile = x.file
 	}
 }
 
-// stillLost reports whether the last look missed the file, and it has not been put back.
-func (x *ownIndex) stillLost(path string) bool {
+// isStillMissing reports whether the last check found the shared-memory file gone, and the file has not been put
+// back at path.
+func (x *shmWatcher) isStillMissing(path string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.lost != nil && isGone(x.lost, path)
+	return x.missingFile != nil && isNoLongerAt(x.missingFile, path)
 }

@@ -6,12 +6,12 @@ import (
 	"os"
 )
 
-// newMode is what a new file's permissions are before the umask.
-const newMode = 0o600
+// newFileMode is the permissions of a new database file, before the umask.
+const newFileMode = 0o600
 
-// Begin allows changes to the file, once the caller knows that it is good: it
-// settles the fate of a commit that was under way, tidies the files beside it, heals a
-// damaged slot, and notes who has the file. Without Options.Tentative, Open does this.
+// Begin allows changes to the file. Call it once the file is known to be good. It keeps or erases a commit that the
+// previous writer left unfinished, cleans up the auxiliary files, rewrites a damaged superblock slot, and stores
+// this process in the control records. Open calls Begin unless Options.Tentative is set.
 func (c *Container) Begin() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -20,108 +20,110 @@ func (c *Container) Begin() error {
 		return ErrClosed
 	case c.readOnly:
 		return ErrReadOnly
-	case c.begun.Load():
+	case c.changesAllowed.Load():
 		return nil
 	}
-	if err := cmp.Or(c.CheckAtPath(), c.sameSuperblock(), c.checkClaimedSince()); err != nil {
+	if err := cmp.Or(c.CheckAtPath(), c.checkSameIdentity(), c.checkNoNewLockFile()); err != nil {
 		return err
 	}
-	last, err := c.inherit()
+	last, err := c.reconcileInheritedWAL()
 	if err != nil {
 		return err
 	}
-	if err := c.setAside(); err != nil {
+	if err := c.setAsideUnusableWAL(); err != nil {
 		return err
 	}
-	if c.damaged {
-		c.log.Warn("rewriting damaged copy of the superblock", "path", c.path)
+	if c.hadDamagedSlot {
+		c.logger.Warn("rewriting damaged copy of the superblock", "path", c.path)
 		if err := c.writeSuper(c.super.extents, c.super.tail); err != nil {
 			return err
 		}
 	}
-	if err := c.beginNotes(last); err != nil {
+	if err := c.writeInitialControlRecords(last); err != nil {
 		return err
 	}
-	if err := c.checkClaimedSince(); err != nil { // whoever claims it later sees the note
+	if err := c.checkNoNewLockFile(); err != nil { // a machine that creates a lock file after this check sees our control record
 		return err
 	}
-	if err := c.makeLog(); err != nil {
+	if err := c.createWAL(); err != nil {
 		return err
 	}
-	if c.side.fate == logOurs {
-		if err := c.cutLog(last.frames); err != nil {
+	if c.aux.walStatus == walOurs {
+		if err := c.cutWAL(last.frames); err != nil {
 			return err
 		}
 	}
 	if size, err := c.disk.size(); err != nil {
 		return err
-	} else if c.tail < size || size < c.extended {
-		if err := c.cut(c.tail); err != nil {
+	} else if c.tail < size || size < c.extendTo {
+		if err := c.truncateTo(c.tail); err != nil {
 			return err
 		}
 	}
-	if c.side.names != usualNames { // which a note of version 1 cannot say
+	if c.aux.names != defaultAuxNames { // a version 1 control record cannot store alternate names
 		if err := c.upgrade(); err != nil {
 			return err
 		}
 	}
-	if err := c.finishSlots(); err != nil {
+	if err := c.finishKeySlotChange(); err != nil {
 		return err
 	}
-	c.extended = 0
-	c.begun.Store(true)
-	return c.locks.Set(readyByte, true)
+	c.extendTo = 0
+	c.changesAllowed.Store(true)
+	return c.locks.Set(writerReadyByte, true)
 }
 
-// beginNotes writes both notes with this process's name and the last commit.
-func (c *Container) beginNotes(last mark) error {
-	c.notes.Lock()
-	defer c.notes.Unlock()
-	c.log0.log, c.log0.holder, c.log0.claimed = last, thisProcess(), c.disk.claim.isHeld()
+// writeInitialControlRecords writes both control records for a new writer, with this process as the holder and last
+// as the WAL position.
+func (c *Container) writeInitialControlRecords(last walPosition) error {
+	c.controlMu.Lock()
+	defer c.controlMu.Unlock()
+	c.control.wal, c.control.holder, c.control.hasLockFile = last, thisProcess(), c.disk.lockFile.isHeld()
 	if c.keys != nil {
-		c.log0.holder.Host = "" // don't reveal the host to anyone without the key
+		c.control.holder.Host = "" // don't reveal the host to anyone without the key
 	}
-	err := c.writeNote(holderOff)
-	if err == nil && !c.isOld() {
-		c.disk.holder.Store(c.log0.holder.PID) // so that the second note is not written into a file that was copied over this one
+	err := c.writeControlAt(headControlOff)
+	if err == nil && !c.isVersion1() {
+		// Enables the check that keeps later writes out of a file that was copied over this one.
+		c.disk.expectedPID.Store(c.control.holder.PID)
 	}
-	if err == nil && !c.side.closed {
-		err = c.disk.sync(SyncReconciled) // the notes may go back; see writeNotesInOrder
+	if err == nil && !c.aux.hasNoWAL {
+		err = c.disk.sync(SyncReconciled) // the WAL position may have decreased; see writeControlRecordsInOrder
 	}
 	if err != nil {
 		return err
 	}
-	return c.writeSecondNote()
+	return c.writeTrailerControl()
 }
 
-// makeLog makes an empty log, which tells readers that there is a writer.
-func (c *Container) makeLog() error {
-	f, err := c.openLog(os.O_RDWR | os.O_CREATE)
+// createWAL creates an empty WAL file if there is none. Its presence tells readers that there is a writer.
+func (c *Container) createWAL() error {
+	f, err := c.openWAL(os.O_RDWR | os.O_CREATE)
 	if err != nil {
 		return err
 	}
 	return f.Close()
 }
 
-// moveTrailer writes a new trailer at the given place, and then puts it and the
-// list of extents into effect. Everything before it is on the disk by then. The
-// old one is free space from then on. c.mu is held.
+// moveTrailer writes a new trailer at the offset at, syncs the file, and then writes a superblock that refers to
+// that trailer and to the extents in list. The old trailer becomes free space. undo is called if the move fails
+// before the superblock is written, so that the caller can release the new range. c.mu must be held.
 func (c *Container) moveTrailer(list extents, at int64, undo func()) (err error) {
-	defer func() { c.strayed = c.strayed || err != nil }()
+	defer func() { c.mayHaveStrayTrailer = c.mayHaveStrayTrailer || err != nil }()
 	next := c.super
 	next.trailer = at
 	next.version = max(next.version, paddedVersion)
 	next.extents, next.tail = list, c.tail
-	c.notes.Lock()
-	defer c.notes.Unlock()
+	c.controlMu.Lock()
+	defer c.controlMu.Unlock()
 	copied := next
 	copied.generation++
-	if c.isOld() {
-		err = c.upgradeNote()
+	if c.isVersion1() {
+		err = c.upgradeControlRecord()
 	}
 	if err == nil {
-		c.log0.sequence++
-		err = c.disk.write(at, c.encodeSuper(&copied), notePage(c.encodeNote(&c.log0)))
+		c.control.sequence++
+		err = c.disk.write(at, c.encodeSuper(&copied), padToPage(c.encodeControlRecord(&c.control)))
 	}
 	if err == nil {
 		err = c.disk.sync(SyncExtent)
@@ -130,38 +132,38 @@ func (c *Container) moveTrailer(list extents, at int64, undo func()) (err error)
 		undo()
 		return err
 	}
-	c.durable = true
-	// From here on the range stays taken, whatever happens: a slot that may have
-	// reached the disk refers to it.
+	c.slotIsDurable = true
+	// From here on the new range stays allocated even after an error, because a superblock slot that refers to the
+	// range may have reached the disk.
 	err = c.replaceSuper(next)
-	if c.super.trailer != at { // otherwise it is in effect, even if its copy failed
+	if c.super.trailer != at { // otherwise the new superblock is in effect, even if writing its second slot failed
 		return err
 	}
-	c.behind = c.log0.log
-	old := c.trailerNote.Swap(next.noteOffset())
+	c.trailerWALPosition = c.control.wal
+	old := c.trailerControlOff.Swap(next.trailerControlOffset())
 	if old == 0 {
-		c.upgraded(oldestVersion, paddedVersion)
+		c.onUpgrade(oldestVersion, paddedVersion)
 		return err
 	}
-	// A program that is copying the file has read the old superblock, and learns
-	// here that what follows is newer.
-	gone := c.log0
-	gone.moved = true
-	if c.keys != nil { // key slots are not left in free space
-		return errors.Join(err, c.disk.write(old-PageSize, make([]byte, PageSize), c.encodeNote(&gone)))
+	// Flag the old trailer's control record as moved. A program that is copying the file has read the old
+	// superblock, and the flag shows that the rest of its copy is newer.
+	gone := c.control
+	gone.trailerMoved = true
+	if c.keys != nil { // also zero the old superblock copy, so that no key slots are left in free space
+		return errors.Join(err, c.disk.write(old-PageSize, make([]byte, PageSize), c.encodeControlRecord(&gone)))
 	}
-	return errors.Join(err, c.disk.write(old, c.encodeNote(&gone)))
+	return errors.Join(err, c.disk.write(old, c.encodeControlRecord(&gone)))
 }
 
-// notePage returns a page that begins with a note.
-func notePage(n []byte) []byte { return append(n, make([]byte, PageSize-noteSize)...) }
+// padToPage pads an encoded control record with zeros to the size of a page.
+func padToPage(n []byte) []byte { return append(n, make([]byte, PageSize-controlSize)...) }
 
-// Accepted returns an error describing what is missing if the options allowed an
-// incomplete file to be opened, and nil otherwise. Such a file's pages may date from
-// different times.
-func (c *Container) Accepted() error { return c.side.accepted }
+// Accepted returns an error that describes what is missing, if Options.AcceptMissingLog allowed an incomplete file
+// to be opened. Otherwise it returns nil. The pages of an incomplete file may date from different times.
+func (c *Container) Accepted() error { return c.aux.acceptedErr }
 
-// Recovered reports whether commits were found in a leftover log.
+// Recovered reports whether Open found a leftover WAL that belongs to the file. It is false if that WAL is
+// truncated or older than the file, which Options.AcceptMissingLog tolerates.
 func (c *Container) Recovered() bool {
-	return c.side.fate == logOurs && !errors.Is(c.side.accepted, ErrLogMissing)
+	return c.aux.walStatus == walOurs && !errors.Is(c.aux.acceptedErr, ErrLogMissing)
 }

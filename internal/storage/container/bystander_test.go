@@ -12,14 +12,14 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// copyWithLog copies an open database and its log, and adds the claim of a writer on another machine.
+// copyWithLog copies an open database and its log, and adds the lock file of a writer on another machine.
 func copyWithLog(t *testing.T, from, to, claimedPath string) {
 	t.Helper()
-	other := claimant{Path: claimedPath, Writes: true}
+	other := lockFileOwner{Path: claimedPath, Writes: true}
 	ofAnotherMachine(&other)
 	var claim bytes.Buffer
-	err := errors.Join(copyNew(from, to), copyNew(from+"-wal", to+"-wal"), other.writeTo(&claim))
-	if err := errors.Join(err, os.WriteFile(to+claimSuffix, claim.Bytes(), 0o600)); err != nil {
+	err := errors.Join(copyToNewFile(from, to), copyToNewFile(from+"-wal", to+"-wal"), other.writeTo(&claim))
+	if err := errors.Join(err, os.WriteFile(to+lockFileSuffix, claim.Bytes(), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -64,7 +64,7 @@ func TestABystanderReadsTheLogAndChangesNothing(t *testing.T) {
 }
 
 func TestAReaderDoesNotStandByAWriterThatIsAtWork(t *testing.T) {
-	path := plantClaim(t, func(c *claimant) {
+	path := plantClaim(t, func(c *lockFileOwner) {
 		ofAnotherMachine(c)
 		c.Writes = true
 	})
@@ -73,15 +73,15 @@ func TestAReaderDoesNotStandByAWriterThatIsAtWork(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	k := &claim{own: claimant{Path: path}}
-	if err := k.try(true); !errors.Is(err, ErrLocked) {
+	k := &lockFile{self: lockFileOwner{Path: path}}
+	if err := k.tryAcquire(true); !errors.Is(err, ErrLocked) {
 		t.Fatalf("it did not wait: %v", err)
 	}
-	if _, err := f.WriteAt((&note{sequence: 1000}).encode(), holderOff); err != nil {
+	if _, err := f.WriteAt((&controlRecord{sequence: 1000}).encode(), headControlOff); err != nil {
 		t.Fatal(err)
 	}
-	k.waited = true
-	if err := k.try(true); !errors.Is(err, ErrLocked) {
+	k.timedOut = true
+	if err := k.tryAcquire(true); !errors.Is(err, ErrLocked) {
 		t.Errorf("it went on after a write: %v", err)
 	}
 }

@@ -19,65 +19,72 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// On a share such as sshfs, each machine sees only its own locks and has its own caches. Two writers
-// would overwrite each other, and even a reader would rebuild or remove a writer's side files. So one
-// machine at a time has the file. It says so with a claim: a side file that is created exclusively.
+// On a network share such as sshfs, each machine sees only its own byte locks and has its own caches. Two writers
+// would overwrite each other, and even a reader would rebuild or remove a writer's auxiliary files. So only one
+// machine at a time may use the database. That machine claims the database by exclusively creating a lock file next
+// to it.
 //
-//   - The claim belongs to a mount, whose processes keep apart by locks as on a local disk. Each shares
-//     claimedByte. The first makes the claim and the last removes it, both while holding claimingByte.
-//   - It is taken before the file is opened, and removed after the file is closed. Shares promise fresh
-//     bytes only from a close to an open.
-//   - Another's claim is taken over only if its processes are known to be dead. No clock decides
-//     that, since a machine may be asleep. Otherwise a person lifts it, by removing it, or has
-//     promised by system.MachineVariable that only one machine of a name runs at a time.
-//   - On a local disk no claim is made, but one that is there counts: the disk may be a share's.
-//   - Some readers go on without the claim: see claim.go.
+//   - The lock file belongs to a mount. The processes of that mount coordinate by byte locks, as on a local disk,
+//     and each holds a shared lock on lockFileUsersByte. The first process creates the lock file and the last
+//     removes it, both while holding lockFileMutexByte.
+//   - The lock file is acquired before the database is opened, and removed after the database is closed, because
+//     shares guarantee only close-to-open consistency.
+//   - Another mount's lock file is taken over only if that mount's processes are known to be dead. No timeout
+//     decides that, since a machine may be asleep. Otherwise a person must remove the lock file, or must have
+//     promised through system.MachineVariable that only one machine of a given name runs at a time.
+//   - On a local disk no lock file is created, but an existing one is honored, because the disk may be exported as
+//     a share.
+//   - Some readers proceed without the lock file; see lockFile.allowLocklessRead.
 
-const claimSuffix = "-stardust-claim"
+const lockFileSuffix = "-stardust-claim"
 
-// claimCheckEvery bounds how often a process asks the server whether its claim was lifted.
-const claimCheckEvery = 100 * time.Millisecond
+// lockFileCheckInterval is the minimum time between two checks, on the file server, of whether this mount's lock
+// file was removed.
+const lockFileCheckInterval = 100 * time.Millisecond
 
-// claim is one Container's part in its mount's claim. A nil *claim stands for a file that needs none.
-type claim struct {
-	own     claimant
+// lockFile is one Container's reference to its mount's lock file, which keeps other machines from using a database
+// on a network share. A nil *lockFile means that the database needs no lock file.
+type lockFile struct {
+	self    lockFileOwner
 	onShare bool
 	locks   *locks
 	held    bool
 
-	bystander bool
-	byWriter  bool   // the claim that it stands by may be a living writer's
-	sequence  uint64 // of the note that a bystander found; before that, of the first that was seen
-	looked    bool   // sequence is set
-	waited    bool   // the timeout is over
+	// lockless is set for a reader that proceeds without holding the lock file.
+	lockless        bool
+	ownerMayWrite   bool   // the lock file that this lockless reader ignores may belong to a live writer
+	seenSequence    uint64 // control record sequence at the first attempt; later, when lockless reading began
+	hasSeenSequence bool   // seenSequence is set
+	timedOut        bool   // the lock timeout has expired
 
-	checked atomic.Int64 // when, in units of claimCheckEvery
-	lifted  atomic.Bool
+	lastCheckTick atomic.Int64 // time of the last check, in units of lockFileCheckInterval
+	wasRemoved    atomic.Bool
 }
 
-// takeClaim waits until this mount may use the file at path. After the timeout, the error is a *LockedError.
-func takeClaim(path string, o Options) (*claim, error) {
-	k := &claim{onShare: system.IsShare(path)}
-	_, unclaimed := os.Lstat(path + claimSuffix)
-	if !k.onShare && unclaimed != nil || !isRegular(path) {
+// acquireLockFile waits until this mount may use the database at path. It returns nil if the database needs no lock
+// file. After o.LockTimeout, the error is a *LockedError.
+func acquireLockFile(path string, o Options) (*lockFile, error) {
+	k := &lockFile{onShare: system.IsShare(path)}
+	_, statErr := os.Lstat(path + lockFileSuffix)
+	if !k.onShare && statErr != nil || !isRegular(path) {
 		return nil, nil
 	}
 	site, err := system.SiteOf(filepath.Dir(path))
 	if err != nil {
 		return nil, err
 	}
-	k.own = claimant{Site: site, Holder: thisProcess(), Path: path, Writes: !o.ReadOnly}
-	k.own.Holder.Host = cmp.Or(system.MachineName(), k.own.Holder.Host)
-	_ = retry(o.LockTimeout, nil, func() error {
-		err = k.try(o.ReadOnly)
+	k.self = lockFileOwner{Site: site, Holder: thisProcess(), Path: path, Writes: !o.ReadOnly}
+	k.self.Holder.Host = cmp.Or(system.MachineName(), k.self.Holder.Host)
+	_ = retryWhileLocked(o.LockTimeout, nil, func() error {
+		err = k.tryAcquire(o.ReadOnly)
 		if errors.Is(err, ErrLocked) {
 			return errLockTaken
 		}
 		return nil
 	})
 	if o.ReadOnly && errors.Is(err, ErrLocked) {
-		k.waited = true
-		err = k.try(true)
+		k.timedOut = true
+		err = k.tryAcquire(true)
 	}
 	if err != nil {
 		return nil, err
@@ -85,53 +92,54 @@ func takeClaim(path string, o Options) (*claim, error) {
 	return k, nil
 }
 
-func (k *claim) path() string { return k.own.Path + claimSuffix }
+func (k *lockFile) path() string { return k.self.Path + lockFileSuffix }
 
-// try is one attempt of takeClaim.
-func (k *claim) try(readOnly bool) (err error) {
-	k.locks, err = lockClaim(k.own.Path)
+// tryAcquire makes one attempt to acquire the lock file. If that fails, a reader may proceed without it.
+func (k *lockFile) tryAcquire(readOnly bool) (err error) {
+	k.locks, err = lockMountMutex(k.self.Path)
 	if err != nil {
 		return err
 	}
-	err = k.acquire()
+	err = k.joinOrCreate()
 	k.held = err == nil
 	if err != nil && readOnly {
-		err = k.readWithout(err)
+		err = k.allowLocklessRead(err)
 	}
 	if err == nil && k.held {
-		err = k.locks.Set(claimedByte, false)
+		err = k.locks.Set(lockFileUsersByte, false)
 	}
 	if system.IsReadOnly(err) {
 		err = fmt.Errorf("%w: open it read-only: %w", ErrReadOnly, err)
 	}
 	if err != nil {
-		_ = k.locks.Close() // nothing was written through it
+		_ = k.locks.Close() // nothing was written through this descriptor
 		return err
 	}
-	k.locks.Release(claimingByte)
+	k.locks.Release(lockFileMutexByte)
 	return nil
 }
 
-// lockClaim returns locks of a file with which no other process of that mount changes the claim.
-func lockClaim(path string) (*locks, error) {
+// lockMountMutex opens a lock descriptor for the database at path, and takes lockFileMutexByte. Until that byte is
+// released, no other process of this mount changes the lock file.
+func lockMountMutex(path string) (*locks, error) {
 	l, err := openLocks(path)
 	if err != nil {
 		return nil, err
 	}
-	err = l.wait(claimingByte, true, time.Minute, nil)
-	if errors.Is(err, syscall.EBADF) { // the file may only be read
-		err = l.wait(claimingByte, false, time.Minute, nil)
+	err = l.acquire(lockFileMutexByte, true, time.Minute, nil)
+	if errors.Is(err, syscall.EBADF) { // the database is read-only, which allows only a shared lock
+		err = l.acquire(lockFileMutexByte, false, time.Minute, nil)
 	}
 	if err != nil {
-		return nil, errors.Join(unsupported(err), l.Close())
+		return nil, errors.Join(wrapUnsupported(err), l.Close())
 	}
 	return l, nil
 }
 
-// acquire joins the claim, makes it or takes it over.
-func (k *claim) acquire() error {
-	other, err := awaitClaimant(k.path())
-	if err == nil && other.Mount == k.own.Mount && k.locks.free(claimedByte, 1) != nil {
+// joinOrCreate joins this mount's existing lock file, creates a lock file, or takes over one whose owner is dead.
+func (k *lockFile) joinOrCreate() error {
+	other, err := awaitLockFileOwner(k.path())
+	if err == nil && other.Mount == k.self.Mount && k.locks.checkUnlocked(lockFileUsersByte, 1) != nil {
 		return nil
 	}
 	switch {
@@ -144,76 +152,79 @@ func (k *claim) acquire() error {
 		return err
 	}
 	for _, suffix := range append(AuxiliarySuffixes(), "") {
-		system.Refresh(k.own.Path + suffix)
+		system.Refresh(k.self.Path + suffix)
 	}
-	if err := k.checkUnclaimedWriter(); err != nil { // one may have come meanwhile
-		return errors.Join(err, removeAny(k.path()))
+	if err := k.checkWriterWithoutLockFile(); err != nil { // such a writer may have started meanwhile
+		return errors.Join(err, removeIfExists(k.path()))
 	}
 	return nil
 }
 
-func (k *claim) create() error {
-	if err := k.checkUnclaimedWriter(); err != nil {
+func (k *lockFile) create() error {
+	if err := k.checkWriterWithoutLockFile(); err != nil {
 		return err
 	}
 	err := k.write()
-	// SFTP has no error for a name that is taken: sshfs says EPERM.
+	// SFTP has no error code for an existing file, so sshfs returns EPERM.
 	if errors.Is(err, fs.ErrExist) || errors.Is(err, syscall.EPERM) {
-		return &LockedError{Path: k.own.Path, Claim: k.path()}
+		return &LockedError{Path: k.self.Path, Claim: k.path()}
 	}
 	return err
 }
 
-// takeOver makes a claim this mount's if its processes are dead.
-func (k *claim) takeOver(other claimant) error {
-	refusal := &LockedError{Path: k.own.Path, Holder: other.Holder, Claim: k.path()}
+// takeOver replaces an existing lock file with this mount's, if the processes of its owner, other, are known to be
+// dead. Otherwise it returns a *LockedError.
+func (k *lockFile) takeOver(other lockFileOwner) error {
+	refusal := &LockedError{Path: k.self.Path, Holder: other.Holder, Claim: k.path()}
 	switch {
-	case other == claimant{}: // its maker died before it wrote anything
-	case other.Mount == k.own.Mount: // acquire saw no lock
-	case other.Machine == k.own.Machine && other.Boot != k.own.Boot: // this machine has restarted
-	case other.Paths != k.own.Paths:
-		if !k.succeeds(other) {
+	case other == lockFileOwner{}: // the creator died before it wrote anything
+	case other.Mount == k.self.Mount: // this mount's own lock file, and joinOrCreate saw no live user
+	case other.Machine == k.self.Machine && other.Boot != k.self.Boot: // this machine has restarted
+	case other.Paths != k.self.Paths:
+		if !k.replacesMachineOf(other) {
 			return refusal
 		}
-		defer time.Sleep(2 * claimCheckEvery) //nolint:forbidigo // should it live after all, it notices meanwhile
-	case other.Path != k.own.Path && isRegular(other.Path): // a second mount here, whose locks tell
+		defer time.Sleep(2 * lockFileCheckInterval) //nolint:forbidigo // should it live after all, it notices meanwhile
+	// A second mount on this machine, whose byte locks show whether it is in use.
+	case other.Path != k.self.Path && isRegular(other.Path):
 		theirs, err := openLocks(other.Path)
 		if err != nil {
 			return refusal
 		}
 		defer theirs.Close()
-		if theirs.Set(claimingByte, true) != nil || theirs.free(claimedByte, 1) != nil {
+		if theirs.Set(lockFileMutexByte, true) != nil || theirs.checkUnlocked(lockFileUsersByte, 1) != nil {
 			return refusal
 		}
-		now, err := readClaimant(k.path())
+		now, err := readLockFileOwner(k.path())
 		if err != nil || now != other {
 			return refusal
 		}
 	}
-	if err := removeAny(k.path()); err != nil {
+	if err := removeIfExists(k.path()); err != nil {
 		return err
 	}
 	return k.create()
 }
 
-// succeeds reports whether this machine was given the name of the one that made a claim, and sees no sign of it.
-func (k *claim) succeeds(other claimant) bool {
+// replacesMachineOf reports whether this machine was configured with the same name as the machine that created the
+// lock file, and sees no byte lock of that machine's processes.
+func (k *lockFile) replacesMachineOf(other lockFileOwner) bool {
 	name := system.MachineName()
-	same := other.Name == k.own.Name || other.Name == "" && other.Holder.Host == name // release 39de5140 records no Name
-	return name != "" && same && k.locks.free(claimedByte, 1) == nil
+	same := other.Name == k.self.Name || other.Name == "" && other.Holder.Host == name // release 0.5 records no Name
+	return name != "" && same && k.locks.checkUnlocked(lockFileUsersByte, 1) == nil
 }
 
-// write makes the claim's file, which must be new.
-func (k *claim) write() error {
+// write creates the lock file, which must not exist, and writes this process's identity to it.
+func (k *lockFile) write() error {
 	main := k.locks.File()
 	info, err := main.Stat()
 	if err != nil {
 		return err
 	}
-	own := k.own
+	own := k.self
 	s, _, _, err := readSuperblock(main.ReadAt, nil)
-	if err != nil || len(s.slots) > 0 {
-		own.Holder.Host = "" // as in the note of an encrypted file
+	if err != nil || len(s.keySlots) > 0 {
+		own.Holder.Host = "" // an encrypted database must not reveal the host name, as in its control record
 	}
 	f, err := system.OpenFile(k.path(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, info.Mode().Perm()|0o200)
 	if err != nil {
@@ -221,131 +232,137 @@ func (k *claim) write() error {
 	}
 	err = errors.Join(own.writeTo(f), newfile.Accompany(f, main), f.Close())
 	if err != nil {
-		return errors.Join(err, removeAny(k.path()))
+		return errors.Join(err, removeIfExists(k.path()))
 	}
 	return nil
 }
 
-// note returns the file's first note as the server has it, or an empty one.
-func (k *claim) note() note {
-	system.Refresh(k.own.Path)
-	return peekNote(k.locks.File())
+// freshControlRecord reads the head control record from the file server, bypassing this machine's cache. It returns
+// the zero value if the record cannot be read.
+func (k *lockFile) freshControlRecord() controlRecord {
+	system.Refresh(k.self.Path)
+	return peekControlRecord(k.locks.File())
 }
 
-func peekNote(f *os.File) note {
-	p := make([]byte, noteSize)
-	_, _ = f.ReadAt(p, holderOff) // what cannot be read does not decode
-	n, _ := decodeNote(p)
+// peekControlRecord reads f's head control record without authenticating it. It returns the zero value if the
+// record cannot be read.
+func peekControlRecord(f *os.File) controlRecord {
+	p := make([]byte, controlSize)
+	_, _ = f.ReadAt(p, headControlOff) // after a read error, decoding yields the zero value
+	n, _ := decodeControlRecord(p)
 	return n
 }
 
-// checkUnclaimedWriter refuses a file whose writer makes no claim, as on the share's server. The
-// shared memory stands for that writer's claim.
-func (k *claim) checkUnclaimedWriter() error {
-	n := k.note()
-	if !k.onShare || n.holder.PID == 0 || n.claimed {
+// checkWriterWithoutLockFile returns a *LockedError if the database has a writer that uses no lock file, such as a
+// process on the file server itself. That writer's shared-memory file is treated as its lock file.
+func (k *lockFile) checkWriterWithoutLockFile() error {
+	n := k.freshControlRecord()
+	if !k.onShare || n.holder.PID == 0 || n.hasLockFile {
 		return nil
 	}
-	memory := k.own.Path + n.names.memory()
+	memory := k.self.Path + n.auxNames.shmSuffix()
 	system.Refresh(memory)
-	seen, err := k.locks.taken(writerByte)
+	seen, err := k.locks.isHeldExclusively(writerByte)
 	dead := n.holder.Host == thisProcess().Host && !system.Runs(int(n.holder.PID))
-	if err != nil || seen || dead || !isThere(memory) {
+	if err != nil || seen || dead || !pathExists(memory) {
 		return err
 	}
-	return &LockedError{Path: k.own.Path, Holder: n.holder, Claim: memory, unclaimed: true}
+	return &LockedError{Path: k.self.Path, Holder: n.holder, Claim: memory, writerHasNoLockFile: true}
 }
 
-func (k *claim) isHeld() bool { return k != nil && k.held }
+func (k *lockFile) isHeld() bool { return k != nil && k.held }
 
-// check returns ErrMoved once the claim is known to be lifted.
-func (k *claim) check() error {
+// check returns ErrMoved once this mount's lock file is known to have been removed or taken over.
+func (k *lockFile) check() error {
 	if !k.isHeld() {
 		return nil
 	}
-	now := time.Now().UnixNano() / int64(claimCheckEvery) //nolint:forbidigo // the wall clock, which runs while a machine sleeps
-	if k.checked.Load() != now {
-		other, err := readClaimant(k.path())
-		if errors.Is(err, fs.ErrNotExist) || err == nil && other.Mount != k.own.Mount {
-			k.lifted.Store(true)
+	now := time.Now().UnixNano() / int64(lockFileCheckInterval) //nolint:forbidigo // the wall clock, which runs while a machine sleeps
+	if k.lastCheckTick.Load() != now {
+		other, err := readLockFileOwner(k.path())
+		if errors.Is(err, fs.ErrNotExist) || err == nil && other.Mount != k.self.Mount {
+			k.wasRemoved.Store(true)
 		}
-		k.checked.Store(now)
+		k.lastCheckTick.Store(now)
 	}
-	if k.lifted.Load() {
+	if k.wasRemoved.Load() {
 		return fmt.Errorf("%w: this machine's lock file %s was removed; close the database and open it again", ErrMoved, k.path())
 	}
 	return nil
 }
 
-// release ends this part in the claim, and removes the claim if it was the last.
-func (k *claim) release() error {
+// release drops this Container's reference to the lock file, and removes the lock file if no other process of this
+// mount uses it.
+func (k *lockFile) release() error {
 	if k == nil {
 		return nil
 	}
 	if err := k.locks.Close(); err != nil || !k.held {
 		return err
 	}
-	l, err := lockClaim(k.own.Path) // another file may have the name by now, or none
+	l, err := lockMountMutex(k.self.Path) // by now the path may name another file, or none
 	if err == nil {
 		defer l.Close()
-		if l.free(claimedByte, 1) != nil {
+		if l.checkUnlocked(lockFileUsersByte, 1) != nil {
 			return nil
 		}
 	}
-	other, err := readClaimant(k.path())
-	if err != nil || other.Mount != k.own.Mount {
+	other, err := readLockFileOwner(k.path())
+	if err != nil || other.Mount != k.self.Mount {
 		return nil
 	}
-	if err := removeAny(k.path()); !system.IsReadOnly(err) {
+	if err := removeIfExists(k.path()); !system.IsReadOnly(err) {
 		return err
 	}
-	return nil // left to a process that may
+	return nil // leave the removal to a process with write permission
 }
 
-// checkClaimedSince refuses a file on a local disk that another machine has claimed since it was opened.
-func (c *Container) checkClaimedSince() error {
-	if c.disk.claim != nil {
+// checkNoNewLockFile returns a *LockedError if another machine has created a lock file since this Container opened
+// the database on a local disk.
+func (c *Container) checkNoNewLockFile() error {
+	if c.disk.lockFile != nil {
 		return nil
 	}
-	other, err := readClaimant(c.path + claimSuffix)
-	if err != nil || c.locks.free(claimedByte, 1) != nil {
+	other, err := readLockFileOwner(c.path + lockFileSuffix)
+	if err != nil || c.locks.checkUnlocked(lockFileUsersByte, 1) != nil {
 		return nil
 	}
-	return &LockedError{Path: c.path, Holder: other.Holder, Claim: c.path + claimSuffix}
+	return &LockedError{Path: c.path, Holder: other.Holder, Claim: c.path + lockFileSuffix}
 }
 
-// claimant is what a claim's file holds, as JSON.
-type claimant struct {
+// lockFileOwner is the content of a lock file, which is stored as JSON.
+type lockFileOwner struct {
 	system.Site
-	Holder Holder `json:"holder"` // who made the claim, for messages
-	Path   string `json:"path"`   // of the database, as that process has it
-	Writes bool   `json:"writes"` // that process is a writer
+	Holder Holder `json:"holder"` // the process that created the lock file, for error messages
+	Path   string `json:"path"`   // the database's path as the creating process sees it
+	Writes bool   `json:"writes"` // the creating process is a writer
 }
 
-// claimSize is the length of every claim, so that a size that a machine has cached cuts none short.
-const claimSize = 8 << 10
+// lockFileSize is the size of every lock file, in bytes. It is fixed so that a machine with a stale cached size
+// still reads the whole content.
+const lockFileSize = 8 << 10
 
-// unwrittenTimeout is how long a claim must stay unreadable for its maker to count as dead.
-const unwrittenTimeout = 5 * time.Second
+// emptyLockFileTimeout is how long a lock file must stay without valid content before its creator counts as dead.
+const emptyLockFileTimeout = 5 * time.Second
 
-func (c *claimant) writeTo(w io.Writer) error {
+func (c *lockFileOwner) writeTo(w io.Writer) error {
 	text, err := json.Marshal(c)
 	if err != nil {
 		return err
 	}
-	padded := bytes.Repeat([]byte{' '}, claimSize)
+	padded := bytes.Repeat([]byte{' '}, lockFileSize)
 	copy(padded, text)
 	_, err = w.Write(padded)
 	return err
 }
 
-// readClaimant reads a claim. It returns the zero value for one that is not written yet.
-func readClaimant(path string) (c claimant, err error) {
+// readLockFileOwner reads a lock file. It returns the zero value if the file has no valid content yet.
+func readLockFileOwner(path string) (c lockFileOwner, err error) {
 	info, err := os.Lstat(path)
 	if err != nil {
 		return c, err
 	}
-	if !system.IsRegular(info) || info.Size() > claimSize {
+	if !system.IsRegular(info) || info.Size() > lockFileSize {
 		return c, fmt.Errorf("%w: %s is an unrelated file; move it away", ErrOccupied, path)
 	}
 	f, err := system.Open(path)
@@ -353,18 +370,19 @@ func readClaimant(path string) (c claimant, err error) {
 		return c, err
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, claimSize))
+	text, err := io.ReadAll(io.LimitReader(f, lockFileSize))
 	if err != nil || json.Unmarshal(text, &c) != nil {
-		return claimant{}, err
+		return lockFileOwner{}, err
 	}
 	return c, nil
 }
 
-// awaitClaimant is readClaimant, and gives a claim's maker the time to write it.
-func awaitClaimant(path string) (c claimant, err error) {
-	_ = retry(unwrittenTimeout, nil, func() error {
-		c, err = readClaimant(path)
-		if err == nil && c == (claimant{}) {
+// awaitLockFileOwner is like readLockFileOwner, but waits up to emptyLockFileTimeout for the lock file's creator to
+// write the content.
+func awaitLockFileOwner(path string) (c lockFileOwner, err error) {
+	_ = retryWhileLocked(emptyLockFileTimeout, nil, func() error {
+		c, err = readLockFileOwner(path)
+		if err == nil && c == (lockFileOwner{}) {
 			return errLockTaken
 		}
 		return nil
@@ -372,72 +390,78 @@ func awaitClaimant(path string) (c claimant, err error) {
 	return c, err
 }
 
-// A bystander is a reader without the claim. It reads the file and its log as they lie, changes
-// nothing beside them, and fails once it sees that somebody wrote. So it can harm nobody, and the
-// only reason to refuse it is that it would probably fail.
+// allowLocklessRead decides whether a reader that failed to get the lock file may proceed without it. If so, it
+// sets k.lockless and returns nil. Otherwise it returns cause, the error of the failed attempt.
 //
-// A claim is copied with its database, and the copy's then names a writer that will never come. A
-// reader stands by:
+// A lockless reader reads the database and its WAL as they are, changes no auxiliary file, and fails once it
+// detects a write. So it can harm nobody, and the only reason to refuse it is that it would probably fail.
 //
-//   - at once, if the claim is that of readers, or if no claim can be made on this medium;
-//   - at once, if the file is known to be a copy;
-//   - after its timeout, if nothing was written meanwhile, and the file may well be a copy: it is on a
-//     local disk, or in a directory where the claim could not be lifted, as in a snapshot.
-
-// readWithout decides whether a reader goes on at once that did not get the claim.
-func (k *claim) readWithout(cause error) error {
+// A lock file gets copied along with its database, and the copied lock file then names a writer that will never
+// appear. So a reader proceeds:
+//
+//   - immediately, if only readers hold the lock file, or if no lock file can be created on this medium;
+//   - immediately, if the database is known to be a copy;
+//   - after its timeout, if nothing was written meanwhile and the database is plausibly a copy: it is on a local
+//     disk, or in a directory where the lock file could not be removed, such as a file system snapshot.
+func (k *lockFile) allowLocklessRead(cause error) error {
 	refused := errors.Is(cause, ErrLocked)
 	if !refused && !system.IsReadOnly(cause) && !system.IsFull(cause) {
 		return cause
 	}
-	n := k.note()
-	if !k.looked {
-		k.looked = true
-		k.sequence = n.sequence
+	n := k.freshControlRecord()
+	if !k.hasSeenSequence {
+		k.hasSeenSequence = true
+		k.seenSequence = n.sequence
 	}
-	other, err := readClaimant(k.path())
-	known := err == nil && other != claimant{}
+	other, err := readLockFileOwner(k.path())
+	known := err == nil && other != lockFileOwner{}
 	ofReaders := known && !other.Writes && n.holder.PID == 0
-	if refused && !ofReaders && (!known || !k.isCopy(other)) && !k.restsAfterWait(n) {
+	if refused && !ofReaders && (!known || !k.isCopy(other)) && !k.isIdleAfterTimeout(n) {
 		return cause
 	}
-	k.bystander = true
-	k.byWriter = refused && !ofReaders
-	k.sequence = n.sequence
+	k.lockless = true
+	k.ownerMayWrite = refused && !ofReaders
+	k.seenSequence = n.sequence
 	return nil
 }
 
-// restsAfterWait reports whether the last rule above holds, given the file's note as it is now.
-func (k *claim) restsAfterWait(n note) bool {
-	return k.waited && n.sequence == k.sequence && (!k.onShare || !writableDir(filepath.Dir(k.own.Path)))
+// isIdleAfterTimeout reports whether a reader may proceed without the lock file because the database is probably an
+// idle copy. The timeout must have expired with no change to the control record n, and the database must be on a
+// local disk or in a read-only directory.
+func (k *lockFile) isIdleAfterTimeout(n controlRecord) bool {
+	return k.timedOut && n.sequence == k.seenSequence && (!k.onShare || !isWritableDir(filepath.Dir(k.self.Path)))
 }
 
-// isCopy reports whether a claim was made for another file than this one: one of another name, or
-// one that lies elsewhere on the same disk or mount.
-func (k *claim) isCopy(other claimant) bool {
-	if !strings.EqualFold(other.Path[strings.LastIndexAny(other.Path, `/\`)+1:], filepath.Base(k.own.Path)) {
+// isCopy reports whether the lock file was created for a different database file: one with another name, or another
+// file on the same disk or mount.
+func (k *lockFile) isCopy(other lockFileOwner) bool {
+	if !strings.EqualFold(other.Path[strings.LastIndexAny(other.Path, `/\`)+1:], filepath.Base(k.self.Path)) {
 		return true
 	}
 	theirs, err := system.FileID(other.Path)
 	if err != nil {
 		return false
 	}
-	ours, err := system.FileID(k.own.Path)
+	ours, err := system.FileID(k.self.Path)
 	return err == nil && theirs[0] == ours[0] && theirs[1] != ours[1]
 }
 
-func (k *claim) standsBy() bool { return k != nil && k.bystander }
+// isLocklessReader reports whether this Container reads without holding the lock file. k may be nil.
+func (k *lockFile) isLocklessReader() bool { return k != nil && k.lockless }
 
-func (k *claim) standsByWriter() bool { return k != nil && k.byWriter }
+// mayHaveForeignWriter reports whether this Container reads despite a lock file that may belong to a live writer on
+// another machine. k may be nil.
+func (k *lockFile) mayHaveForeignWriter() bool { return k != nil && k.ownerMayWrite }
 
-// overtaken returns an error once a bystander sees that the file was written.
-func (k *claim) overtaken() error {
-	if !k.standsBy() || peekNote(k.locks.File()).sequence == k.sequence {
+// checkNoForeignWrite returns an error if this is a lockless reader and the database has been written since the
+// reader opened it.
+func (k *lockFile) checkNoForeignWrite() error {
+	if !k.isLocklessReader() || peekControlRecord(k.locks.File()).sequence == k.seenSequence {
 		return nil
 	}
-	return errOvertaken(k.own.Path)
+	return errForeignWrite(k.self.Path)
 }
 
-func errOvertaken(path string) error {
+func errForeignWrite(path string) error {
 	return fmt.Errorf("%w: another machine wrote %s while this one read it; open it again", ErrLocked, path)
 }

@@ -12,34 +12,34 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
-// plantClaim makes a database with a claim, which counts on a local disk, too.
-func plantClaim(t *testing.T, change func(*claimant)) (path string) {
+// plantClaim makes a database with a lock file, which counts on a local disk, too.
+func plantClaim(t *testing.T, change func(*lockFileOwner)) (path string) {
 	path = filepath.Join(kit.PlainDir(t), "db")
 	table(t, path)
 	site, err := system.SiteOf(filepath.Dir(path))
-	other := claimant{Site: site, Holder: Holder{PID: 1, Host: "attic"}, Path: path}
+	other := lockFileOwner{Site: site, Holder: Holder{PID: 1, Host: "attic"}, Path: path}
 	change(&other)
 	var text bytes.Buffer
-	if err := errors.Join(err, other.writeTo(&text), os.WriteFile(path+claimSuffix, text.Bytes(), 0o600)); err != nil {
+	if err := errors.Join(err, other.writeTo(&text), os.WriteFile(path+lockFileSuffix, text.Bytes(), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	return path
 }
 
-func ofAnotherMachine(c *claimant) {
+func ofAnotherMachine(c *lockFileOwner) {
 	c.Site = system.Site{Mount: "x", Paths: "x", Machine: "x", Boot: "x"}
 }
 
 func TestOnlyAClaimThatIsKnownToBeDeadIsTakenOver(t *testing.T) {
 	for name, test := range map[string]struct {
-		change func(*claimant)
+		change func(*lockFileOwner)
 		want   error
 	}{
-		"killed":                  {func(*claimant) {}, nil},
-		"killed in a container":   {func(c *claimant) { c.Paths, c.Machine = "x", "x" }, nil},
-		"mounted again":           {func(c *claimant) { c.Mount = "x" }, nil},
-		"restarted":               {func(c *claimant) { c.Mount, c.Paths, c.Boot = "x", "x", "x" }, nil},
-		"a container's own mount": {func(c *claimant) { c.Mount, c.Paths = "x", "x" }, ErrLocked},
+		"killed":                  {func(*lockFileOwner) {}, nil},
+		"killed in a container":   {func(c *lockFileOwner) { c.Paths, c.Machine = "x", "x" }, nil},
+		"mounted again":           {func(c *lockFileOwner) { c.Mount = "x" }, nil},
+		"restarted":               {func(c *lockFileOwner) { c.Mount, c.Paths, c.Boot = "x", "x", "x" }, nil},
+		"a container's own mount": {func(c *lockFileOwner) { c.Mount, c.Paths = "x", "x" }, ErrLocked},
 		"another machine":         {ofAnotherMachine, ErrLocked},
 	} {
 		path := plantClaim(t, test.change)
@@ -47,31 +47,31 @@ func TestOnlyAClaimThatIsKnownToBeDeadIsTakenOver(t *testing.T) {
 		if err == nil {
 			err = c.Close()
 		}
-		if !errors.Is(err, test.want) || isThere(path+claimSuffix) != (err != nil) {
+		if !errors.Is(err, test.want) || pathExists(path+lockFileSuffix) != (err != nil) {
 			t.Errorf("%s: %v, leaving %s", name, err, names(t, filepath.Dir(path)))
 		}
 	}
 }
 
 func TestTheLastOfAMountRemovesItsClaim(t *testing.T) {
-	path := plantClaim(t, func(*claimant) {})
+	path := plantClaim(t, func(*lockFileOwner) {})
 	writer, reader := openTest(t, path, Options{}), openTest(t, path, Options{ReadOnly: true})
-	if err := writer.Close(); err != nil || !isThere(path+claimSuffix) {
+	if err := writer.Close(); err != nil || !pathExists(path+lockFileSuffix) {
 		t.Errorf("the reader lost the claim: %v", err)
 	}
-	if err := reader.Close(); err != nil || isThere(path+claimSuffix) {
+	if err := reader.Close(); err != nil || pathExists(path+lockFileSuffix) {
 		t.Errorf("the claim stays: %v", err)
 	}
 }
 
 func TestAWriterStopsOnceItsClaimIsLifted(t *testing.T) {
-	path := plantClaim(t, func(*claimant) {})
+	path := plantClaim(t, func(*lockFileOwner) {})
 	c := openTest(t, path, Options{})
 	at, err := c.Take(1)
-	if err := errors.Join(err, os.Remove(path+claimSuffix)); err != nil {
+	if err := errors.Join(err, os.Remove(path+lockFileSuffix)); err != nil {
 		t.Fatal(err)
 	}
-	c.disk.claim.checked.Store(0)
+	c.disk.lockFile.lastCheckTick.Store(0)
 	if err := c.WriteAt(at, []byte{1}); !errors.Is(err, ErrMoved) {
 		t.Errorf("it wrote on: %v", err)
 	}
@@ -87,7 +87,7 @@ func TestABystanderTouchesNothingAndNoticesAWriter(t *testing.T) {
 	conn := connect(t, c)
 	defer conn.Close()
 	wantText(t, conn, `SELECT count(*) FROM sqlite_schema`, "1")
-	if isThere(path + "-shm") {
+	if pathExists(path + "-shm") {
 		t.Error("it made shared memory")
 	}
 	f, _, err := openFile(path, false)
@@ -95,7 +95,7 @@ func TestABystanderTouchesNothingAndNoticesAWriter(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if _, err := f.WriteAt((&note{sequence: 1000}).encode(), holderOff); err != nil {
+	if _, err := f.WriteAt((&controlRecord{sequence: 1000}).encode(), headControlOff); err != nil {
 		t.Fatal(err)
 	}
 	if err := conn.Exec(`SELECT * FROM t`); !errors.Is(err, ErrLocked) {

@@ -77,7 +77,7 @@ func TestAFileThatAppearsIsNoDanglingLink(t *testing.T) {
 		made := make(chan error, 1)
 		go func() { made <- os.WriteFile(path, nil, 0o600) }()
 		for len(made) == 0 {
-			_, err := resolve(path)
+			_, err := resolvePath(path)
 			if err != nil {
 				t.Fatalf("round %d: %v", round, err)
 			}
@@ -98,7 +98,7 @@ func TestAFileThatGrowsIsNotTruncated(t *testing.T) {
 	reader := openTest(t, path, Options{ReadOnly: true})
 	before := reader.super.tail
 	grow := sync.OnceFunc(func() { run(t, conn, `INSERT INTO t (b) VALUES (zeroblob(1000000)); PRAGMA wal_checkpoint`) })
-	_, size, err := reader.loadWith(func(p []byte, off int64) (int, error) {
+	_, size, err := reader.loadSuperblockWith(func(p []byte, off int64) (int, error) {
 		grow()
 		return reader.disk.readAt(p, off)
 	})

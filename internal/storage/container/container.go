@@ -15,82 +15,85 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
-// Container is an open file. All methods may be called concurrently. Close it
-// after every SQLite connection that was opened through it.
+// Container is an open database file. All methods may be called concurrently. Close it only after every SQLite
+// connection that was opened through it.
 type Container struct {
-	path      string
-	vfsName   string
-	readOnly  bool
-	immutable bool        // at rest and pinned: no locks, log or shared memory of SQLite's
-	resting   *restingLog // the log of an immutable file, if it has one
-	disk      *disk
-	locks     *locks
-	pins      pins
-	stamps    stamps
-	reserve   reserve
-	sums      pageSums
-	ledger    *ledger // nil unless it may write
-	reserved  int     // bytes of each page that are ours
-	identity  [16]byte
-	key       seal.Key   // of an encrypted file
-	keys      *seal.Keys // nil in a plain one
-	hook      Hook
-	log       *slog.Logger
-	upgraded  func(from, to int)
+	path          string
+	vfsName       string
+	readOnly      bool
+	immutable     bool        // a reader that locks writers out, and uses none of SQLite's locks, WAL or shared memory
+	overlay       *walOverlay // the WAL's pages for an immutable reader; nil if there are none
+	disk          *disk
+	locks         *locks
+	pins          pins
+	stampReader   stampReader
+	reserve       diskReserve
+	pageSums      pageSums
+	ledger        *pageLedger // nil in a read-only Container
+	reservedBytes int         // bytes at the end of each page that hold our checksum or encryption overhead
+	identity      [16]byte
+	key           seal.Key   // the file key; zero if the file is not encrypted
+	keys          *seal.Keys // keys derived from key; nil if the file is not encrypted
+	hook          Hook
+	logger        *slog.Logger
+	onUpgrade     func(from, to int)
 
-	opened  fs.FileInfo // the file as it was then; nil in a Wreck
-	mode    os.FileMode // of the file, and so of its side files
-	damaged bool        // one slot was damaged when the file was opened
-	settled bool        // see Settled
-	// voidsLast is Options.WithoutLastCommit.
-	voidsLast bool
-	extended  int64 // see Extend
+	infoAtOpen       fs.FileInfo // the file's metadata when it was opened; nil in a Wreck
+	mode             os.FileMode // the file's permissions, which new auxiliary files get too
+	hadDamagedSlot   bool        // one superblock slot was damaged when the file was opened
+	wasClosedCleanly bool        // the result of WasClosedCleanly
+	// discardsLastCommit is Options.WithoutLastCommit: open the file without an inherited last commit.
+	discardsLastCommit bool
+	extendTo           int64 // size in bytes to which Begin must lengthen the file; see Extend
 
-	// side is set when the file is opened, and does not change after.
-	side side
-	// begun says that the file may be changed.
-	begun atomic.Bool
-	// ownLog is the log that a writer has opened, nil while there is none.
-	ownLog   atomic.Pointer[fs.FileInfo]
-	ownIndex ownIndex
-	// nextLook is when WarnIfStale looks again, in nanoseconds since processStart.
-	nextLook atomic.Int64
+	// aux describes the auxiliary files. It is set when the file is opened, and does not change afterwards.
+	aux auxState
+	// changesAllowed is set by Begin. Until then nothing may be written to the file.
+	changesAllowed atomic.Bool
+	// openedWAL identifies the WAL file that this writer has opened. It is nil while there is none.
+	openedWAL  atomic.Pointer[fs.FileInfo]
+	shmWatcher shmWatcher
+	// nextStaleCheck is the time of WarnIfStale's next check, in nanoseconds since processStart.
+	nextStaleCheck atomic.Int64
 
-	notes        sync.Mutex // guards log0, behind and notesOwed, and the writing of notes
-	log0         note       // the note as it is at the head
-	behind       mark       // the log recorded in the trailer's note
-	notesOwed    bool       // the last attempt to write both notes failed
-	trailerNote  atomic.Int64
-	flushesFirst atomic.Bool // see FlushFirstLogPosition
+	controlMu          sync.Mutex    // guards control, trailerWALPosition, controlNeedsWrite, and control record writes
+	control            controlRecord // the current control record, as stored at the head of the file
+	trailerWALPosition walPosition   // the WAL position stored in the trailer's control record
+	controlNeedsWrite  bool          // the control records on disk may be out of date, as after a failed write
+	// trailerControlOff is the file offset of the trailer's control record. It is zero in a file of version 1.
+	trailerControlOff atomic.Int64
+	syncsFirstCommit  atomic.Bool // set by FlushFirstLogPosition
 
-	// logged is where the log's last commit ends, in frames, whether or not the index has it.
-	logged atomic.Uint64
-	// unerased is not nil while that commit is one that has failed. It erases it.
-	unerased atomic.Pointer[func() error]
+	// lastCommitFrames is the number of WAL frames up to the end of the last commit written, even if the WAL index
+	// does not have that commit.
+	lastCommitFrames atomic.Uint64
+	// pendingErase is not nil while the WAL's last commit is a failed one. The function removes that commit from
+	// the WAL.
+	pendingErase atomic.Pointer[func() error]
 
-	// pages is where SQLite's pages are stored. It is replaced as a whole.
-	pages atomic.Pointer[extents]
+	// pageExtents lists the extents that store SQLite's pages. The list is replaced as a whole, never modified.
+	pageExtents atomic.Pointer[extents]
 
-	// lastDamage is the page that was found damaged last.
+	// lastDamage is the error for the most recently found damaged page.
 	lastDamage atomic.Pointer[error]
 
-	closing sync.Once
+	closeOnce sync.Once
 
-	mu      sync.Mutex // guards what follows
-	super   superblock // as it is on the disk
-	slot    int        // the slot that is known to be intact
-	durable bool       // that slot is known to be on the disk
-	tail    int64      // where the next range is taken from
-	strayed bool       // a move of the trailer failed: a copy may be in a range not known to be free
-	closed  bool
+	mu                  sync.Mutex // guards the fields below
+	super               superblock // the current superblock, as stored on disk
+	intactSlot          int        // index of the superblock slot that is known to be intact
+	slotIsDurable       bool       // the intact slot is known to be synced to disk
+	tail                int64      // file offset at which the next range is allocated
+	mayHaveStrayTrailer bool       // moving the trailer failed, so a copy may be in a range that is not known to be free
+	closed              bool
 
-	leftovers []Extent // see Leftovers
+	leftovers []Extent // unused ranges that Leftovers has not handed out yet
 }
 
 // Path returns the absolute path of the file, without symbolic links.
 func (c *Container) Path() string { return c.path }
 
-// Stat describes the open file, even if something else is at its path by now.
+// Stat describes the open file, even if another file is at its path by now.
 func (c *Container) Stat() (fs.FileInfo, error) { return c.disk.file.Stat() }
 
 // Identity returns 16 random bytes that distinguish this file from every other.
@@ -103,60 +106,60 @@ func (c *Container) Format() int {
 	return int(c.super.version)
 }
 
-// WasClosedCleanly reports whether the file was as a clean close left it when it was
-// opened, and exactly as long as its superblock promises: nothing was cut off,
-// and nothing follows what is in use.
-func (c *Container) WasClosedCleanly() bool { return c.settled }
+// WasClosedCleanly reports whether the file was in a cleanly closed state when it was opened: it had no WAL, and
+// exactly the size that its superblock records. So it was not truncated, and has no data after its tail.
+func (c *Container) WasClosedCleanly() bool { return c.wasClosedCleanly }
 
 // ReadOnly reports whether the file was opened for reading only.
 func (c *Container) ReadOnly() bool { return c.readOnly }
 
-// Close trims the file to what is used, makes it durable and releases it. At
-// rest the file is alone: a log that a connection left is written back first.
-// The Container is closed even when the error is not nil; a second Close does
+// Close checkpoints any remaining WAL, truncates the file to its used size, syncs it and releases it. The database
+// is then normally a single file. The Container is closed even when the error is not nil; a second Close does
 // nothing.
 func (c *Container) Close() error {
 	var err error
-	c.closing.Do(func() { err = c.close(nil) })
+	c.closeOnce.Do(func() { err = c.close(nil) })
 	return err
 }
 
-// close calls atRest, unless it is nil or something failed, before it releases the locks.
-func (c *Container) close(atRest func() error) error {
+// close implements Close. If beforeUnlock is not nil and nothing has failed, close calls it when the file is in its
+// final state but still locked.
+func (c *Container) close(beforeUnlock func() error) error {
 	var err error
-	begun := c.begun.Load()
+	begun := c.changesAllowed.Load()
 	if begun {
 		err = c.checkpoint()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if begun {
-		err = errors.Join(err, c.settle())
+		err = errors.Join(err, c.finalizeFile())
 	}
 	c.closed = true
 	vfs.Unregister(c.vfsName)
-	c.stamps.close()
+	c.stampReader.close()
 	c.DropReserve()
 	if begun || c.readOnly {
-		err = errors.Join(err, c.leave())
+		err = errors.Join(err, c.removeAuxFilesIfLast())
 	} else {
-		err = errors.Join(err, c.restore())
+		err = errors.Join(err, c.restoreSHM())
 	}
-	if err == nil && atRest != nil {
-		err = atRest()
+	if err == nil && beforeUnlock != nil {
+		err = beforeUnlock()
 	}
-	c.pins.end()
-	return errors.Join(err, c.resting.close(), c.disk.file.Close(), c.locks.Close(), c.disk.claim.release())
+	c.pins.markClosed()
+	return errors.Join(err, c.overlay.close(), c.disk.file.Close(), c.locks.Close(), c.disk.lockFile.release())
 }
 
-// settle brings the file to rest. c.mu is held.
-func (c *Container) settle() error {
+// finalizeFile prepares the file for closing. It makes the file's size and the superblock's tail equal to c.tail,
+// and clears the writer from the control record. c.mu must be held.
+func (c *Container) finalizeFile() error {
 	size, err := c.disk.size()
 	if err != nil {
 		return err
 	}
 	if size != c.tail {
-		// The superblock promises a size; the promise is lowered before the file.
+		// The superblock records a minimum size, so lower that size before truncating the file.
 		if c.super.tail > c.tail {
 			if err := c.writeSuper(c.super.extents, c.tail); err != nil {
 				return err
@@ -170,36 +173,37 @@ func (c *Container) settle() error {
 		if err := c.disk.sync(SyncSize); err != nil {
 			return err
 		}
-		c.durable = true
+		c.slotIsDurable = true
 		if err := c.writeSuper(c.super.extents, c.tail); err != nil {
 			return err
 		}
 	}
-	// No sync: the holder's name is informational; the lock is authoritative. What the
-	// note says about the log was made durable when the log ended.
-	c.notes.Lock()
-	defer c.notes.Unlock()
-	c.log0.holder, c.log0.claimed = Holder{}, false
-	err = c.writeNote(holderOff)
-	c.disk.holder.Store(0)
+	// No sync is needed: the holder's name is informational, and the lock is authoritative. The control record's
+	// WAL position was synced when the WAL ended.
+	c.controlMu.Lock()
+	defer c.controlMu.Unlock()
+	c.control.holder, c.control.hasLockFile = Holder{}, false
+	err = c.writeControlAt(headControlOff)
+	c.disk.expectedPID.Store(0)
 	return err
 }
 
-// leave removes what SQLite left beside the file, if nobody else has it open.
-func (c *Container) leave() error {
-	if c.immutable || c.CheckAtPath() != nil || c.checkClaimedSince() != nil {
+// removeAuxFilesIfLast removes an empty WAL, the shared-memory file and a stale guest socket, if nobody else has
+// the database open.
+func (c *Container) removeAuxFilesIfLast() error {
+	if c.immutable || c.CheckAtPath() != nil || c.checkNoNewLockFile() != nil {
 		return nil
 	}
-	if err := c.locks.Set(presentByte, true); err != nil {
-		return nil // open elsewhere, or we may not write: leave removal to others
+	if err := c.locks.Set(presenceByte, true); err != nil {
+		return nil // the file is open elsewhere, or this process may not write: leave the removal to others
 	}
 	c.removeSocket()
-	info, err := os.Stat(c.logPath())
+	info, err := os.Stat(c.walPath())
 	switch {
 	case err == nil && info.Size() > 0:
-		return nil // needs the recovery of the next writer
+		return nil // the next writer must recover this WAL
 	case err == nil:
-		err = c.removeLog(system.Remove)
+		err = c.removeWAL(system.Remove)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
@@ -207,18 +211,19 @@ func (c *Container) leave() error {
 	if c.CheckAtPath() != nil {
 		return err
 	}
-	return errors.Join(err, removeAny(c.memoryPath()))
+	return errors.Join(err, removeIfExists(c.shmPath()))
 }
 
-// removeLog removes the log by its name, unless that is another's by now.
-func (c *Container) removeLog(remove func(path string) error) error {
+// removeWAL calls remove with the WAL's path. It does nothing if the database file has moved, since the WAL at that
+// path may then belong to another file.
+func (c *Container) removeWAL(remove func(path string) error) error {
 	return c.hook.run(Op{Kind: OpRemove, WAL: true}, func() error {
 		if c.CheckAtPath() != nil {
 			return nil
 		}
-		err := remove(c.logPath())
-		if !c.lies(c.logPath()) {
-			c.ownLog.Store(nil)
+		err := remove(c.walPath())
+		if !c.exists(c.walPath()) {
+			c.openedWAL.Store(nil)
 		}
 		return err
 	})
@@ -226,8 +231,8 @@ func (c *Container) removeLog(remove func(path string) error) error {
 
 func (c *Container) dir() string { return filepath.Dir(c.path) }
 
-// Holder says which process has a file open for writing. It is informational and may be
-// out of date; the lock is authoritative.
+// Holder identifies the process that has a file open for writing. It is informational and may be out of date; the
+// lock is authoritative.
 type Holder struct {
 	PID  int64
 	Host string

@@ -9,271 +9,283 @@ import (
 	"github.com/ncruces/go-sqlite3/vfs"
 )
 
-// note says who has the file open and which write-ahead log belongs to it. It is kept
-// twice: at the head, where every commit brings it up to date, and in the trailer,
-// after all pages, where it is written before a checkpoint changes the first of them.
-// In a copy of the file made during writes, the first note predates the pages and the
-// second postdates them.
-type note struct {
-	holder   Holder
-	sequence uint64 // grows with every note that is written
-	log      mark   // the log in use, up to the last commit that was acknowledged
-	spent    mark   // the log before it, whose pages are all in the file
-	names    logNames
-	draft    bool // somebody is still filling the file, or was
-	claimed  bool // the holder has a claim
-	moved    bool // the trailer has a new place; this one is out of date
+// controlRecord stores which process has the file open for writing, and which write-ahead log (WAL) belongs to the
+// file. The file has two copies. The copy at the head is updated by every commit. The copy in the trailer, after
+// all pages, is updated before a checkpoint changes the first page.
+//
+// So if the file is copied front to back during writes, the head record is no newer than the copied pages, and the
+// trailer record is no older. Comparing the two records detects such a torn copy.
+type controlRecord struct {
+	holder       Holder
+	sequence     uint64      // incremented for every control record that is written
+	wal          walPosition // the current WAL, up to the last acknowledged commit
+	retiredWAL   walPosition // the previous WAL, whose pages are all checkpointed into the file
+	auxNames     auxNaming
+	isTemporary  bool // the file is still being filled, or its creator died before finishing it
+	hasLockFile  bool // the holder uses a lock file
+	trailerMoved bool // the trailer has moved elsewhere, so this record is out of date
 }
 
-// hasSpent reports whether the log with these salts has ended, and no later one has a commit.
-func (n *note) hasSpent(salts [8]byte) bool { return n.log.frames == 0 && n.spent.salts == salts }
-
-// mark is a position in a write-ahead log. Without salts there is no log.
-type mark struct {
-	salts  [8]byte // of the log's header, as they are there
-	frames uint64  // minimum number of frames, all intact
-	sum    [8]byte // the checksum of the last of them, which covers all before
+// isRetiredWAL reports whether the WAL with these salts has been fully checkpointed and ended, and no later WAL has
+// a commit.
+func (n *controlRecord) isRetiredWAL(salts [8]byte) bool {
+	return n.wal.frames == 0 && n.retiredWAL.salts == salts
 }
 
-func (m mark) exists() bool { return m.salts != [8]byte{} }
+// walPosition identifies a write-ahead log, by its salts, and a position in that log. Zero salts mean that there is
+// no log.
+type walPosition struct {
+	salts    [8]byte // the salt bytes of the WAL's header, verbatim
+	frames   uint64  // number of frames up to the position; the WAL must have at least this many intact
+	checksum [8]byte // checksum of the last of those frames, which also covers all earlier frames
+}
 
-// further returns which of two marks in the same log is further along.
-func further(a, b mark) mark {
+func (m walPosition) exists() bool { return m.salts != [8]byte{} }
+
+// laterPosition returns whichever of two positions in the same WAL has more frames.
+func laterPosition(a, b walPosition) walPosition {
 	if b.frames > a.frames {
 		return b
 	}
 	return a
 }
 
-// A note's fields. The first four are those of format version 1, which had no others.
+// The byte offsets of a control record's fields, and the record's size. Format version 1 had only the first four
+// fields.
 const (
-	noteChecksum = 0
-	notePID      = 4
-	noteHostSize = 12
-	noteHost     = 16
-	noteMagic    = 384
-	noteSequence = 392
-	noteNames    = 400
-	noteMoved    = 401
-	noteDraft    = 402
-	noteClaimed  = 403
-	noteLog      = 408
-	noteSpent    = 432
-	noteSum      = 456 // of an encrypted file
-	noteSize     = 512
+	controlChecksumOff   = 0
+	controlPIDOff        = 4
+	controlHostLenOff    = 12
+	controlHostOff       = 16
+	controlMagicOff      = 384
+	controlSequenceOff   = 392
+	controlAuxNamesOff   = 400
+	controlMovedOff      = 401
+	controlTemporaryOff  = 402
+	controlLockFileOff   = 403
+	controlWALOff        = 408
+	controlRetiredWALOff = 432
+	controlKeyedSumOff   = 456 // keyed hash; only in an encrypted file
+	controlSize          = 512
 
-	markSize     = 24
-	noteMagicIs  = "SDnote\x00\x02"
-	longestHost  = noteMagic - noteHost
-	longestHost1 = noteSize - noteHost
+	walPositionSize = 24
+	controlMagic    = "SDnote\x00\x02"
+	maxHostLen      = controlMagicOff - controlHostOff
+	maxHostLenV1    = controlSize - controlHostOff
 )
 
-func (n *note) encode() []byte {
-	p := make([]byte, noteSize)
-	binary.LittleEndian.PutUint64(p[notePID:], uint64(n.holder.PID))
-	size := copy(p[noteHost:noteMagic], n.holder.Host)
-	binary.LittleEndian.PutUint32(p[noteHostSize:], uint32(size))
-	copy(p[noteMagic:], noteMagicIs)
-	binary.LittleEndian.PutUint64(p[noteSequence:], n.sequence)
-	p[noteNames] = byte(n.names)
-	if n.moved {
-		p[noteMoved] = 1
+func (n *controlRecord) encode() []byte {
+	p := make([]byte, controlSize)
+	binary.LittleEndian.PutUint64(p[controlPIDOff:], uint64(n.holder.PID))
+	size := copy(p[controlHostOff:controlMagicOff], n.holder.Host)
+	binary.LittleEndian.PutUint32(p[controlHostLenOff:], uint32(size))
+	copy(p[controlMagicOff:], controlMagic)
+	binary.LittleEndian.PutUint64(p[controlSequenceOff:], n.sequence)
+	p[controlAuxNamesOff] = byte(n.auxNames)
+	if n.trailerMoved {
+		p[controlMovedOff] = 1
 	}
-	if n.claimed {
-		p[noteClaimed] = 1
+	if n.hasLockFile {
+		p[controlLockFileOff] = 1
 	}
-	if n.draft {
-		p[noteDraft] = 1
+	if n.isTemporary {
+		p[controlTemporaryOff] = 1
 	}
-	n.log.encode(p[noteLog:])
-	n.spent.encode(p[noteSpent:])
-	binary.LittleEndian.PutUint32(p[noteChecksum:], crc32.Checksum(p[notePID:], castagnoli()))
+	n.wal.encode(p[controlWALOff:])
+	n.retiredWAL.encode(p[controlRetiredWALOff:])
+	binary.LittleEndian.PutUint32(p[controlChecksumOff:], crc32.Checksum(p[controlPIDOff:], castagnoli()))
 	return p
 }
 
-func (m *mark) encode(p []byte) {
+func (m *walPosition) encode(p []byte) {
 	copy(p, m.salts[:])
 	binary.LittleEndian.PutUint64(p[8:], m.frames)
-	copy(p[16:markSize], m.sum[:])
+	copy(p[16:walPositionSize], m.checksum[:])
 }
 
-func decodeMark(p []byte) mark {
-	return mark{
-		salts:  [8]byte(p),
-		frames: binary.LittleEndian.Uint64(p[8:]),
-		sum:    [8]byte(p[16:]),
+func decodeWALPosition(p []byte) walPosition {
+	return walPosition{
+		salts:    [8]byte(p),
+		frames:   binary.LittleEndian.Uint64(p[8:]),
+		checksum: [8]byte(p[16:]),
 	}
 }
 
-// noteKind classifies the bytes found at a note's position.
-type noteKind int
+// controlKind classifies the bytes found where a control record should be.
+type controlKind int
 
 const (
-	noteDamaged noteKind = iota
-	noteGone             // something else, or what is left of a note that was out of date
-	noteZero             // of version 1, at rest
-	noteOld              // of version 1, somebody has or had the file open
-	noteWhole
+	// controlDamaged is a control record that fails its checksum or has invalid fields.
+	controlDamaged     controlKind = iota
+	controlOverwritten             // unrelated bytes, or the remains of a moved trailer's record
+	controlV1Closed                // all zeros: a closed file of version 1
+	controlV1Open                  // a version 1 record: a writer has or had the file open
+	controlIntact
 )
 
-// decodeNote reads a note of either version. Of an old one only the holder is
-// known.
-func decodeNote(p []byte) (note, noteKind) {
-	if len(p) != noteSize {
-		return note{}, noteDamaged
+// decodeControlRecord decodes a control record of any format version. A version 1 record yields only the holder.
+func decodeControlRecord(p []byte) (controlRecord, controlKind) {
+	if len(p) != controlSize {
+		return controlRecord{}, controlDamaged
 	}
 	if len(bytes.Trim(p, "\x00")) == 0 {
-		return note{}, noteZero
+		return controlRecord{}, controlV1Closed
 	}
-	if crc32.Checksum(p[notePID:], castagnoli()) != binary.LittleEndian.Uint32(p) {
-		if string(p[noteMagic:noteMagic+len(noteMagicIs)]) != noteMagicIs || p[noteMoved] != 0 {
-			return note{}, noteGone
+	if crc32.Checksum(p[controlPIDOff:], castagnoli()) != binary.LittleEndian.Uint32(p) {
+		if string(p[controlMagicOff:controlMagicOff+len(controlMagic)]) != controlMagic || p[controlMovedOff] != 0 {
+			return controlRecord{}, controlOverwritten
 		}
-		return note{}, noteDamaged
+		return controlRecord{}, controlDamaged
 	}
-	size := binary.LittleEndian.Uint32(p[noteHostSize:])
-	if size > longestHost1 {
-		return note{}, noteDamaged
+	size := binary.LittleEndian.Uint32(p[controlHostLenOff:])
+	if size > maxHostLenV1 {
+		return controlRecord{}, controlDamaged
 	}
-	n := note{holder: Holder{
-		PID:  int64(binary.LittleEndian.Uint64(p[notePID:])),
-		Host: string(bytes.ToValidUTF8(p[noteHost:noteHost+int(size)], []byte("?"))),
+	n := controlRecord{holder: Holder{
+		PID:  int64(binary.LittleEndian.Uint64(p[controlPIDOff:])),
+		Host: string(bytes.ToValidUTF8(p[controlHostOff:controlHostOff+int(size)], []byte("?"))),
 	}}
-	if string(p[noteMagic:noteMagic+len(noteMagicIs)]) != noteMagicIs {
-		return n, noteOld
+	if string(p[controlMagicOff:controlMagicOff+len(controlMagic)]) != controlMagic {
+		return n, controlV1Open
 	}
-	if size > longestHost || p[noteNames] >= byte(endOfNames) {
-		return note{}, noteDamaged
+	if size > maxHostLen || p[controlAuxNamesOff] >= byte(auxNamingCount) {
+		return controlRecord{}, controlDamaged
 	}
-	n.sequence = binary.LittleEndian.Uint64(p[noteSequence:])
-	n.names, n.moved = logNames(p[noteNames]), p[noteMoved] != 0
-	n.draft, n.claimed = p[noteDraft] != 0, p[noteClaimed] != 0
-	n.log, n.spent = decodeMark(p[noteLog:]), decodeMark(p[noteSpent:])
-	return n, noteWhole
+	n.sequence = binary.LittleEndian.Uint64(p[controlSequenceOff:])
+	n.auxNames, n.trailerMoved = auxNaming(p[controlAuxNamesOff]), p[controlMovedOff] != 0
+	n.isTemporary, n.hasLockFile = p[controlTemporaryOff] != 0, p[controlLockFileOff] != 0
+	n.wal, n.retiredWAL = decodeWALPosition(p[controlWALOff:]), decodeWALPosition(p[controlRetiredWALOff:])
+	return n, controlIntact
 }
 
-// beginLog is called before SQLite writes a log's header: from here on the log with
-// these salts is the file's, and all of the previous log's content is in the file. Both
-// notes say so, durably, before the log can hold anything.
-func (c *Container) beginLog(header []byte) error {
-	salts := [8]byte(header[logSalts:])
-	c.notes.Lock()
-	defer c.notes.Unlock()
-	if c.log0.log.exists() && c.log0.log.salts != salts {
-		c.log0.spent = c.log0.log
+// beginWAL is called before SQLite writes a WAL header. From then on, the WAL with the header's salts belongs to
+// the file, and the previous WAL is fully checkpointed. beginWAL syncs that fact to both control records before the
+// new WAL can contain anything.
+func (c *Container) beginWAL(header []byte) error {
+	salts := [8]byte(header[walSaltsOff:])
+	c.controlMu.Lock()
+	defer c.controlMu.Unlock()
+	if c.control.wal.exists() && c.control.wal.salts != salts {
+		c.control.retiredWAL = c.control.wal
 	}
-	c.log0.log = mark{salts: salts}
-	c.ledger.beginLog(salts)
-	return c.writeBothNotes(SyncLog)
+	c.control.wal = walPosition{salts: salts}
+	c.ledger.beginWAL(salts)
+	return c.writeBothControlRecords(SyncLog)
 }
 
-// endLog is called before removing or emptying a log whose pages are all durably in the
-// file.
-func (c *Container) endLog() error {
-	c.notes.Lock()
-	defer c.notes.Unlock()
-	if c.log0.log.exists() {
-		c.log0.spent, c.log0.log = c.log0.log, mark{}
-	} else if !c.notesOwed {
+// endWAL records in both control records that the file has no WAL. It is called before removing or emptying a WAL
+// whose pages are all durably in the file.
+func (c *Container) endWAL() error {
+	c.controlMu.Lock()
+	defer c.controlMu.Unlock()
+	if c.control.wal.exists() {
+		c.control.retiredWAL, c.control.wal = c.control.wal, walPosition{}
+	} else if !c.controlNeedsWrite {
 		return nil
 	}
-	if err := c.writeBothNotes(SyncLogEnd); err != nil {
+	if err := c.writeBothControlRecords(SyncLogEnd); err != nil {
 		return err
 	}
-	c.logged.Store(0)
-	c.unerased.Store(nil) // nothing in a log that has ended comes back
+	c.lastCommitFrames.Store(0)
+	c.pendingErase.Store(nil) // a failed commit in an ended WAL can never be recovered
 	return nil
 }
 
-// reachLog notes that commits up to m are durable, before they are acknowledged. A note
-// that is lost in a power cut merely understates the log's length, which does no harm,
-// so it is not synced; nor does it matter when it cannot be written.
-func (c *Container) reachLog(m mark) {
-	c.notes.Lock()
-	defer c.notes.Unlock()
-	if m.frames == c.log0.log.frames && m.sum == c.log0.log.sum {
+// recordDurableCommit stores the WAL position m in the head control record. It is called after a commit is synced
+// and before it is acknowledged. If a power cut loses this update, the record merely understates the WAL's length,
+// which is harmless. So the update is normally not synced, and a failure to write it is only logged.
+func (c *Container) recordDurableCommit(m walPosition) {
+	c.controlMu.Lock()
+	defer c.controlMu.Unlock()
+	if m.frames == c.control.wal.frames && m.checksum == c.control.wal.checksum {
 		return
 	}
-	first := c.log0.log.frames == 0
-	c.log0.log.frames, c.log0.log.sum = m.frames, m.sum
-	err := c.writeNote(holderOff)
-	if err == nil && first && c.flushesFirst.Load() {
+	first := c.control.wal.frames == 0
+	c.control.wal.frames, c.control.wal.checksum = m.frames, m.checksum
+	err := c.writeControlAt(headControlOff)
+	if err == nil && first && c.syncsFirstCommit.Load() {
 		err = c.disk.sync(SyncLog)
 	}
 	if err != nil {
-		c.log.Warn("cannot record last commit marker", "path", c.path, "error", err)
+		c.logger.Warn("cannot record last commit marker", "path", c.path, "error", err)
 	}
 }
 
-// FlushFirstLogPosition says whether the note of each log's first commit is flushed. It is for a writer that seldom
-// flushes the file. After a power cut, nothing would otherwise show that a missing log had commits.
-func (c *Container) FlushFirstLogPosition(on bool) { c.flushesFirst.Store(on) }
+// FlushFirstLogPosition sets whether the control record is synced after the first commit of each WAL. It is for a
+// writer that seldom syncs the database file. Without that sync, nothing would show after a power cut that a
+// missing WAL had commits.
+func (c *Container) FlushFirstLogPosition(on bool) { c.syncsFirstCommit.Store(on) }
 
-// beginCheckpoint is called before pages of the file change: the trailer's note, which
-// follows them, first records how much of the log they may hold.
+// beginCheckpoint is called before a checkpoint changes pages in the file. It copies the current WAL position to
+// the trailer's control record, which thereby records how much of the WAL the pages may contain.
 func (c *Container) beginCheckpoint() error {
-	c.notes.Lock()
-	defer c.notes.Unlock()
-	if c.behind == c.log0.log {
+	c.controlMu.Lock()
+	defer c.controlMu.Unlock()
+	if c.trailerWALPosition == c.control.wal {
 		return nil
 	}
-	return c.writeSecondNote()
+	return c.writeTrailerControl()
 }
 
-// writeBothNotes writes both notes and syncs them. c.notes is held.
-func (c *Container) writeBothNotes(why SyncReason) (err error) {
-	defer func() { c.notesOwed = err != nil }()
-	if err := c.writeNote(holderOff); err != nil {
+// writeBothControlRecords writes the head and trailer control records, and syncs the file. c.controlMu must be
+// held.
+func (c *Container) writeBothControlRecords(why SyncReason) (err error) {
+	defer func() { c.controlNeedsWrite = err != nil }()
+	if err := c.writeControlAt(headControlOff); err != nil {
 		return err
 	}
-	if err := c.writeSecondNote(); err != nil {
+	if err := c.writeTrailerControl(); err != nil {
 		return err
 	}
 	return c.disk.sync(why)
 }
 
-// writeNotesInOrder is writeBothNotes for notes that may go back. A crash must not leave the
-// second one newer, which is how a torn copy looks. c.notes is held.
-func (c *Container) writeNotesInOrder() error {
-	if err := c.writeNote(holderOff); err != nil {
+// writeControlRecordsInOrder writes both control records, with a sync between them, for an update that may lower
+// the WAL position. A crash must not leave the trailer record newer than the head record, because that looks like a
+// torn copy. c.controlMu must be held.
+func (c *Container) writeControlRecordsInOrder() error {
+	if err := c.writeControlAt(headControlOff); err != nil {
 		return err
 	}
 	if err := c.disk.sync(SyncReconciled); err != nil {
 		return err
 	}
-	return c.writeSecondNote()
+	return c.writeTrailerControl()
 }
 
-// writeSecondNote writes the trailer's note, if the file has one. c.notes is held.
-func (c *Container) writeSecondNote() error {
-	at := c.trailerNote.Load()
+// writeTrailerControl writes the trailer's control record, if the file has a trailer. c.controlMu must be held.
+func (c *Container) writeTrailerControl() error {
+	at := c.trailerControlOff.Load()
 	if at == 0 {
 		return nil
 	}
-	if err := c.writeNote(at); err != nil {
+	if err := c.writeControlAt(at); err != nil {
 		return err
 	}
-	c.behind = c.log0.log
+	c.trailerWALPosition = c.control.wal
 	return nil
 }
 
-// writeNote writes the note to one of its places. c.notes is held.
-func (c *Container) writeNote(at int64) error {
-	if c.isOld() {
-		return c.writeOldNote()
+// writeControlAt writes the control record, with a new sequence number, at the file offset at. c.controlMu must be
+// held.
+func (c *Container) writeControlAt(at int64) error {
+	if c.isVersion1() {
+		return c.writeV1Control()
 	}
-	c.log0.sequence++
-	return c.disk.write(at, c.encodeNote(&c.log0))
+	c.control.sequence++
+	return c.disk.write(at, c.encodeControlRecord(&c.control))
 }
 
-// changeable says whether SQLite may change anything yet.
-func (c *Container) changeable() error {
-	if c.begun.Load() {
+// checkSQLiteMayWrite returns SQLITE_READONLY unless Begin has allowed changes to the file.
+func (c *Container) checkSQLiteMayWrite() error {
+	if c.changesAllowed.Load() {
 		return nil
 	}
 	return vfs.SystemError(ErrReadOnly, sqlite3.READONLY)
 }
 
-// logHidden reports whether the existing log must be hidden from SQLite. A reader that
-// must not see the log reads the file at rest instead.
-func (c *Container) logHidden() bool { return c.side.hidden && !c.readOnly && !c.begun.Load() }
+// isWALHidden reports whether the existing WAL must be hidden from SQLite. That applies only to a writer before
+// Begin. A reader that must not see the WAL opens the file as immutable instead.
+func (c *Container) isWALHidden() bool {
+	return c.aux.hidesWAL && !c.readOnly && !c.changesAllowed.Load()
+}

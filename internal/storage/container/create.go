@@ -18,17 +18,16 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
-// create makes a new file with an empty SQLite database in it. It is written
-// and made durable under a temporary name first, so whoever finds the file under
-// its own name finds it whole. The error is fs.ErrExist when somebody else made
-// the file meanwhile.
+// create creates a database file that contains an empty SQLite database. The file is written and synced under a
+// temporary name first, so it appears at path atomically. The error is fs.ErrExist if somebody else created the
+// file meanwhile.
 func create(path string, o *Options) (err error) {
 	if err := system.CheckName(filepath.Base(path)); err != nil {
 		return fmt.Errorf("%w: %w", fs.ErrInvalid, err)
 	}
 	removeUnfinished(path)
 	temp := unfinishedPrefix(path) + randomHex() + unfinishedSuffix
-	f, err := system.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, newMode)
+	f, err := system.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, newFileMode)
 	if err != nil {
 		if system.IsReadOnly(err) {
 			err = fmt.Errorf("%w: %w", ErrReadOnly, err)
@@ -40,12 +39,12 @@ func create(path string, o *Options) (err error) {
 			err = closed
 		}
 		if err != nil {
-			_ = system.Remove(temp) // what matters is why it failed
+			_ = system.Remove(temp) // report the original error, not a failed cleanup
 		}
 	}()
-	// Where there are no locks, the new file could never be opened.
-	if _, err := newLocks(f).taken(writerByte); errors.Is(err, errors.ErrUnsupported) {
-		return unsupported(err)
+	// Fail now on a file system without locks, since the new file could never be opened there.
+	if _, err := newLocks(f).isHeldExclusively(writerByte); errors.Is(err, errors.ErrUnsupported) {
+		return wrapUnsupported(err)
 	}
 	if err := writeEmpty(&disk{file: f, hook: o.Hook}, o); err != nil {
 		return err
@@ -59,11 +58,11 @@ func create(path string, o *Options) (err error) {
 // writeEmpty writes a database without tables and makes it durable.
 func writeEmpty(d *disk, o *Options) error {
 	s := &superblock{version: plainVersion, generation: 1, tail: headSize + minExtent + trailerSize, trailer: headSize + minExtent}
-	s.extents = s.extents.with(Extent{headSize, minExtent})
-	_, _ = rand.Read(s.identity[:]) // it never fails
+	s.extents = s.extents.appended(Extent{headSize, minExtent})
+	_, _ = rand.Read(s.identity[:]) // rand.Read never fails
 	var keys *seal.Keys
 	if o.Seal != nil {
-		s.version, s.slots = encryptedVersion, o.Seal.Slots
+		s.version, s.keySlots = encryptedVersion, o.Seal.Slots
 		keys = o.Seal.Key.Of(s.identity, o.Watch)
 	}
 	sums := newPageSums(s.identity, keys)
@@ -71,11 +70,11 @@ func writeEmpty(d *disk, o *Options) error {
 		return err
 	}
 	first := firstPage(s.reservedBytes())
-	sums.stamp(first, 0)
+	sums.protect(first, 0)
 	if err := d.write(headSize, first); err != nil {
 		return err
 	}
-	slot, rest := signSuper(s.encode(), keys), notePage(signNote((&note{sequence: 1, draft: o.Draft}).encode(), keys))
+	slot, rest := signSuper(s.encode(), keys), padToPage(signControlRecord((&controlRecord{sequence: 1, isTemporary: o.Draft}).encode(), keys))
 	if err := d.write(s.trailer, slot, rest); err != nil {
 		return err
 	}
@@ -85,10 +84,10 @@ func writeEmpty(d *disk, o *Options) error {
 	return d.sync(SyncNew)
 }
 
-// writeBlankPages fills an extent with pages of zeros that have their checksums. Their
-// space is actually allocated: a full disk shows here and not in the middle of a
-// checkpoint. A page of SQLite's that is all zeros, as a power cut may leave it, does
-// not match its checksum, but one that was never written does.
+// writeBlankPages fills an extent with zeroed pages that have valid checksums. off is the extent's offset in
+// SQLite's database. Writing the pages allocates their space, so a full disk shows up here and not in the middle of
+// a checkpoint. The checksums also distinguish a page that SQLite never wrote from a page that a power cut left all
+// zeros.
 func writeBlankPages(d *disk, sums pageSums, e Extent, off int64) error {
 	const batch = 256 << 10
 	buf := make([]byte, min(batch, e.Size))
@@ -96,7 +95,7 @@ func writeBlankPages(d *disk, sums pageSums, e Extent, off int64) error {
 		piece := buf[:min(int64(len(buf)), e.Size-done)]
 		clear(piece)
 		for at := 0; at < len(piece); at += PageSize {
-			sums.stamp(piece[at:at+PageSize], off+done+int64(at))
+			sums.protect(piece[at:at+PageSize], off+done+int64(at))
 		}
 		if err := d.write(e.Offset+done, piece); err != nil {
 			return err
@@ -113,30 +112,31 @@ func syncDir(dir string, hook Hook) error {
 
 func randomHex() string {
 	var p [8]byte
-	_, _ = rand.Read(p[:]) // it never fails
+	_, _ = rand.Read(p[:]) // rand.Read never fails
 	return hex.EncodeToString(p[:])
 }
 
 const (
 	unfinishedSuffix = ".tmp"
-	// longestBase leaves room in a name of 255 bytes for what is added to it.
-	longestBase = 200
-	// unfinishedAge is how long a file must be unmodified to count as left by a killed
-	// process: creating one takes milliseconds.
+	// maxTempBaseLen limits the part of a temporary name that comes from the database's name, so that the whole
+	// name fits in 255 bytes.
+	maxTempBaseLen = 200
+	// unfinishedAge is how long a temporary file must be unmodified to count as left by a killed process. Creating
+	// a database takes only milliseconds.
 	unfinishedAge = time.Hour
 )
 
-// unfinishedPrefix begins the path of a file that is still being made.
+// unfinishedPrefix returns the beginning of the temporary path under which the database at path is created.
 func unfinishedPrefix(path string) string {
 	base := filepath.Base(path)
-	if len(base) > longestBase {
-		base = strings.ToValidUTF8(base[:longestBase], "")
+	if len(base) > maxTempBaseLen {
+		base = strings.ToValidUTF8(base[:maxTempBaseLen], "")
 	}
 	return filepath.Join(filepath.Dir(path), "."+base+".")
 }
 
-// removeUnfinished removes the leftovers of processes killed while creating this file.
-// Failing to remove them is harmless.
+// removeUnfinished removes the temporary files of processes that were killed while creating the database at path. A
+// failure to remove them is harmless.
 func removeUnfinished(path string) {
 	prefix := unfinishedPrefix(path)
 	entries, err := os.ReadDir(filepath.Dir(path))
@@ -149,15 +149,15 @@ func removeUnfinished(path string) {
 		if !ours || !complete || len(random) != 16 || !system.IsRegularEntry(entry) {
 			continue
 		}
-		if full := filepath.Join(filepath.Dir(path), entry.Name()); isUnfinished(full) {
+		if full := filepath.Join(filepath.Dir(path), entry.Name()); isAbandonedNewFile(full) {
 			_ = system.Remove(full)
 		}
 	}
 }
 
-// isUnfinished reports whether a file is one that was begun long ago: of zeros,
-// pages and the magic, and no larger than a new file.
-func isUnfinished(path string) bool {
+// isAbandonedNewFile reports whether path looks like a database whose creation was interrupted. The file must be
+// older than unfinishedAge and no larger than a new database, and must be empty or begin with zeros or the magic.
+func isAbandonedNewFile(path string) bool {
 	f, err := system.Open(path)
 	if err != nil {
 		return false
@@ -174,35 +174,35 @@ func isUnfinished(path string) bool {
 	return string(head) == magic || len(bytes.Trim(head, "\x00")) == 0
 }
 
-// ErrNotDraft means that the file is in use, not an abandoned draft.
+// ErrNotDraft means that the file is a real database, and not an abandoned temporary file; see [Options.Draft].
 var ErrNotDraft = errors.New("it is not an abandoned draft")
 
-// CloseAs closes a draft that is complete, and gives it a name in its directory. The error
-// is fs.ErrExist when that is taken; after any error, the file does not have the name.
+// CloseAs closes a completed temporary file (see [Options.Draft]), and renames it to path, which must be in the
+// same directory. The error is fs.ErrExist if path exists. After any error, the file is not at path.
 //
-// The file ends being a draft only once it has the name, and stays locked until then: so
-// whatever a kill leaves under the old name is a draft, which RemoveDraft removes.
+// The temporary flag is cleared only after the rename, and the file stays locked until then. So whatever a killed
+// process leaves under the old name is still flagged, and RemoveDraft can remove it.
 func (c *Container) CloseAs(path string) error {
-	return c.closeDraft(func() error { return c.finish(path) })
+	return c.closeTemporary(func() error { return c.publishTemporary(path) })
 }
 
-// closeDraft is Close, and calls name when the draft is at rest and still locked.
-func (c *Container) closeDraft(name func() error) error {
+// closeTemporary closes the Container, and calls rename when the file is in its final state but still locked.
+func (c *Container) closeTemporary(rename func() error) error {
 	err := ErrClosed
-	c.closing.Do(func() { err = c.close(name) })
+	c.closeOnce.Do(func() { err = c.close(rename) })
 	return err
 }
 
-// endDraft notes that the file is complete.
-func (c *Container) endDraft() error {
-	c.notes.Lock()
-	defer c.notes.Unlock()
-	c.log0.draft = false
-	return c.writeBothNotes(SyncFinished)
+// clearTemporaryFlag durably records in the control records that the file is complete.
+func (c *Container) clearTemporaryFlag() error {
+	c.controlMu.Lock()
+	defer c.controlMu.Unlock()
+	c.control.isTemporary = false
+	return c.writeBothControlRecords(SyncFinished)
 }
 
-// finish names a draft that is at rest.
-func (c *Container) finish(path string) error {
+// publishTemporary syncs a completed temporary file, renames it to path, and clears its temporary flag.
+func (c *Container) publishTemporary(path string) error {
 	if err := c.disk.sync(SyncNew); err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (c *Container) finish(path string) error {
 	}
 	err := syncDir(c.dir(), c.hook)
 	if err == nil {
-		err = c.endDraft()
+		err = c.clearTemporaryFlag()
 	}
 	if err != nil {
 		return errors.Join(err, system.Remove(path))
@@ -219,9 +219,9 @@ func (c *Container) finish(path string) error {
 	return nil
 }
 
-// RemoveDraft removes a draft left by a killed process, and its side files. A missing
-// draft is not an error. The error is a *LockedError when somebody is still filling it,
-// and wraps ErrNotDraft, or says what the file is, when it is not a draft.
+// RemoveDraft removes a temporary database file (see [Options.Draft]) that a killed process left, along with its
+// auxiliary files. A missing file is not an error. The error is a *LockedError if somebody is still filling the
+// file. If the file is not flagged as temporary, the error wraps ErrNotDraft or describes what the file is.
 func RemoveDraft(path string) error {
 	info, err := os.Lstat(path)
 	switch {
@@ -232,21 +232,22 @@ func RemoveDraft(path string) error {
 	case !system.IsRegular(info):
 		return fmt.Errorf("%s: %w", path, ErrNotDraft)
 	}
-	claim, err := takeClaim(path, Options{})
+	lock, err := acquireLockFile(path, Options{})
 	if err != nil {
-		return &atOnceError{err}
+		return &noWaitError{err}
 	}
-	return errors.Join(removeClaimedDraft(path), claim.release())
+	return errors.Join(removeLockedTemporary(path), lock.release())
 }
 
-func removeClaimedDraft(path string) error {
+// removeLockedTemporary implements RemoveDraft. The caller has acquired the lock file, if one is needed.
+func removeLockedTemporary(path string) error {
 	f, _, err := openFile(path, false)
 	if err != nil {
 		return err
 	}
 	c := &Container{path: path, disk: &disk{file: f}}
 	defer f.Close()
-	if _, _, err := c.load(); err != nil {
+	if _, _, err := c.loadSuperblock(); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if c.locks, err = openLocks(path); err != nil {
@@ -254,23 +255,23 @@ func removeClaimedDraft(path string) error {
 	}
 	defer c.locks.Close()
 	if err := c.locks.Set(writerByte, true); err != nil {
-		return &atOnceError{c.lockError(err)}
+		return &noWaitError{c.lockError(err)}
 	}
-	n, kind, err := c.readNote(holderOff)
+	n, kind, err := c.readControlRecord(headControlOff)
 	switch {
 	case err != nil:
 		return err
-	case c.super.version == oldestVersion && kind == noteOld:
-		// That version did not mark drafts, but one that it left was never closed.
-	case kind != noteWhole || !n.draft:
+	case c.super.version == oldestVersion && kind == controlV1Open:
+		// Version 1 has no temporary flag, but its abandoned temporary files were never closed.
+	case kind != controlIntact || !n.isTemporary:
 		return fmt.Errorf("%s: %w", path, ErrNotDraft)
 	}
-	c.side.names = n.names
-	return errors.Join(removeAny(path), removeAny(c.logPath()), removeAny(c.memoryPath()))
+	c.aux.names = n.auxNames
+	return errors.Join(removeIfExists(path), removeIfExists(c.walPath()), removeIfExists(c.shmPath()))
 }
 
-// removeAny removes a file that may be missing.
-func removeAny(path string) error {
+// removeIfExists removes a file. A missing file is not an error.
+func removeIfExists(path string) error {
 	if err := system.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -13,37 +13,39 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// disk is the open file: everything that is read from it and written to it,
-// except the locks, goes through here.
+// disk wraps the open database file. All reads and writes of the file go through it, but locks do not.
 type disk struct {
-	file  *os.File
-	hook  Hook
-	claim *claim
+	file     *os.File
+	hook     Hook
+	lockFile *lockFile
 
-	// forgiving reads bad sectors as zeros, for a Wreck.
-	forgiving bool
+	// zeroesBadSectors makes unreadable pages read as zeros instead of failing. It is set for a Wreck.
+	zeroesBadSectors bool
 
-	// holder is the process that the first note must name; zero when it is not checked.
-	holder      atomic.Int64
+	// expectedPID is the process ID that the head control record must contain, or else the file was overwritten.
+	// Zero disables the check.
+	expectedPID atomic.Int64
 	overwritten atomic.Bool
 
-	pages    atomic.Uint64 // writes of pages that were begun
-	failures atomic.Uint64 // of syncs
+	pageWrites   atomic.Uint64 // number of page writes started
+	syncFailures atomic.Uint64 // number of failed syncs
 
-	syncing sync.Mutex // held during a sync; guards what follows
-	durable uint64     // writes of pages that a good sync covers
-	// A failed sync may have lost these, and their writer doesn't know yet.
+	syncMu            sync.Mutex // held during a sync; guards the fields below
+	durablePageWrites uint64     // the value of pageWrites that the last successful sync covered
+	// pagesLost and recordsLost are set when a failed sync may have lost SQLite's pages or the heap's chunk
+	// records. Each is cleared once the writer of that data has been told.
 	pagesLost, recordsLost bool
 }
 
 func (d *disk) readAt(p []byte, off int64) (int, error) {
-	if d.forgiving {
-		return readAround(d.file, p, off)
+	if d.zeroesBadSectors {
+		return readSkippingBadSectors(d.file, p, off)
 	}
 	return d.file.ReadAt(p, off)
 }
 
-// ReadEach fills the pieces from consecutive bytes, with one read for each.
+// ReadEach fills the buffers in pieces from consecutive bytes of file, starting at off, with one read for each
+// buffer.
 func ReadEach(file io.ReaderAt, off int64, pieces [][]byte) error {
 	for _, p := range pieces {
 		if _, err := file.ReadAt(p, off); err != nil {
@@ -54,8 +56,8 @@ func ReadEach(file io.ReaderAt, off int64, pieces [][]byte) error {
 	return nil
 }
 
-// readAround is ReadAt, with zeros for the pages that the medium cannot read.
-func readAround(file io.ReaderAt, p []byte, off int64) (n int, err error) {
+// readSkippingBadSectors is like file.ReadAt, but returns zeros for each page that fails with EIO.
+func readSkippingBadSectors(file io.ReaderAt, p []byte, off int64) (n int, err error) {
 	n, err = file.ReadAt(p, off)
 	if !system.Is(err, syscall.EIO) {
 		return n, err
@@ -74,20 +76,19 @@ func readAround(file io.ReaderAt, p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
-// write writes the pieces one after the other. A failed write may have written
-// some of them.
+// write writes the pieces consecutively, starting at off. A failed write may have written some of the pieces.
 func (d *disk) write(off int64, pieces ...[]byte) error {
-	err := d.change(Op{Kind: OpWrite, Offset: off, Data: pieces}, func() error { return writePieces(d.file, off, pieces) })
+	err := d.modify(Op{Kind: OpWrite, Offset: off, Data: pieces}, func() error { return writePieces(d.file, off, pieces) })
 	if errors.Is(err, fs.ErrPermission) && system.HasMandatoryLocks(d.file.Name()) {
 		return fmt.Errorf("%s: %w", system.MandatoryLocksAdvice, err)
 	}
 	return err
 }
 
-// change runs an operation, unless the file has become another one.
-func (d *disk) change(op Op, do func() error) error {
+// modify runs do through the hook, unless another file was copied over this one or the lock file was lost.
+func (d *disk) modify(op Op, do func() error) error {
 	return d.hook.run(op, func() error {
-		if err := d.unchanged(); err != nil {
+		if err := d.checkNotOverwritten(); err != nil {
 			return err
 		}
 		return do()
@@ -96,28 +97,29 @@ func (d *disk) change(op Op, do func() error) error {
 
 // writePage writes a page and remembers that it is not durable yet.
 func (d *disk) writePage(off int64, page []byte) error {
-	d.pages.Add(1)
+	d.pageWrites.Add(1)
 	return d.write(off, page)
 }
 
-// sync makes everything written before durable, and the file's size.
+// sync makes all earlier writes, and the file's size, durable.
 //
-// The kernel tells only one sync what it could not write, and a later good one proves
-// nothing about that. So the next sync of SQLite's pages and the next of the heap's records
-// fail with ErrSyncLost, which makes them write again, as does any sync that was waiting.
+// The kernel reports a failed write to only one sync, and a later successful sync proves nothing about that write.
+// So after a failure, the next sync of SQLite's pages and the next sync of the heap's records fail with
+// ErrSyncLost, which makes their callers write the data again. Any other sync that was waiting during the failure
+// returns ErrSyncLost too.
 func (d *disk) sync(why SyncReason) error {
-	failures := d.failures.Load()
-	d.syncing.Lock()
-	defer d.syncing.Unlock()
-	begun := d.pages.Load()
+	failures := d.syncFailures.Load()
+	d.syncMu.Lock()
+	defer d.syncMu.Unlock()
+	begun := d.pageWrites.Load()
 	err := d.hook.run(Op{Kind: OpSync, Why: why}, func() error { return syncFile(d.file) })
 	if err == nil {
-		d.durable = begun
+		d.durablePageWrites = begun
 	} else {
-		d.failures.Add(1)
-		d.pagesLost, d.recordsLost = d.pagesLost || d.pages.Load() > d.durable, true
+		d.syncFailures.Add(1)
+		d.pagesLost, d.recordsLost = d.pagesLost || d.pageWrites.Load() > d.durablePageWrites, true
 	}
-	lost := d.failures.Load() != failures
+	lost := d.syncFailures.Load() != failures
 	switch why {
 	case SyncPages:
 		lost, d.pagesLost = d.pagesLost, false
@@ -131,11 +133,11 @@ func (d *disk) sync(why SyncReason) error {
 }
 
 func (d *disk) truncate(size int64) error {
-	return d.change(Op{Kind: OpTruncate, Offset: size}, func() error { return d.file.Truncate(size) })
+	return d.modify(Op{Kind: OpTruncate, Offset: size}, func() error { return d.file.Truncate(size) })
 }
 
 func (d *disk) punch(off, n int64) (done bool, err error) {
-	err = d.change(Op{Kind: OpPunch, Offset: off, Size: n}, func() (err error) {
+	err = d.modify(Op{Kind: OpPunch, Offset: off, Size: n}, func() (err error) {
 		done, err = system.Punch(d.file, off, n)
 		return err
 	})
@@ -155,18 +157,18 @@ func isEOF(err error) bool { return errors.Is(err, io.EOF) }
 // isNoSpace reports whether the file cannot grow.
 func isNoSpace(err error) bool { return system.IsFull(err) || system.Is(err, syscall.EFBIG) }
 
-// OpKind is what an operation does.
+// OpKind is the kind of a file operation that a [Hook] sees.
 type OpKind int
 
-// The operations that change what is on the disk.
+// The operations that change the state of the disk.
 const (
 	OpWrite OpKind = iota + 1
 	OpTruncate
-	OpPunch   // a range becomes a hole
+	OpPunch   // turns a range into a hole
 	OpSync    // makes all earlier writes to the file durable
-	OpCreate  // the file appears under its name
-	OpRemove  // the file's name disappears
-	OpSyncDir // names in the directory are durable
+	OpCreate  // gives the file its name
+	OpRemove  // removes the file's name
+	OpSyncDir // makes the names in the directory durable
 )
 
 // String names the kind.
@@ -190,8 +192,8 @@ func (k OpKind) String() string {
 	return fmt.Sprintf("operation %d", int(k))
 }
 
-// SyncReason says why the database's file is synced. Each guards against a
-// crash that would otherwise do harm.
+// SyncReason describes why the database's file is synced. Each sync guards against a crash that would otherwise do
+// harm.
 type SyncReason string
 
 // The reasons to sync the file.
@@ -214,23 +216,21 @@ const (
 // Op is one operation on the database's file or its write-ahead log.
 type Op struct {
 	Kind OpKind
-	// WAL says that it is on the write-ahead log, not on the file itself.
+	// WAL reports that the operation is on the write-ahead log, not on the database file.
 	WAL bool
-	// Offset is where a write or a hole begins, or the size that a truncation leaves.
+	// Offset is where a write or a hole begins, or the file's size after a truncation.
 	Offset int64
-	// Size is how many bytes a hole takes.
+	// Size is the length of a hole, in bytes.
 	Size int64
 	// Data are the pieces of a write. They are valid during the call only.
 	Data [][]byte
-	// Why a sync of the database's file is made.
+	// Why is the reason for a sync of the database's file.
 	Why SyncReason
 }
 
-// Hook stands between a Container and its disk: it is called for every
-// operation, calls do to let it happen, and returns the outcome. It may be
-// called from many goroutines. Tests record crash images with it, and make
-// operations fail. SQLite's shared memory, which is rebuilt after a crash, does
-// not pass through it.
+// Hook intercepts a Container's file operations. It is called for every operation, calls do to perform the
+// operation, and returns the result. It may be called from many goroutines. Tests use hooks to record crash images
+// and to inject failures. Changes to SQLite's shared-memory file, which is rebuilt after a crash, bypass the hook.
 type Hook func(op Op, do func() error) error
 
 func (h Hook) run(op Op, do func() error) error {

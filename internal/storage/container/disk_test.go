@@ -26,7 +26,7 @@ func TestABadSectorCostsOnlyItsPage(t *testing.T) {
 	clear(want[PageSize : 2*PageSize])
 	for _, off := range []int64{1, PageSize, PageSize + 7, 2 * PageSize} {
 		got := bytes.Clone(file)
-		if n, err := readAround(file, got, off); err != io.EOF || !bytes.Equal(got[:n], want[off:]) {
+		if n, err := readSkippingBadSectors(file, got, off); err != io.EOF || !bytes.Equal(got[:n], want[off:]) {
 			t.Errorf("from %d: %d bytes, %v", off, n, err)
 		}
 	}

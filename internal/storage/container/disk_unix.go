@@ -9,21 +9,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writePieces writes the pieces one after the other, with one system call when
-// the kernel takes them all.
+// writePieces writes the pieces consecutively, starting at off. It needs only one system call unless the kernel
+// writes less than everything.
 func writePieces(f *os.File, off int64, pieces [][]byte) error {
-	return movePieces(f, off, pieces, "pwritev", unix.Pwritev, f.WriteAt)
+	return transferPieces(f, off, pieces, "pwritev", unix.Pwritev, f.WriteAt)
 }
 
 // readPieces fills the pieces from consecutive bytes. It returns io.EOF if the file
 // ends too early.
 func readPieces(f *os.File, off int64, pieces [][]byte) error {
-	return movePieces(f, off, pieces, "preadv", unix.Preadv, f.ReadAt)
+	return transferPieces(f, off, pieces, "preadv", unix.Preadv, f.ReadAt)
 }
 
-// movePieces reads or writes the pieces: all with one system call, then any remainder
-// one by one.
-func movePieces(f *os.File, off int64, pieces [][]byte, name string, all func(int, [][]byte, int64) (int, error), one func([]byte, int64) (int, error)) error {
+// transferPieces reads or writes the pieces at off. It calls the vectored system call all once, and then transfers
+// any remainder piece by piece with one. name is the system call's name for errors.
+func transferPieces(f *os.File, off int64, pieces [][]byte, name string, all func(int, [][]byte, int64) (int, error), one func([]byte, int64) (int, error)) error {
 	if len(pieces) == 1 {
 		_, err := one(pieces[0], off)
 		return err

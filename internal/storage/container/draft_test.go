@@ -10,12 +10,12 @@ import (
 )
 
 // TestAKillLeavesADraftOrTheWholeFile looks at the directory as it is before and after every
-// step of a draft's end.
+// step of publishing a temporary file.
 func TestAKillLeavesADraftOrTheWholeFile(t *testing.T) {
-	inBothForms(t, killLeavesADraftOrTheWholeFile)
+	inBothForms(t, killLeavesATemporaryOrTheWholeFile)
 }
 
-func killLeavesADraftOrTheWholeFile(t *testing.T, o Options) {
+func killLeavesATemporaryOrTheWholeFile(t *testing.T, o Options) {
 	dir := t.TempDir()
 	var images []map[string]string
 	var ending bool
@@ -72,18 +72,18 @@ func TestADraftThatSomebodyWroteToIsTheirs(t *testing.T) {
 	}
 }
 
-// Version 1 did not mark drafts. One that it left unfinished has the note of its killed writer.
+// Version 1 has no temporary flag. A file that it left unfinished has the control record of its killed writer.
 func TestADraftOfVersion1IsRemoved(t *testing.T) {
 	for _, killed := range []bool{true, false} {
 		path := filepath.Join(t.TempDir(), "db.partial")
 		c := openTest(t, path, Options{Create: true, Tentative: true})
 		old := c.super
 		old.version, old.trailer = oldestVersion, 0
-		first := make([]byte, noteSize)
+		first := make([]byte, controlSize)
 		if killed {
-			first = (&note{holder: thisProcess()}).encode()
-			clear(first[noteMagic:])
-			binary.LittleEndian.PutUint32(first, crc32.Checksum(first[notePID:], castagnoli()))
+			first = (&controlRecord{holder: thisProcess()}).encode()
+			clear(first[controlMagicOff:])
+			binary.LittleEndian.PutUint32(first, crc32.Checksum(first[controlPIDOff:], castagnoli()))
 		}
 		if err := c.disk.write(0, old.encode(), old.encode(), first); err != nil || c.Close() != nil {
 			t.Fatal(err)

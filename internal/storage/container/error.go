@@ -7,16 +7,16 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// The reasons why a file is refused. Open wraps them with the path and what to
-// do about it; a refused file is left byte for byte as it was.
+// The reasons why a file is refused. Open wraps them with the path and advice for the user. A refused file is left
+// unchanged, byte for byte.
 var (
-	// ErrEmpty: the file has no bytes. It may be what is left of a failed copy.
+	// ErrEmpty: the file has no bytes. It may be the result of a failed copy.
 	ErrEmpty = errors.New("the file is empty")
 	// ErrNotDatabase: the file does not begin as a Stardust database does.
 	ErrNotDatabase = errors.New("not a Stardust database")
 	// ErrNewer: a newer version of this software wrote the file.
 	ErrNewer = errors.New("the file has a newer format")
-	// ErrTruncated: the file is shorter than its own description says.
+	// ErrTruncated: the file is shorter than its superblock or its tables require.
 	ErrTruncated = errors.New("the file has been cut short")
 	// ErrDamaged: both copies of the superblock are damaged.
 	ErrDamaged = errors.New("the superblock is damaged")
@@ -24,17 +24,16 @@ var (
 	ErrLocked = errors.New("the file is in use")
 	// ErrReadOnly: the file, its directory or its medium cannot be written.
 	ErrReadOnly = errors.New("the file cannot be written")
-	// ErrLogMissing: commits that the file knows of are in a write-ahead log
-	// that is not there, or that is older than the file.
+	// ErrLogMissing: the write-ahead log that has the file's latest commits is missing, or is older than the file.
 	ErrLogMissing = errors.New("the write-ahead log with the latest commits is missing")
-	// ErrLogDamaged: the file's write-ahead log has commits after a damaged place.
+	// ErrLogDamaged: the file's write-ahead log has commits after a damaged frame.
 	ErrLogDamaged = errors.New("the write-ahead log is damaged")
-	// ErrTornCopy: the file is a copy that was made while somebody wrote.
+	// ErrTornCopy: the file is an inconsistent copy, made while the original was being written.
 	ErrTornCopy = errors.New("the file was copied while it was written")
-	// ErrOccupied: unrelated files have the names that the file's log needs.
+	// ErrOccupied: unrelated files have the names that the database needs for its auxiliary files.
 	ErrOccupied = errors.New("names that the database needs are taken")
-	// ErrNotRecovered: the file was not closed cleanly, and opening it only for
-	// reading is not enough here to recover its write-ahead log.
+	// ErrNotRecovered: the file was not closed cleanly, and a reader cannot recover its write-ahead log in this
+	// directory.
 	ErrNotRecovered = errors.New("the file needs recovery")
 	// ErrMoved: the open file was moved, removed or replaced by another.
 	ErrMoved = errors.New("the database's file is not at its path any more")
@@ -42,33 +41,32 @@ var (
 	ErrUnsupported = errors.New("platform not supported")
 )
 
-// ErrPage is wrapped by the error of a page whose checksum does not match.
-// SQLite turns it into SQLITE_IOERR_DATA, which is what users of a connection
-// test for; the logger is told which page.
+// ErrPage is wrapped by the error for a page whose checksum does not match. SQLite turns it into SQLITE_IOERR_DATA,
+// so users of a connection test for that code. The page's number goes to the logger.
 var ErrPage = errors.New("page is damaged")
 
 // ErrClosed is returned by the methods of a closed Container.
 var ErrClosed = errors.New("container is closed")
 
-// ErrSyncLost is wrapped by the error of a sync after another of the file's syncs failed: what
-// was written before may not have reached the disk, and must be written again.
+// ErrSyncLost is wrapped by the error of a sync that follows a failed sync of the same file. Earlier writes may not
+// have reached the disk, and must be repeated.
 var ErrSyncLost = errors.New("writes may have been lost by an earlier failed sync")
 
-// ErrUnerased is wrapped by the error of a write after the disk has failed twice: at a commit, and at
-// the attempt to erase it. The commit may be there after a crash.
+// ErrUnerased is wrapped by the error of a write after the disk has failed twice: during a commit, and during the
+// attempt to remove that commit from the write-ahead log. The failed commit may reappear after a crash.
 var ErrUnerased = errors.New("a commit that has failed is still in the write-ahead log")
 
-// LockedError says who has the file. It wraps [ErrLocked].
+// LockedError reports that the file is in use, and by whom. It wraps [ErrLocked].
 type LockedError struct {
 	Path   string
 	Holder Holder // the zero value when unknown
-	// Claim is the file by which another machine has the database, or empty.
+	// Claim is the path of the lock file with which another machine has locked the database, or empty.
 	Claim string
-	// ByReader says that nobody writes, but a reader needs the file to stay as it is.
+	// ByReader reports that there is no writer, but a reader has locked writers out.
 	ByReader bool
 
-	opening   bool // that reader has not finished opening the file
-	unclaimed bool // Claim is the shared memory of a writer that made no claim
+	readerIsOpening     bool // the reader that blocks this open has not finished opening the file
+	writerHasNoLockFile bool // Claim is the shared-memory file of a writer that uses no lock file
 }
 
 // Error implements error.
@@ -80,12 +78,12 @@ func (e *LockedError) Error() string {
 		}
 		text := fmt.Sprintf("%s: %v: %s has it open, and a network file system serves one machine or mount at a time; close it there or wait longer; "+
 			"if nothing there has it open any more, or if this file is a copy, remove %s", e.Path, ErrLocked, who, e.Claim)
-		if e.unclaimed {
+		if e.writerHasNoLockFile {
 			return text
 		}
 		return text + "; so that a machine takes over from one that it replaces, as a new container does, give both the same name in " + system.MachineVariable
 	}
-	if e.opening {
+	if e.readerIsOpening {
 		return fmt.Sprintf("%s: %v: a reader has not finished opening it, and may be stopped; let it go on, or end it", e.Path, ErrLocked)
 	}
 	if e.ByReader {
@@ -96,7 +94,7 @@ func (e *LockedError) Error() string {
 		return fmt.Sprintf("%s: %v: another process has it open; close it there or wait longer", e.Path, ErrLocked)
 	}
 	who := fmt.Sprintf("process %d", e.Holder.PID)
-	if e.Holder.Host != "" { // an encrypted file names none
+	if e.Holder.Host != "" { // an encrypted file does not record the host
 		who += fmt.Sprintf(" on host %q", e.Holder.Host)
 	}
 	return fmt.Sprintf("%s: %v: %s has it open for writing; close it there or wait longer", e.Path, ErrLocked, who)
@@ -105,28 +103,29 @@ func (e *LockedError) Error() string {
 // Unwrap returns [ErrLocked].
 func (e *LockedError) Unwrap() error { return ErrLocked }
 
-// atOnceError is an ErrLocked that Options.LockTimeout has no bearing on.
-type atOnceError struct{ error }
+// noWaitError wraps an ErrLocked that was returned without waiting for Options.LockTimeout.
+type noWaitError struct{ error }
 
-func (e *atOnceError) Unwrap() error { return e.error }
+func (e *noWaitError) Unwrap() error { return e.error }
 
-// RefusedAtOnce reports whether an error that wraps [ErrLocked] would have come without any
-// waiting, whatever Options.LockTimeout is.
+// RefusedAtOnce reports whether an error that wraps [ErrLocked] was returned without waiting, so that a longer
+// Options.LockTimeout would not help.
 func RefusedAtOnce(err error) bool {
-	_, ok := errors.AsType[*atOnceError](err)
+	_, ok := errors.AsType[*noWaitError](err)
 	return ok
 }
 
-// unsupported adds ErrUnsupported to the error of a lock that the system or the share does not have.
-func unsupported(err error) error {
+// wrapUnsupported adds ErrUnsupported to err if the operating system or the network share does not support locks.
+func wrapUnsupported(err error) error {
 	if errors.Is(err, errors.ErrUnsupported) {
 		return fmt.Errorf("%w: %w", ErrUnsupported, err)
 	}
 	return err
 }
 
-// worse returns the error that says more about why a file is refused.
-func worse(a, b error) error {
+// moreSpecificError returns whichever of two errors better explains why a file is refused. ErrNewer outranks
+// ErrDamaged, which outranks any other error.
+func moreSpecificError(a, b error) error {
 	rank := func(err error) int {
 		switch {
 		case errors.Is(err, ErrNewer):
@@ -146,9 +145,9 @@ func worse(a, b error) error {
 
 func isNewer(err error) bool { return errors.Is(err, ErrNewer) }
 
-// ShortError is [ErrTruncated] for a file whose proper length is known.
+// ShortError is an [ErrTruncated] for a file whose required length is known.
 type ShortError struct {
-	// Want is how many bytes the file should have, at least.
+	// Want is the minimum length that the file should have, in bytes.
 	Want   int64
 	detail string
 }
@@ -158,8 +157,9 @@ func (e *ShortError) Error() string { return fmt.Sprintf("%v: %s", ErrTruncated,
 // Unwrap returns ErrTruncated.
 func (e *ShortError) Unwrap() error { return ErrTruncated }
 
-// Lengthen appends zeros to a file until it has size bytes, and never shortens it. Checksums and digests
-// reveal the zeros as damage. It returns a *LockedError while a writer has the file, or an error of package fs.
+// Lengthen appends zeros to a file until it has size bytes, and never shortens it. Later reads detect the zeros as
+// damage, through checksums and digests. It returns a *LockedError while a writer has the file open, or an error of
+// package fs.
 func Lengthen(path string, size int64) (err error) {
 	w, err := lockWreck(path, true)
 	if err != nil {

@@ -7,24 +7,25 @@ import (
 	"github.com/ncruces/go-sqlite3/vfs"
 )
 
-// farLocks is the driver's file with SQLite's locks moved to connectionByte, for Windows. SQLite locks
-// bytes at 1 GiB. Our file has content there, which Windows would let nobody write.
+// windowsLockShim wraps the driver's file on Windows, and moves SQLite's locks to connectionByte. SQLite normally
+// locks bytes at offset 1 GiB. Our file has content there, and Windows' mandatory locks would block writes to that
+// content.
 //
-// One byte is enough for a database with a write-ahead log: each connection shares it, and the last
-// takes it exclusively to remove the log.
-type farLocks struct {
+// One byte is enough for a database in WAL mode: each connection holds a shared lock on it, and the last connection
+// locks it exclusively to remove the WAL.
+type windowsLockShim struct {
 	vfs.File
 	locks *locks
 	level vfs.LockLevel
 }
 
 // Lock implements vfs.File.
-func (f *farLocks) Lock(level vfs.LockLevel) error { return f.change(max(level, f.level)) }
+func (f *windowsLockShim) Lock(level vfs.LockLevel) error { return f.setLevel(max(level, f.level)) }
 
 // Unlock implements vfs.File.
-func (f *farLocks) Unlock(level vfs.LockLevel) error { return f.change(min(level, f.level)) }
+func (f *windowsLockShim) Unlock(level vfs.LockLevel) error { return f.setLevel(min(level, f.level)) }
 
-func (f *farLocks) change(level vfs.LockLevel) (err error) {
+func (f *windowsLockShim) setLevel(level vfs.LockLevel) (err error) {
 	if level == vfs.LOCK_NONE {
 		f.locks.Release(connectionByte)
 	} else {
@@ -40,13 +41,13 @@ func (f *farLocks) change(level vfs.LockLevel) (err error) {
 }
 
 // CheckReservedLock implements vfs.File.
-func (f *farLocks) CheckReservedLock() (bool, error) {
-	taken, err := f.locks.taken(connectionByte)
+func (f *windowsLockShim) CheckReservedLock() (bool, error) {
+	taken, err := f.locks.isHeldExclusively(connectionByte)
 	return taken || f.level > vfs.LOCK_SHARED, err
 }
 
 // LockState implements vfs.FileLockState.
-func (f *farLocks) LockState() vfs.LockLevel { return f.level }
+func (f *windowsLockShim) LockState() vfs.LockLevel { return f.level }
 
 // Close implements vfs.File.
-func (f *farLocks) Close() error { return errors.Join(f.File.Close(), f.locks.Close()) }
+func (f *windowsLockShim) Close() error { return errors.Join(f.File.Close(), f.locks.Close()) }

@@ -13,11 +13,11 @@ func TestNoLockedByteIsReadOrWritten(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	table(t, path)
 	locked := func(path string, size int64) bool {
-		return peek(path, func(l *locks) bool { return l.free(0, size) != nil })
+		return probeLocks(path, func(l *locks) bool { return l.checkUnlocked(0, size) != nil })
 	}
 	check := func() {
 		// Of the shared memory, only the header is read.
-		if locked(path, lockBase) || locked(path+"-wal", lockBase) || locked(path+"-shm", indexHeader) {
+		if locked(path, lockBase) || locked(path+"-wal", lockBase) || locked(path+"-shm", walIndexHeaderSize) {
 			t.Error("content is locked")
 		}
 	}
@@ -31,7 +31,7 @@ func TestNoLockedByteIsReadOrWritten(t *testing.T) {
 		check()
 		return do()
 	}})
-	if c.side.memory != nil {
+	if c.aux.savedSHM != nil {
 		t.Error("the writer read all of the shared memory")
 	}
 	writing := connect(t, c)
@@ -39,8 +39,8 @@ func TestNoLockedByteIsReadOrWritten(t *testing.T) {
 	run(t, writing, `BEGIN IMMEDIATE; CREATE TABLE later(x)`)
 	content := bytes.Repeat([]byte("x"), 2*PageSize)
 	got := make([]byte, len(content))
-	_, err := c.Take(sqliteLocks + PageSize)
-	err = errors.Join(err, c.WriteAt(sqliteLocks-PageSize, content), c.ReadPieces(sqliteLocks-PageSize, got))
+	_, err := c.Take(sqliteLockOffset + PageSize)
+	err = errors.Join(err, c.WriteAt(sqliteLockOffset-PageSize, content), c.ReadPieces(sqliteLockOffset-PageSize, got))
 	if err != nil || !bytes.Equal(got, content) {
 		t.Errorf("content around 1 GiB: %v", err)
 	}

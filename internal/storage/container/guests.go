@@ -13,48 +13,53 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// Only who may write a file can lock a byte of it exclusively. So such a lock can say where a
-// writer accepts guests, and prove that a process may write.
-const proofBytes = lockBase + 4*nameBytes
+// proofLockBase is the start of the lock range that Prove uses. Only a process with write permission can lock a
+// byte of a file exclusively. So an exclusive lock can prove that a process may write, and can safely announce the
+// address at which a writer accepts guests.
+const proofLockBase = lockBase + 4*lockRangeSize
 
-// Rank says how far a process has asked to share a file. A holder admits the guests from some rank on.
+// Rank expresses how explicitly a process has opted in to sharing a file. A holder admits the guests at or above
+// some rank.
 type Rank int
 
-// The ranks.
+// The ranks, from lowest to highest.
 const (
-	// RankAny is that of a program that has not asked. It may rely on having the file to itself.
+	// RankAny is the rank of a program that has not opted in. Such a program may rely on having the file to itself.
 	RankAny Rank = iota
-	// RankCommand is that of a command.
+	// RankCommand is the rank of the stardust command-line tool.
 	RankCommand
-	// RankShared is that of a program with the option shared.
+	// RankShared is the rank of a program that sets the option Shared.
 	RankShared
 )
 
-// addressBytes returns the range in which a holder announces that it admits a rank. Releases up to 39de5140
-// know only the first.
-func (r Rank) addressBytes() int64 {
+// addressLockBase returns the start of the lock range in which a holder announces its address, if r is the lowest
+// rank that it admits. Releases up to 0.5 know only the range of RankAny.
+func (r Rank) addressLockBase() int64 {
 	if r == RankAny {
-		return lockBase + 3*nameBytes
+		return lockBase + 3*lockRangeSize
 	}
-	return lockBase + (16+int64(r))*nameBytes
+	return lockBase + (16+int64(r))*lockRangeSize
 }
 
-// ErrNoGuests is the error of Announce on Windows. There a reader can lock exclusively, too, so a lock proves nothing.
+// ErrNoGuests is the error of Announce on Windows. There a reader can also take exclusive locks, so a lock cannot
+// prove write permission.
 var ErrNoGuests = errors.New("on Windows only one process at a time can write a database: it has no guests, and the option shared admits no other writer")
 
-// Addresses is how many addresses there are, from zero on.
-const Addresses = nameBytes
+// Addresses is the number of socket addresses that a holder can announce. They range from 0 to Addresses-1.
+const Addresses = lockRangeSize
 
-// Announce says at which address this writer accepts guests from a rank on, until withdraw is called.
+// Announce publishes, through a byte lock, the address at which this writer accepts guests of rank admits or
+// higher. The announcement lasts until withdraw is called.
 func (c *Container) Announce(address int64, admits Rank) (withdraw func(), err error) {
 	if system.Windows {
 		return nil, ErrNoGuests
 	}
-	withdrawFirst, err := c.locks.borrow(admits.addressBytes() + address)
+	withdrawFirst, err := c.locks.lockExclusive(admits.addressLockBase() + address)
 	if err != nil || admits != RankAny {
 		return withdrawFirst, err
 	}
-	withdrawSecond, err := c.locks.borrow(RankShared.addressBytes() + address) // see SharesJobs
+	// A second lock shows SharesJobs that this writer is newer than release 0.5.
+	withdrawSecond, err := c.locks.lockExclusive(RankShared.addressLockBase() + address)
 	if err != nil {
 		withdrawFirst()
 		return nil, err
@@ -65,16 +70,17 @@ func (c *Container) Announce(address int64, admits Rank) (withdraw func(), err e
 	}, nil
 }
 
-// Announced returns the address at which the file's writer accepts guests of a rank, if it does.
+// Announced returns the address at which the file's writer accepts guests of the given rank, and the lowest rank
+// that the writer admits. found is false if no writer accepts that rank.
 func (c *Container) Announced(rank Rank) (address int64, admits Rank, found bool) {
 	return c.locks.announced(rank)
 }
 
 func (l *locks) announced(rank Rank) (address int64, admits Rank, found bool) {
 	for admits := range rank + 1 {
-		at, found := l.find(admits.addressBytes(), Addresses)
+		at, found := l.findExclusiveByte(admits.addressLockBase(), Addresses)
 		if found {
-			return at - admits.addressBytes(), admits, true
+			return at - admits.addressLockBase(), admits, true
 		}
 	}
 	return 0, 0, false
@@ -82,13 +88,14 @@ func (l *locks) announced(rank Rank) (address int64, admits Rank, found bool) {
 
 // AcceptsGuests reports whether the file at path has a writer that accepts guests of a rank.
 func AcceptsGuests(path string, rank Rank) bool {
-	return !system.Windows && peek(path, func(l *locks) bool {
+	return !system.Windows && probeLocks(path, func(l *locks) bool {
 		_, _, found := l.announced(rank)
 		return found
 	})
 }
 
-// SocketPath returns the path of the socket at which a writer accepts guests from other namespaces. Its last name is short.
+// SocketPath returns the path of the Unix socket at which a writer accepts guests from other namespaces. A long
+// database name is replaced by a hash, since socket paths are limited in length.
 func (c *Container) SocketPath() string {
 	const longest = 48
 	dir, name := filepath.Split(c.path)
@@ -98,53 +105,55 @@ func (c *Container) SocketPath() string {
 	return dir + name + socketSuffix
 }
 
-// socketByte is shared by the guests that wait for that socket.
-const socketByte = jobBytes
+// socketRequestByte is locked, shared, by each guest that waits for the writer to listen at SocketPath.
+const socketRequestByte = jobLockBase
 
-// AskForSocket asks the writer for that socket, until end is called.
+// AskForSocket asks the writer to listen at SocketPath. The request lasts until end is called.
 func (c *Container) AskForSocket() (end func(), err error) {
-	return func() { c.locks.Release(socketByte) }, c.locks.Set(socketByte, false)
+	return func() { c.locks.Release(socketRequestByte) }, c.locks.Set(socketRequestByte, false)
 }
 
-// SocketAsked reports whether another Container asks for it.
+// SocketAsked reports whether another Container has called AskForSocket and is still waiting.
 func (c *Container) SocketAsked() bool {
-	return errors.Is(c.locks.free(socketByte, 1), errLockTaken)
+	return errors.Is(c.locks.checkUnlocked(socketRequestByte, 1), errLockTaken)
 }
 
-// removeSocket removes the one that a killed writer has left. Nobody else has the file open.
+// removeSocket removes the guest socket that a killed writer has left. The caller ensures that nobody else has the
+// database open.
 func (c *Container) removeSocket() {
 	info, err := os.Lstat(c.SocketPath())
 	if err == nil && info.Mode().Type() == fs.ModeSocket {
-		_ = os.Remove(c.SocketPath()) // it is in nobody's way
+		_ = os.Remove(c.SocketPath()) // a leftover socket does no harm
 	}
 }
 
-// Job is work on a file that one process at a time does.
+// Job is a role, such as maintenance, that only one process at a time may have for a file.
 type Job int64
 
-// The jobs.
+// The jobs. JobServe and JobMount belong to the commands serve and mount.
 const (
-	JobMaintain Job = iota + 1 // applies the stored policies
+	JobMaintain Job = iota + 1 // applies the stored retention policies
 	JobServe
 	JobMount
 )
 
-// jobBytes has a byte for each job.
-const jobBytes = lockBase + 16*nameBytes
+// jobLockBase is the start of the lock range that has one byte for each Job.
+const jobLockBase = lockBase + 16*lockRangeSize
 
-// TakeJob makes a job this process's until end is called. It returns false if another process has it.
+// TakeJob acquires a job for this process until end is called. It returns false if another process has the job.
 func (c *Container) TakeJob(job Job) (end func(), ok bool) {
-	end, err := c.locks.borrow(jobBytes + int64(job))
+	end, err := c.locks.lockExclusive(jobLockBase + int64(job))
 	return end, err == nil
 }
 
-// TakeJob is the method of that name for the file at a path. Its error is a *LockedError if another process has the job.
+// TakeJob acquires a job for the file at path, like [Container.TakeJob], without opening the database. The error is
+// a *LockedError if another process has the job.
 func TakeJob(path string, job Job) (end func() error, err error) {
 	l, err := openLocks(path)
 	if err != nil {
 		return nil, err
 	}
-	err = l.Set(jobBytes+int64(job), true)
+	err = l.Set(jobLockBase+int64(job), true)
 	if errors.Is(err, errLockTaken) {
 		err = &LockedError{Path: path}
 	}
@@ -154,38 +163,40 @@ func TakeJob(path string, job Job) (end func() error, err error) {
 	return l.Close, nil
 }
 
-// SharesJobs reports whether the file at a path has a writer that accepts guests and knows of jobs. One of a
-// release up to 39de5140 may be a server without saying so. It announces itself only in the first range.
+// SharesJobs reports whether the file at path has a writer that accepts guests and uses job locks. A writer of
+// release 0.5 or earlier may be a server without holding JobServe. Such a writer announces its address only in the
+// lock range of RankAny.
 func SharesJobs(path string) bool {
-	return !system.Windows && peek(path, func(l *locks) bool {
-		_, found := l.find(RankCommand.addressBytes(), 2*Addresses)
+	return !system.Windows && probeLocks(path, func(l *locks) bool {
+		_, found := l.findExclusiveByte(RankCommand.addressLockBase(), 2*Addresses)
 		return found
 	})
 }
 
 // HasJob reports whether some process has a job for the file at a path.
-func HasJob(path string, job Job) bool { return isTaken(path, jobBytes+int64(job)) }
+func HasJob(path string, job Job) bool { return isByteLocked(path, jobLockBase+int64(job)) }
 
 // HasWriter reports whether somebody has the file at path open for writing.
-func HasWriter(path string) bool { return isTaken(path, writerByte) }
+func HasWriter(path string) bool { return isByteLocked(path, writerByte) }
 
-// LacksWriter reports whether the file at path surely has no writer. It is false if that cannot be told.
+// LacksWriter reports whether the file at path certainly has no writer. It is false if that cannot be determined.
 func LacksWriter(path string) bool {
-	return peek(path, func(l *locks) bool {
-		taken, err := l.taken(writerByte)
+	return probeLocks(path, func(l *locks) bool {
+		taken, err := l.isHeldExclusively(writerByte)
 		return !taken && err == nil
 	})
 }
 
-func isTaken(path string, at int64) bool {
-	return peek(path, func(l *locks) bool {
-		taken, err := l.taken(at)
+func isByteLocked(path string, at int64) bool {
+	return probeLocks(path, func(l *locks) bool {
+		taken, err := l.isHeldExclusively(at)
 		return taken && err == nil
 	})
 }
 
-// peek asks about the locks of a file, without its key. The answer is false if it cannot be opened.
-func peek(path string, ask func(*locks) bool) bool {
+// probeLocks opens a lock descriptor for the file at path, and returns the result of ask. It needs no encryption
+// key. It returns false if the file cannot be opened.
+func probeLocks(path string, ask func(*locks) bool) bool {
 	if !isRegular(path) {
 		return false
 	}
@@ -197,30 +208,34 @@ func peek(path string, ask func(*locks) bool) bool {
 	return l.Close() == nil && answer
 }
 
-// Prove shows others, until end is called, that this process may write the file and has its key.
+// Prove answers a challenge by exclusively locking a byte derived from it, until end is called. The lock shows
+// other processes that this process may write the file and has its key.
 func (c *Container) Prove(challenge []byte) (end func(), err error) {
-	return c.locks.borrow(c.proofByte(challenge))
+	return c.locks.lockExclusive(c.proofByte(challenge))
 }
 
-// Proved reports whether another Container answers a challenge.
+// Proved reports whether another Container has answered the challenge with Prove.
 func (c *Container) Proved(challenge []byte) bool {
-	_, found := c.locks.find(c.proofByte(challenge), 1)
+	_, found := c.locks.findExclusiveByte(c.proofByte(challenge), 1)
 	return found
 }
 
-// ProveReading is Prove for a process that may only read the file.
+// ProveReading is like Prove, but takes a shared lock, for a process that may only read the file.
 func (c *Container) ProveReading(challenge []byte) (end func(), err error) {
 	at := c.proofByte(challenge)
 	return func() { c.locks.Release(at) }, c.locks.Set(at, false)
 }
 
-// ProvedReading is Proved for such a process. A lock of more than one byte may be a guess.
+// ProvedReading reports whether another Container has answered the challenge with ProveReading. It rejects a lock
+// of more than one byte, which could be a guess.
 func (c *Container) ProvedReading(challenge []byte) bool {
 	at := c.proofByte(challenge)
 	locked, found, err := c.locks.Conflict(system.Range{First: at - 1, Last: at + 1}, true)
 	return err == nil && found && locked == system.Range{First: at, Last: at}
 }
 
+// proofByte returns the byte whose lock answers a challenge. In an encrypted file the byte depends on the file's
+// key.
 func (c *Container) proofByte(challenge []byte) int64 {
 	var key []byte
 	if c.keys != nil {
@@ -228,11 +243,11 @@ func (c *Container) proofByte(challenge []byte) int64 {
 	}
 	mac := hmac.New(sha256.New, key)
 	mac.Write(challenge)
-	return proofBytes + int64(binary.BigEndian.Uint64(mac.Sum(nil))%uint64(nameBytes))
+	return proofLockBase + int64(binary.BigEndian.Uint64(mac.Sum(nil))%uint64(lockRangeSize))
 }
 
-// borrow locks a byte exclusively for a while.
-func (l *locks) borrow(at int64) (release func(), err error) {
+// lockExclusive locks the byte at exclusively, without waiting, until release is called.
+func (l *locks) lockExclusive(at int64) (release func(), err error) {
 	if err := l.Set(at, true); err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ func TestAHolderOfAnEarlierReleaseSharesNoJobs(t *testing.T) {
 		}
 		withdraw()
 	}
-	withdraw, err := c.locks.borrow(RankAny.addressBytes() + 7) // as release 0.5 does
+	withdraw, err := c.locks.lockExclusive(RankAny.addressLockBase() + 7) // as release 0.5 does
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,51 +8,51 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// Our locks are on bytes far beyond any file's end, on a descriptor that SQLite
-// knows nothing of: its unlocking clears all locks of its own.
+// Our locks are on bytes far beyond any file's end. They use a descriptor that SQLite does not know, because
+// SQLite's unlock clears all locks on its own descriptor.
 const (
 	lockBase = int64(1) << 62
 	// writerByte is held exclusively by the one writer.
 	writerByte = lockBase
-	// presentByte is shared by all that have the file open. Whoever gets it
-	// exclusively is alone.
-	presentByte = lockBase + 1
-	// pinByte is held exclusively by the writer, and shared by readers that see
-	// a file at rest without SQLite's locks and so must keep writers out.
-	pinByte = lockBase + 2
-	// readyByte is held exclusively by a writer that has found out which log is
-	// the file's own: readers wait for that.
-	readyByte = lockBase + 3
+	// presenceByte is locked, shared, by every Container that has the file open. A process that can lock it
+	// exclusively is the file's only user.
+	presenceByte = lockBase + 1
+	// writerExclusionByte is held exclusively by the writer. Readers that read the file without SQLite's locks hold
+	// it shared, which keeps writers out.
+	writerExclusionByte = lockBase + 2
+	// writerReadyByte is held exclusively by a writer once it has determined which WAL belongs to the file. Readers
+	// wait for that.
+	writerReadyByte = lockBase + 3
 	// pushesByte is held exclusively by whoever changes the list of pushes.
 	pushesByte = lockBase + 4
-	// connectionByte stands for SQLite's own locks on Windows.
+	// connectionByte replaces SQLite's own lock bytes on Windows; see windowsLockShim.
 	connectionByte = lockBase + 5
-	// claimedByte is shared by all that rely on their mount's claim.
-	claimedByte = lockBase + 6
-	// claimingByte is held by whoever joins, makes or removes that claim.
-	claimingByte = lockBase + 7
+	// lockFileUsersByte is locked, shared, by every process that relies on its mount's lock file.
+	lockFileUsersByte = lockBase + 6
+	// lockFileMutexByte is held while a process joins, creates or removes its mount's lock file.
+	lockFileMutexByte = lockBase + 7
 
-	// The writer and the readers each have a range of nameBytes, in which they share the
-	// byte that stands for the name under which they opened the file.
-	nameBytes   = int64(1) << 56
-	writerNames = lockBase + nameBytes
-	readerNames = lockBase + 2*nameBytes
+	// lockRangeSize is the size of each range of lock bytes. The writer and the readers each have one range for
+	// file names. Each process takes a shared lock there on the hash of the name under which it opened the file;
+	// see lockOpenedName.
+	lockRangeSize      = int64(1) << 56
+	writerNameLockBase = lockBase + lockRangeSize
+	readerNameLockBase = lockBase + 2*lockRangeSize
 )
 
-// lockPoll is how often a taken lock is tried again.
-const lockPoll = 10 * time.Millisecond
+// lockPollInterval is the time between attempts to take a lock that somebody else holds.
+const lockPollInterval = 10 * time.Millisecond
 
-// errLockTaken means that somebody else has the lock.
+// errLockTaken means that somebody else holds the lock.
 var errLockTaken = system.ErrLocked
 
-// locks are the locks of one Container. Closing them, or the process's death,
-// releases all.
+// locks are the byte locks of one Container. Closing them, or the death of the process, releases them all.
 type locks struct{ *system.ByteLocks }
 
 func newLocks(f *os.File) *locks { return &locks{system.NewByteLocks(f)} }
 
-// openLocks opens the descriptor that the locks belong to. When the file cannot
-// be written, only shared locks can be had.
+// openLocks opens a new descriptor of the file at path for taking locks. If the file cannot be written, the
+// descriptor supports only shared locks.
 func openLocks(path string) (*locks, error) {
 	f, err := system.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -64,40 +64,40 @@ func openLocks(path string) (*locks, error) {
 	return newLocks(f), nil
 }
 
-// wait tries to get a lock until it has it, ready says stop, or the timeout expires;
-// then it returns errLockTaken.
-func (l *locks) wait(at int64, exclusive bool, timeout time.Duration, ready func() bool) error {
-	return retry(timeout, ready, func() error { return l.Set(at, exclusive) })
+// acquire locks the byte at, retrying while somebody else holds it. It returns errLockTaken if the timeout expires,
+// or if giveUp (which may be nil) returns true.
+func (l *locks) acquire(at int64, exclusive bool, timeout time.Duration, giveUp func() bool) error {
+	return retryWhileLocked(timeout, giveUp, func() error { return l.Set(at, exclusive) })
 }
 
-// retry calls try for as long as it returns errLockTaken, until ready says stop or the
-// timeout expires.
-func retry(timeout time.Duration, ready func() bool, try func() error) error {
-	over := time.NewTimer(timeout)
-	defer over.Stop()
-	again := time.NewTicker(lockPoll)
+// retryWhileLocked calls try for as long as it returns errLockTaken, until the timeout expires or giveUp (which may
+// be nil) returns true. It returns try's last error.
+func retryWhileLocked(timeout time.Duration, giveUp func() bool, try func() error) error {
+	deadline := time.NewTimer(timeout)
+	defer deadline.Stop()
+	again := time.NewTicker(lockPollInterval)
 	defer again.Stop()
 	for {
 		err := try()
-		if timeout <= 0 || !errors.Is(err, errLockTaken) || ready != nil && ready() {
+		if timeout <= 0 || !errors.Is(err, errLockTaken) || giveUp != nil && giveUp() {
 			return err
 		}
 		select {
 		case <-again.C:
-		case <-over.C:
+		case <-deadline.C:
 			return try()
 		}
 	}
 }
 
-// taken reports whether somebody else has a lock exclusively.
-func (l *locks) taken(at int64) (bool, error) {
+// isHeldExclusively reports whether another descriptor holds an exclusive lock on the byte at.
+func (l *locks) isHeldExclusively(at int64) (bool, error) {
 	_, found, err := l.Conflict(system.Range{First: at, Last: at}, false)
 	return found, err
 }
 
-// free returns errLockTaken when somebody else has a lock of any kind among n bytes.
-func (l *locks) free(at, n int64) error {
+// checkUnlocked returns errLockTaken if another descriptor holds a lock of any kind on the n bytes starting at at.
+func (l *locks) checkUnlocked(at, n int64) error {
 	if n <= 0 {
 		return nil
 	}
@@ -108,9 +108,10 @@ func (l *locks) free(at, n int64) error {
 	return err
 }
 
-// find returns where somebody else's exclusive lock of a single byte is, among n bytes.
-func (l *locks) find(from, n int64) (at int64, found bool) {
-	// A byte more on each side shows a lock that is wider.
+// findExclusiveByte returns the offset of a single-byte exclusive lock that another descriptor holds among the n
+// bytes starting at from.
+func (l *locks) findExclusiveByte(from, n int64) (at int64, found bool) {
+	// Probe one extra byte at each end, so that a lock wider than one byte is recognized.
 	locked, found, err := l.Conflict(system.Range{First: from - 1, Last: from + n}, false)
 	at = locked.First
 	return at, err == nil && found && at == locked.Last && from <= at && at < from+n

@@ -14,50 +14,49 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
-// logFile is SQLite's write-ahead log, as one connection has it open, which
-// uses it from one goroutine at a time.
+// walFile implements vfs.File for SQLite's write-ahead log (WAL). Each connection has its own walFile, and uses it
+// from one goroutine at a time.
 //
-// SQLite checks the log's own checksums when it recovers it, and never again:
-// a page damaged later would be read as it is, and a checkpoint would give it a
-// good checksum in the main database. So each page is checked when it is read.
-type logFile struct {
-	*sideLog
+// SQLite verifies the WAL's checksums during recovery, and never again. A page that is damaged later would be read
+// as is, and a checkpoint would give it a valid checksum in the main database. So walFile verifies each page when
+// it is read.
+type walFile struct {
+	*bufferedWAL
 	c    *Container
 	hook Hook
 
-	// Frames from loose on have checksums that are not right yet: SQLite wrote a
-	// page of its transaction over an earlier version of it, and computes the
-	// checksums of what follows when it commits. Only this connection reads such
-	// frames.
-	loose  int64
-	header int64 // the frame whose header was written last
+	// firstUnchecksummed is the first frame whose checksum is not valid yet, or math.MaxInt64 if there is none.
+	// When SQLite overwrites a page that the current transaction has already written, it recomputes the checksums
+	// from that frame on only at the commit. Only this connection reads such frames.
+	firstUnchecksummed int64
+	lastHeaderFrame    int64 // the frame whose header was written last, or -1
 
-	last   mark // the last commit written and not synced, as far as it goes
-	placed bool // the file was seen at its path since the last commit
-	frame  [frameSize]byte
+	unsyncedCommit walPosition // end of the last commit that was written but not synced; its salts are not set
+	wasSeenAtPath  bool        // the database file was seen at its path since the last sync
+	frame          [frameSize]byte
 }
 
-func newLogFile(c *Container) *logFile {
-	c.ownIndex.use(1)
+func newWALFile(c *Container) *walFile {
+	c.shmWatcher.addConnections(1)
 	if !c.readOnly {
-		c.ownIndex.look(c.memoryPath())
+		c.shmWatcher.check(c.shmPath())
 	}
-	return &logFile{sideLog: &sideLog{c: c}, c: c, hook: c.hook, loose: math.MaxInt64, header: -1}
+	return &walFile{bufferedWAL: &bufferedWAL{c: c}, c: c, hook: c.hook, firstUnchecksummed: math.MaxInt64, lastHeaderFrame: -1}
 }
 
 // Close implements vfs.File.
-func (f *logFile) Close() error {
-	f.c.ownIndex.use(-1)
-	return f.sideLog.Close()
+func (f *walFile) Close() error {
+	f.c.shmWatcher.addConnections(-1)
+	return f.bufferedWAL.Close()
 }
 
 // ReadAt implements vfs.File.
-func (f *logFile) ReadAt(p []byte, off int64) (int, error) {
-	n, ok := framePage(off)
-	if !ok || len(p) != PageSize || n >= f.loose {
-		read, err := f.sideLog.ReadAt(p, off)
-		if off == 0 && isEOF(err) && f.c.readOnly && f.c.side.skipped {
-			clear(p) // the next writer has emptied the spent log since SQLite asked for its size
+func (f *walFile) ReadAt(p []byte, off int64) (int, error) {
+	n, ok := frameOfPageOffset(off)
+	if !ok || len(p) != PageSize || n >= f.firstUnchecksummed {
+		read, err := f.bufferedWAL.ReadAt(p, off)
+		if off == 0 && isEOF(err) && f.c.readOnly && f.c.aux.skipsRetiredWAL {
+			clear(p) // a new writer has emptied the checkpointed WAL since SQLite asked for its size
 			return len(p), nil
 		}
 		if read == len(p) {
@@ -66,163 +65,169 @@ func (f *logFile) ReadAt(p []byte, off int64) (int, error) {
 		return read, err
 	}
 	var before [8]byte
-	read, err := f.sideLog.ReadAt(before[:], checksumBefore(n))
+	read, err := f.bufferedWAL.ReadAt(before[:], previousChecksumOffset(n))
 	if read < len(before) {
 		return 0, err
 	}
-	read, err = f.sideLog.ReadAt(f.frame[:], off-frameHeader)
+	read, err = f.bufferedWAL.ReadAt(f.frame[:], off-frameHeaderSize)
 	if read < frameSize {
-		return max(0, read-frameHeader), err
+		return max(0, read-frameHeaderSize), err
 	}
 	if !checkFrame(f.frame[:], before) || !f.c.ledger.acceptsFrame(f.frame[:]) {
 		return 0, vfs.SystemError(fmt.Errorf("%w: frame %d of the write-ahead log does not match its checksum", ErrPage, n+1), sqlite3.IOERR_DATA)
 	}
-	return copy(p, f.frame[frameHeader:]), nil
+	return copy(p, f.frame[frameHeaderSize:]), nil
 }
 
 // WriteAt implements vfs.File.
-func (f *logFile) WriteAt(p []byte, off int64) (n int, err error) {
-	if err := f.changing(p, off); err != nil {
+func (f *walFile) WriteAt(p []byte, off int64) (n int, err error) {
+	if err := f.prepareWrite(p, off); err != nil {
 		return 0, err
 	}
-	f.follow(p, off)
+	f.trackWrite(p, off)
 	defer func() {
 		if err != nil {
-			f.last = mark{}
+			f.unsyncedCommit = walPosition{}
 		}
 	}()
-	n, err = f.sideLog.WriteAt(p, off)
-	// Others read the log's header and its commits, whether or not those are synced.
-	if err == nil && (off == 0 || f.last.frames > 0) {
+	n, err = f.bufferedWAL.WriteAt(p, off)
+	// Flush the WAL header and each commit immediately: other connections read them even if they are not synced.
+	if err == nil && (off == 0 || f.unsyncedCommit.frames > 0) {
 		err = f.flush()
 	}
 	return n, writeError(err)
 }
 
-// changing makes the file's notes ready for a write to the log.
-func (f *logFile) changing(p []byte, off int64) error {
-	if err := f.c.changeable(); err != nil {
+// prepareWrite runs before each write to the WAL. It checks that writing is allowed and that the file is still at
+// its path, erases a failed commit, and records a new WAL in the control records.
+func (f *walFile) prepareWrite(p []byte, off int64) error {
+	if err := f.c.checkSQLiteMayWrite(); err != nil {
 		return err
 	}
-	if err := f.c.reconciled(); err != nil {
+	if err := f.c.finishPendingErase(); err != nil {
 		return writeError(err)
 	}
 	if off == 0 {
-		f.c.logged.Store(0) // SQLite begins a log only when all of the last one is in the file
+		f.c.lastCommitFrames.Store(0) // SQLite restarts the WAL only after the previous one is fully checkpointed
 	}
-	if !f.placed {
-		f.c.ownIndex.look(f.c.memoryPath())
+	if !f.wasSeenAtPath {
+		f.c.shmWatcher.check(f.c.shmPath())
 		if err := f.c.CheckAtPath(); err != nil {
 			return writeError(err)
 		}
 		if err := f.c.Upgrade(); err != nil {
 			return writeError(err)
 		}
-		f.placed = true
+		f.wasSeenAtPath = true
 	}
-	if off == 0 && len(p) >= logHeader {
-		return writeError(f.c.beginLog(p))
+	if off == 0 && len(p) >= walHeaderSize {
+		return writeError(f.c.beginWAL(p))
 	}
 	return nil
 }
 
-// follow keeps loose up to date. A page without its header is loose until that is written, and so is all that follows.
-// After it has overwritten a page, SQLite writes the headers once more.
-func (f *logFile) follow(p []byte, off int64) {
-	page, isPage := framePage(off)
-	header, isHeader := framePage(off + frameHeader)
+// trackWrite updates firstUnchecksummed and unsyncedCommit for a write to the WAL. A page that is written without
+// its frame header has no valid checksum until that header is written, and neither do the frames after it. After
+// overwriting a page, SQLite writes those headers again.
+func (f *walFile) trackWrite(p []byte, off int64) {
+	page, isPage := frameOfPageOffset(off)
+	header, isHeader := frameOfPageOffset(off + frameHeaderSize)
 	switch {
 	case off == 0:
-		f.loose, f.header = math.MaxInt64, -1 // the log starts over
-		f.last = mark{}
+		f.firstUnchecksummed, f.lastHeaderFrame = math.MaxInt64, -1 // the WAL restarts
+		f.unsyncedCommit = walPosition{}
 	case isHeader:
-		f.header = header
-		f.commit(p, header)
-		if f.loose != math.MaxInt64 && header <= f.loose {
-			f.loose = header + 1
+		f.lastHeaderFrame = header
+		f.trackCommit(p, header)
+		if f.firstUnchecksummed != math.MaxInt64 && header <= f.firstUnchecksummed {
+			f.firstUnchecksummed = header + 1
 		}
-	case isPage && f.header != page && len(p) == PageSize:
-		f.loose = min(f.loose, page)
+	case isPage && f.lastHeaderFrame != page && len(p) == PageSize:
+		f.firstUnchecksummed = min(f.firstUnchecksummed, page)
 	}
 }
 
-// commit remembers a frame's header if it ends a commit.
-func (f *logFile) commit(p []byte, frame int64) {
-	if len(p) >= frameHeader && binary.BigEndian.Uint32(p[4:]) != 0 {
-		f.last = mark{frames: uint64(frame) + 1, sum: markSum([8]byte(p[frameChecksum:]), f.c.keys)}
-		f.c.logged.Store(f.last.frames)
+// trackCommit records the WAL position after frame if p, the frame's header, marks the end of a commit.
+func (f *walFile) trackCommit(p []byte, frame int64) {
+	if len(p) >= frameHeaderSize && binary.BigEndian.Uint32(p[4:]) != 0 {
+		f.unsyncedCommit = walPosition{frames: uint64(frame) + 1, checksum: storedFrameChecksum([8]byte(p[frameChecksumOff:]), f.c.keys)}
+		f.c.lastCommitFrames.Store(f.unsyncedCommit.frames)
 	}
 }
 
-// Truncate implements vfs.File. SQLite empties a log whose pages are all in the
-// file.
-func (f *logFile) Truncate(size int64) error {
-	if err := f.c.changeable(); err != nil {
+// Truncate implements vfs.File. SQLite truncates the WAL to zero only when all of its pages are checkpointed, so
+// that ends the WAL.
+func (f *walFile) Truncate(size int64) error {
+	if err := f.c.checkSQLiteMayWrite(); err != nil {
 		return err
 	}
 	if size == 0 {
-		if err := f.c.endLog(); err != nil {
+		if err := f.c.endWAL(); err != nil {
 			return writeError(err)
 		}
 	}
-	return writeError(f.sideLog.Truncate(size))
+	return writeError(f.bufferedWAL.Truncate(size))
 }
 
-// Sync implements vfs.File. The first one makes the log's name durable too.
-func (f *logFile) Sync(flags vfs.SyncFlag) error {
-	if f.c.changeable() != nil {
+// Sync implements vfs.File. After a commit is synced, it stores the commit's WAL position in the head control
+// record.
+func (f *walFile) Sync(flags vfs.SyncFlag) error {
+	if f.c.checkSQLiteMayWrite() != nil {
 		return nil // nothing was written
 	}
-	f.placed = false
+	f.wasSeenAtPath = false
 	if err := f.flush(); err != nil {
 		return writeError(err)
 	}
-	err := f.hook.run(Op{Kind: OpSync, WAL: true}, func() error { return f.sideLog.Sync(flags) })
-	if err == nil && f.last.frames > 0 {
-		f.c.reachLog(f.last)
+	err := f.hook.run(Op{Kind: OpSync, WAL: true}, func() error { return f.bufferedWAL.Sync(flags) })
+	if err == nil && f.unsyncedCommit.frames > 0 {
+		f.c.recordDurableCommit(f.unsyncedCommit)
 	}
-	f.last = mark{}
+	f.unsyncedCommit = walPosition{}
 	return syncError(err)
 }
 
-// The write-ahead log is SQLite's; see "WAL-mode File Format" of its manual. A
-// header of 32 bytes is followed by frames, each a header and a page. A frame's
-// checksum continues that of the frame before it.
+// The layout of SQLite's write-ahead log; see "WAL-mode File Format" in SQLite's manual. A header of 32 bytes is
+// followed by frames, each a frame header and a page. A frame's checksum is seeded with the checksum of the
+// previous frame.
 const (
-	logHeader   = 32
-	frameHeader = 24
-	frameSize   = frameHeader + PageSize
+	walHeaderSize   = 32
+	frameHeaderSize = 24
+	frameSize       = frameHeaderSize + PageSize
 
-	logChecksum   = 24 // within the log's header
-	frameChecksum = 16 // within a frame's header
-	frameCovered  = 8  // bytes of a frame's header that its checksum covers
+	walChecksumOff        = 24 // offset within the WAL header
+	frameChecksumOff      = 16 // offset within a frame header
+	frameChecksummedBytes = 8  // leading bytes of a frame header that the frame's checksum covers
 )
 
-// framePage returns the number, from 0, of the frame whose page begins at off.
-func framePage(off int64) (int64, bool) {
-	n := off - logHeader - frameHeader
+// frameOfPageOffset returns the number, from 0, of the frame whose page begins at the WAL offset off. It reports
+// false if no page begins there.
+func frameOfPageOffset(off int64) (int64, bool) {
+	n := off - walHeaderSize - frameHeaderSize
 	return n / frameSize, n >= 0 && n%frameSize == 0
 }
 
-// checksumBefore returns the offset of the checksum that frame n's checksum continues.
-func checksumBefore(n int64) int64 {
+// previousChecksumOffset returns the WAL offset of the checksum that seeds frame n's checksum: the previous frame's
+// checksum, or the WAL header's for frame 0.
+func previousChecksumOffset(n int64) int64 {
 	if n == 0 {
-		return logChecksum
+		return walChecksumOff
 	}
-	return logHeader + (n-1)*frameSize + frameChecksum
+	return walHeaderSize + (n-1)*frameSize + frameChecksumOff
 }
 
-// checkFrame compares a frame with its checksum. The log is written by WebAssembly
-// code, which is little endian on every host.
+// checkFrame reports whether a frame matches its checksum, given the previous frame's checksum. The checksum always
+// uses little-endian words, because SQLite runs as WebAssembly, which is little endian on every host.
 func checkFrame(frame []byte, before [8]byte) bool {
 	s1, s2 := binary.BigEndian.Uint32(before[:]), binary.BigEndian.Uint32(before[4:])
-	s1, s2 = logSum(frame[:frameCovered], s1, s2)
-	s1, s2 = logSum(frame[frameHeader:], s1, s2)
-	return binary.BigEndian.Uint32(frame[frameChecksum:]) == s1 &&
-		binary.BigEndian.Uint32(frame[frameChecksum+4:]) == s2
+	s1, s2 = walChecksum(frame[:frameChecksummedBytes], s1, s2)
+	s1, s2 = walChecksum(frame[frameHeaderSize:], s1, s2)
+	return binary.BigEndian.Uint32(frame[frameChecksumOff:]) == s1 &&
+		binary.BigEndian.Uint32(frame[frameChecksumOff+4:]) == s2
 }
 
-func logSum(p []byte, s1, s2 uint32) (uint32, uint32) {
+// walChecksum continues SQLite's WAL checksum (s1, s2) over p.
+func walChecksum(p []byte, s1, s2 uint32) (uint32, uint32) {
 	for len(p) >= 8 {
 		s1 += binary.LittleEndian.Uint32(p) + s2
 		s2 += binary.LittleEndian.Uint32(p[4:]) + s1
@@ -231,80 +236,78 @@ func logSum(p []byte, s1, s2 uint32) (uint32, uint32) {
 	return s1, s2
 }
 
-// scannedLog is the result of scanning an entire write-ahead log.
-type scannedLog struct {
-	exists bool
-	size   int64
-	header bool    // its header is intact
-	salts  [8]byte // of the header
-	// commits is the number of frames up to the last commit with no damage before it;
-	// sum is the checksum of the last of them.
-	commits uint64
-	sum     [8]byte
-	// beforeLast is the number of frames up to the commit before that one.
-	beforeLast uint64
-	// sums are the checksums at the requested frame counts.
-	sums map[uint64][8]byte
-	// broken means that a frame before an acknowledged commit is corrupt, which no
-	// crash can cause.
-	broken bool
-	bad    uint64 // that frame, from 1
+// walScan is the result of scanning an entire write-ahead log.
+type walScan struct {
+	exists         bool
+	size           int64
+	hasValidHeader bool    // the WAL header is intact
+	salts          [8]byte // from the WAL header, or the expected salts if the header is not intact
+	// committedFrames is the number of frames up to the last commit that has no damage before it. checksum is the
+	// checksum of the last of those frames.
+	committedFrames uint64
+	checksum        [8]byte
+	// framesBeforeLastCommit is the number of frames up to the end of the second-to-last commit.
+	framesBeforeLastCommit uint64
+	// checksumsAt maps each frame count that the caller asked for to the checksum of that frame.
+	checksumsAt map[uint64][8]byte
+	// isCorrupt means that a frame before an acknowledged commit is damaged, which no crash can cause.
+	isCorrupt    bool
+	corruptFrame uint64 // the damaged frame, counting from 1; valid if isCorrupt
 }
 
-// A log's header and what SQLite writes there.
+// The magic number in a WAL header, and the offset of the header's salts.
 const (
-	logMagic = 0x377f0682 // plus one if the checksums are big endian
-	logSalts = 16
+	walMagic    = 0x377f0682 // plus one if the checksums are big endian
+	walSaltsOff = 16
 )
 
-// looksLikeLog reports whether these are the first bytes of a log of SQLite's
-// or of an encrypted file, of a log that was never written, or no bytes at all.
-func looksLikeLog(p []byte) bool {
+// looksLikeWAL reports whether p could be the start of a WAL: SQLite's magic number, the magic of an encrypted WAL,
+// zeros, or an empty file.
+func looksLikeWAL(p []byte) bool {
 	if len(p) < 4 {
 		return len(p) == 0
 	}
-	if strings.HasPrefix(logKind, string(p)) {
+	if strings.HasPrefix(sealedWALMagic, string(p)) {
 		return true
 	}
 	first := binary.BigEndian.Uint32(p)
-	return first == 0 || first&^1 == logMagic
+	return first == 0 || first&^1 == walMagic
 }
 
-// wholeHeader checks the header's own checksum, which seeds the frames' checksums.
-func wholeHeader(p []byte) bool {
-	if len(p) < logHeader || binary.BigEndian.Uint32(p) != logMagic || binary.BigEndian.Uint32(p[8:]) != PageSize {
+// isValidWALHeader reports whether p is a WAL header with the right magic number, page size and checksum.
+func isValidWALHeader(p []byte) bool {
+	if len(p) < walHeaderSize || binary.BigEndian.Uint32(p) != walMagic || binary.BigEndian.Uint32(p[8:]) != PageSize {
 		return false
 	}
-	s1, s2 := logSum(p[:logChecksum], 0, 0)
-	return binary.BigEndian.Uint32(p[logChecksum:]) == s1 && binary.BigEndian.Uint32(p[logChecksum+4:]) == s2
+	s1, s2 := walChecksum(p[:walChecksumOff], 0, 0)
+	return binary.BigEndian.Uint32(p[walChecksumOff:]) == s1 && binary.BigEndian.Uint32(p[walChecksumOff+4:]) == s2
 }
 
-// scanLog looks at all frames of a log. Salts are those of the log that is
-// expected, in case the header is lost; asked are numbers of frames after which
-// the checksum matters.
-func scanLog(r io.ReaderAt, size int64, salts [8]byte, asked ...uint64) (*scannedLog, error) {
-	s := &scannedLog{exists: true, size: size, salts: salts, sums: make(map[uint64][8]byte)}
-	head := make([]byte, logHeader)
-	if n, err := r.ReadAt(head, 0); n < logHeader && !errors.Is(err, io.EOF) {
+// scanWAL verifies all frames of a WAL. salts are the expected WAL's salts, which are used if the header is not
+// intact. asked lists the frame counts whose checksums the result must include.
+func scanWAL(r io.ReaderAt, size int64, salts [8]byte, asked ...uint64) (*walScan, error) {
+	s := &walScan{exists: true, size: size, salts: salts, checksumsAt: make(map[uint64][8]byte)}
+	head := make([]byte, walHeaderSize)
+	if n, err := r.ReadAt(head, 0); n < walHeaderSize && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
-	if s.header = wholeHeader(head); s.header {
-		s.salts = [8]byte(head[logSalts:])
+	if s.hasValidHeader = isValidWALHeader(head); s.hasValidHeader {
+		s.salts = [8]byte(head[walSaltsOff:])
 	}
-	walk := logWalk{scan: s, before: [8]byte(head[logChecksum:]), whole: s.header}
+	walk := frameScanner{scan: s, previousChecksum: [8]byte(head[walChecksumOff:]), allIntact: s.hasValidHeader}
 	const batch = 256
 	buf := make([]byte, batch*frameSize)
 	for n := uint64(0); ; {
-		got, err := r.ReadAt(buf, logHeader+int64(n)*frameSize)
+		got, err := r.ReadAt(buf, walHeaderSize+int64(n)*frameSize)
 		if got < len(buf) && !errors.Is(err, io.EOF) {
 			return nil, err
 		}
 		for p := buf[:got]; len(p) >= frameSize; p = p[frameSize:] {
 			n++
-			walk.frame(n, p[:frameSize])
+			walk.scanFrame(n, p[:frameSize])
 			for _, a := range asked {
-				if a == n && walk.whole {
-					s.sums[n] = walk.before
+				if a == n && walk.allIntact {
+					s.checksumsAt[n] = walk.previousChecksum
 				}
 			}
 		}
@@ -314,124 +317,123 @@ func scanLog(r io.ReaderAt, size int64, salts [8]byte, asked ...uint64) (*scanne
 	}
 }
 
-// logWalk goes from frame to frame.
-type logWalk struct {
-	scan     *scannedLog
-	before   [8]byte // the stored checksum that seeds the next frame's
-	whole    bool    // all frames so far are intact
-	firstBad uint64
-	// committed says that the previous frame is itself intact, comes after the first
-	// bad one, and ends a commit.
-	committed bool
+// frameScanner is the state of scanWAL between frames.
+type frameScanner struct {
+	scan             *walScan
+	previousChecksum [8]byte // the stored checksum that seeds the next frame's checksum
+	allIntact        bool    // all frames so far are intact
+	firstBadFrame    uint64
+	// afterIntactCommit is set if the previous frame follows the first bad frame, is itself intact, and ends a
+	// commit.
+	afterIntactCommit bool
 }
 
-// frame checks frame n. A commit is synced before the next begins. So an intact frame
-// that chains from an intact commit proves that everything before that commit was once
-// on the disk; the remains of a failed or torn commit do not chain from the preceding
-// frame.
-func (w *logWalk) frame(n uint64, p []byte) {
+// scanFrame verifies frame n, counting from 1, and distinguishes corruption from the remains of a crash. Each
+// commit is synced before the next begins. So an intact frame that chains from an intact commit frame proves that
+// everything before that commit was once on the disk. The remains of a failed or torn commit do not chain from the
+// preceding frame.
+func (w *frameScanner) scanFrame(n uint64, p []byte) {
 	s := w.scan
-	good := [8]byte(p[8:]) == s.salts && binary.BigEndian.Uint32(p) != 0 && checkFrame(p, w.before)
+	good := [8]byte(p[8:]) == s.salts && binary.BigEndian.Uint32(p) != 0 && checkFrame(p, w.previousChecksum)
 	commit := binary.BigEndian.Uint32(p[4:]) != 0
-	w.before = [8]byte(p[frameChecksum:])
+	w.previousChecksum = [8]byte(p[frameChecksumOff:])
 	switch {
-	case w.whole && good:
+	case w.allIntact && good:
 		if commit {
-			s.beforeLast, s.commits, s.sum = s.commits, n, w.before
+			s.framesBeforeLastCommit, s.committedFrames, s.checksum = s.committedFrames, n, w.previousChecksum
 		}
 		return
-	case w.whole:
-		w.whole, w.firstBad = false, n
-		if n == 1 && !s.header {
-			w.firstBad = 0
+	case w.allIntact:
+		w.allIntact, w.firstBadFrame = false, n
+		if n == 1 && !s.hasValidHeader {
+			w.firstBadFrame = 0
 		}
-		w.committed = false
+		w.afterIntactCommit = false
 		return
-	case w.firstBad == 0 && !s.header && n == 1: // the header is lost: nothing chains from it
-		w.committed = false
+	case w.firstBadFrame == 0 && !s.hasValidHeader && n == 1: // the WAL header is damaged, so the first frame cannot be verified
+		w.afterIntactCommit = false
 		return
 	}
-	if good && w.committed && !s.broken {
-		s.broken, s.bad = true, w.firstBad
+	if good && w.afterIntactCommit && !s.isCorrupt {
+		s.isCorrupt, s.corruptFrame = true, w.firstBadFrame
 	}
-	w.committed = good && commit
+	w.afterIntactCommit = good && commit
 }
 
-// The log of an encrypted file begins with logKind, and stores SQLite's log in
-// separately encrypted units: the log's header, then each frame's header and page, as
-// SQLite writes them. A unit is bound to its number.
+// The WAL of an encrypted database begins with sealedWALMagic. SQLite's WAL follows in separately encrypted units,
+// which match SQLite's writes: the WAL header, and then each frame's header and page. Each unit is authenticated
+// together with its number.
 const (
-	logKind = "\x89Stardust WAL\r\n\x1a"
+	sealedWALMagic = "\x89Stardust WAL\r\n\x1a"
 
-	sealedLogHeader = int64(len(logKind)) + logHeader + seal.Overhead
-	sealedHeader    = frameHeader + seal.Overhead
-	sealedFrame     = frameSize + 2*seal.Overhead
+	sealedWALHeaderSize   = int64(len(sealedWALMagic)) + walHeaderSize + seal.Overhead
+	sealedFrameHeaderSize = frameHeaderSize + seal.Overhead
+	sealedFrameSize       = frameSize + 2*seal.Overhead
 )
 
-// logUnit is a range of a log that is encrypted as a whole.
-type logUnit struct {
-	number int64
-	off    int64 // in the log as SQLite sees it
-	size   int64
-	at     int64 // in the file
+// walUnit is a range of the WAL that is encrypted as a whole: the WAL header, a frame header or a page.
+type walUnit struct {
+	number   int64
+	plainOff int64 // offset in the WAL as SQLite sees it
+	size     int64
+	fileOff  int64 // offset in the encrypted WAL file
 }
 
-// unitAt returns the unit that holds an offset of the log as SQLite sees it.
-func unitAt(off int64) logUnit {
-	if off < logHeader {
-		return logUnit{0, 0, logHeader, int64(len(logKind))}
+// unitAt returns the unit that contains the offset off of the WAL as SQLite sees it.
+func unitAt(off int64) walUnit {
+	if off < walHeaderSize {
+		return walUnit{0, 0, walHeaderSize, int64(len(sealedWALMagic))}
 	}
-	frame := (off - logHeader) / frameSize
-	u := logUnit{1 + 2*frame, logHeader + frame*frameSize, frameHeader, sealedLogHeader + frame*sealedFrame}
-	if off >= u.off+frameHeader {
-		return logUnit{u.number + 1, u.off + frameHeader, PageSize, u.at + sealedHeader}
+	frame := (off - walHeaderSize) / frameSize
+	u := walUnit{1 + 2*frame, walHeaderSize + frame*frameSize, frameHeaderSize, sealedWALHeaderSize + frame*sealedFrameSize}
+	if off >= u.plainOff+frameHeaderSize {
+		return walUnit{u.number + 1, u.plainOff + frameHeaderSize, PageSize, u.fileOff + sealedFrameHeaderSize}
 	}
 	return u
 }
 
-// plainLogSize returns how much of a log SQLite sees, given the file's size. A partial
-// unit does not count.
-func plainLogSize(size int64) int64 {
-	if size < sealedLogHeader {
+// plainWALSize converts the size of an encrypted WAL file to the size that SQLite sees. A partial unit does not
+// count.
+func plainWALSize(size int64) int64 {
+	if size < sealedWALHeaderSize {
 		return 0
 	}
-	frames, rest := (size-sealedLogHeader)/sealedFrame, (size-sealedLogHeader)%sealedFrame
-	n := logHeader + frames*frameSize
-	if rest >= sealedHeader {
-		n += frameHeader
+	frames, rest := (size-sealedWALHeaderSize)/sealedFrameSize, (size-sealedWALHeaderSize)%sealedFrameSize
+	n := walHeaderSize + frames*frameSize
+	if rest >= sealedFrameHeaderSize {
+		n += frameHeaderSize
 	}
 	return n
 }
 
-// sealedLogSize is the reverse of plainLogSize.
-func sealedLogSize(size int64) int64 {
+// sealedWALSize converts the size of a WAL as SQLite sees it to the size of the encrypted file.
+func sealedWALSize(size int64) int64 {
 	if size == 0 {
 		return 0
 	}
 	last := unitAt(size - 1)
-	return last.at + last.size + seal.Overhead
+	return last.fileOff + last.size + seal.Overhead
 }
 
-// logReader reads the log of an encrypted file as if it were a plain one. A unit that
-// fails to decrypt reads as zeros, which match none of SQLite's checksums: as after a
-// crash, that is the log's end, and an error where a page must be. It may be used
-// concurrently.
-type logReader struct {
+// sealedWALReader decrypts the WAL of an encrypted database. A unit that fails to decrypt reads as zeros, which
+// match none of SQLite's checksums. Recovery then treats that unit as the end of the WAL, as after a crash, and a
+// read of a page there fails. A sealedWALReader may be used concurrently.
+type sealedWALReader struct {
 	file io.ReaderAt
 	keys *seal.Keys
 }
 
 // ReadAt implements io.ReaderAt.
-func (r *logReader) ReadAt(p []byte, off int64) (n int, err error) {
-	var buffer [sealedFrame]byte
+func (r *sealedWALReader) ReadAt(p []byte, off int64) (n int, err error) {
+	var buffer [sealedFrameSize]byte
 	for n < len(p) {
 		u := unitAt(off + int64(n))
 		// A frame's header and page are read at once when both are wanted.
 		raw := buffer[:u.size+seal.Overhead]
-		if u.size == frameHeader && int64(len(p)-n) > u.off+u.size-off-int64(n) {
+		if u.size == frameHeaderSize && int64(len(p)-n) > u.plainOff+u.size-off-int64(n) {
 			raw = buffer[:]
 		}
-		got, err := r.file.ReadAt(raw, u.at)
+		got, err := r.file.ReadAt(raw, u.fileOff)
 		if got < len(raw) && !errors.Is(err, io.EOF) {
 			return n, err
 		}
@@ -440,9 +442,9 @@ func (r *logReader) ReadAt(p []byte, off int64) (n int, err error) {
 			if int64(len(rest)) < sealed {
 				return n, io.EOF
 			}
-			n += copy(p[n:], r.open(u, rest[:sealed])[off+int64(n)-u.off:])
+			n += copy(p[n:], r.open(u, rest[:sealed])[off+int64(n)-u.plainOff:])
 			rest = rest[sealed:]
-			u = unitAt(u.off + u.size)
+			u = unitAt(u.plainOff + u.size)
 		}
 		if got < len(raw) && n < len(p) {
 			return n, io.EOF
@@ -451,8 +453,8 @@ func (r *logReader) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, nil
 }
 
-// open decrypts a unit in place and returns its content.
-func (r *logReader) open(u logUnit, sealed []byte) []byte {
+// open decrypts a unit in place and returns the plaintext, or zeros if authentication fails.
+func (r *sealedWALReader) open(u walUnit, sealed []byte) []byte {
 	message := sealed[seal.SaltSize:]
 	plain, err := r.keys.Log.At(sealed[:seal.SaltSize]).Open(message[:0], message, 0, u.context())
 	if err != nil {
@@ -462,13 +464,14 @@ func (r *logReader) open(u logUnit, sealed []byte) []byte {
 	return plain
 }
 
-func (u logUnit) context() []byte {
+// context returns the additional data with which the unit is authenticated: its number.
+func (u walUnit) context() []byte {
 	return binary.LittleEndian.AppendUint64(nil, uint64(u.number))
 }
 
 // seal returns the encrypted bytes stored for a unit.
-func (u logUnit) seal(keys *seal.Keys, plain []byte) []byte {
+func (u walUnit) seal(keys *seal.Keys, plain []byte) []byte {
 	s := keys.Log.New()
-	p := make([]byte, 0, int64(len(logKind))+u.size+seal.Overhead)
+	p := make([]byte, 0, int64(len(sealedWALMagic))+u.size+seal.Overhead)
 	return s.Seal(append(p, s.Salt()...), plain, 0, u.context())
 }

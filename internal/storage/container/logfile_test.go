@@ -78,10 +78,10 @@ func damagedLogIsNotRead(t *testing.T, o Options) {
 // logPages returns the offset of the first page in a log and the distance to the next.
 func logPages(o Options) (first, step int) {
 	if o.Seal == nil {
-		return logHeader + frameHeader, frameSize
+		return walHeaderSize + frameHeaderSize, frameSize
 	}
-	u := unitAt(logHeader + frameHeader)
-	return int(u.at) + seal.SaltSize, sealedFrame
+	u := unitAt(walHeaderSize + frameHeaderSize)
+	return int(u.fileOff) + seal.SaltSize, sealedFrameSize
 }
 
 func TestACommitIsOneWriteOfTheLog(t *testing.T) {

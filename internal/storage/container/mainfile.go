@@ -10,14 +10,13 @@ import (
 	"github.com/ncruces/go-sqlite3/vfs"
 )
 
-// mainFile is the main database of one SQLite connection, which uses it from
-// one goroutine at a time. Locks and shared memory are those of the driver's
-// file; pages are read and written through the Container.
+// mainFile implements vfs.File for the main database of one SQLite connection, which uses it from one goroutine at
+// a time. Locks and shared memory come from the driver's file; pages are read and written through the Container.
 type mainFile struct {
 	vfs.File
-	c      *Container
-	memory vfs.SharedMemory
-	page   [PageSize]byte
+	c    *Container
+	shm  vfs.SharedMemory
+	page [PageSize]byte
 }
 
 var (
@@ -29,21 +28,21 @@ var (
 	_ vfs.FileSizeHint           = (*mainFile)(nil)
 )
 
-// readTries is how often a page is read before it counts as damaged. Size may
-// meet a checkpoint that is writing the first page.
+// readTries is how many times a page is read before it counts as damaged. A read, such as Size's read of the first
+// page, may race with a checkpoint that is writing the page.
 const readTries = 3
 
-// headerSize is how much of the first page SQLite reads when it opens a database,
-// to learn of settings that are the same in all our files.
-const headerSize = 100
+// sqliteHeaderSize is how many bytes of the first page SQLite reads when it opens a database. They hold settings
+// that are the same in all our files.
+const sqliteHeaderSize = 100
 
 // ReadAt implements vfs.File.
 //
-// The header is served without reading the disk: after a crash in a checkpoint the
-// first page may be torn, and intact only in the log, of which SQLite learns later.
+// The database header is served without reading the disk. After a crash in a checkpoint, the first page may be
+// torn, and intact only in the WAL, which SQLite reads later.
 func (f *mainFile) ReadAt(p []byte, off int64) (n int, err error) {
-	if off == 0 && len(p) == headerSize {
-		return copy(p, firstPage(f.c.reserved)), nil
+	if off == 0 && len(p) == sqliteHeaderSize {
+		return copy(p, firstPage(f.c.reservedBytes)), nil
 	}
 	for n < len(p) {
 		at := off + int64(n)
@@ -66,7 +65,7 @@ func (f *mainFile) ReadAt(p []byte, off int64) (n int, err error) {
 // readPage fills p with a whole page and checks it. It returns io.EOF for a
 // page after the end of the database.
 func (f *mainFile) readPage(p []byte, off int64) error {
-	logged, err := f.c.resting.read(p, off)
+	logged, err := f.c.overlay.read(p, off)
 	if logged {
 		return vfs.SystemError(err, sqlite3.IOERR_READ)
 	}
@@ -79,35 +78,37 @@ func (f *mainFile) readPage(p []byte, off int64) error {
 		if n < PageSize && !isEOF(err) {
 			return vfs.SystemError(fmt.Errorf("read page %d at offset %d of %s: %w", off/PageSize+1, at, f.c.path, err), sqlite3.IOERR_READ)
 		}
-		if err := f.c.disk.claim.overtaken(); err != nil {
+		if err := f.c.disk.lockFile.checkNoForeignWrite(); err != nil {
 			return vfs.SystemError(err, sqlite3.IOERR_READ)
 		}
-		if n == PageSize && f.c.sums.check(p, off) && f.c.ledger.accepts(p, off) {
+		if n == PageSize && f.c.pageSums.check(p, off) && f.c.ledger.accepts(p, off) {
 			return nil
 		}
-		// The writer may have given an extent back since, and added another one.
+		// The writer may have released the page's extent and added another one, so reload the list.
 		if err := f.c.reloadPages(); err != nil {
 			return vfs.SystemError(err, sqlite3.IOERR_READ)
 		}
-		if now, ok := f.c.pages.Load().locate(off); ok {
+		if now, ok := f.c.pageExtents.Load().locate(off); ok {
 			at = now
 		}
 	}
 	return f.c.damagedPage(off, at)
 }
 
+// locate returns the file offset of the page at the offset off of SQLite's database. It returns io.EOF for a page
+// after the end of the database.
 func (f *mainFile) locate(off int64) (int64, error) {
-	if at, ok := f.c.pages.Load().locate(off); ok {
+	if at, ok := f.c.pageExtents.Load().locate(off); ok {
 		return at, nil
 	}
 	if err := f.c.reloadPages(); err != nil {
 		return 0, vfs.SystemError(err, sqlite3.IOERR_READ)
 	}
-	if at, ok := f.c.pages.Load().locate(off); ok {
+	if at, ok := f.c.pageExtents.Load().locate(off); ok {
 		return at, nil
 	}
-	// SQLite treats a page past the end as zeros. If the first page says that the
-	// database reaches further, the list of extents is incomplete.
+	// SQLite treats a page past the end as zeros. But if the size in the first page includes this page, the list of
+	// extents is incomplete.
 	switch size, err := f.Size(); {
 	case err != nil:
 		return 0, err
@@ -117,20 +118,21 @@ func (f *mainFile) locate(off int64) (int64, error) {
 	return 0, io.EOF
 }
 
-// damagedPage logs what is wrong and returns it. SQLite keeps the code of the
-// error, SQLITE_IOERR_DATA, and drops its text.
+// damagedPage logs and returns the error for a damaged page. off is the page's offset in SQLite's database, and at
+// is its file offset, or -1 if no extent has it. SQLite keeps only the error's code, SQLITE_IOERR_DATA, so the text
+// is saved for Damage.
 func (c *Container) damagedPage(off, at int64) error {
 	err := fmt.Errorf("%w: page %d at offset %d of %s does not match its checksum", ErrPage, off/PageSize+1, at, c.path)
 	if at < 0 {
 		err = fmt.Errorf("%w: page %d of %s lies in no extent", ErrPage, off/PageSize+1, c.path)
 	}
-	c.log.Error("damaged database page", "error", err)
+	c.logger.Error("damaged database page", "error", err)
 	c.lastDamage.Store(&err)
 	return vfs.SystemError(err, sqlite3.IOERR_DATA)
 }
 
-// Damage returns which page was found damaged last, nil when none was. SQLite does
-// not pass it on.
+// Damage returns the error for the most recently found damaged page, or nil if there was none. SQLite's own error
+// does not say which page was damaged.
 func (c *Container) Damage() error {
 	if err := c.lastDamage.Load(); err != nil {
 		return *err
@@ -138,10 +140,9 @@ func (c *Container) Damage() error {
 	return nil
 }
 
-// WriteAt implements vfs.File. SQLite's buffer is not ours to change, so the
-// page that gets the checksum is a copy.
+// WriteAt implements vfs.File. It must not modify SQLite's buffer, so it adds the checksum to a copy of each page.
 func (f *mainFile) WriteAt(p []byte, off int64) (n int, err error) {
-	if err := f.c.changeable(); err != nil {
+	if err := f.c.checkSQLiteMayWrite(); err != nil {
 		return 0, err
 	}
 	if err := f.c.beginCheckpoint(); err != nil {
@@ -174,61 +175,60 @@ func (f *mainFile) writePage(off int64) error {
 		return err
 	}
 	return f.c.ledger.write(f.page[:], off, func() error {
-		f.c.sums.stamp(f.page[:], off)
+		f.c.pageSums.protect(f.page[:], off)
 		return writeError(f.c.disk.writePage(at, f.page[:]))
 	})
 }
 
-// grow makes room for the database up to size.
+// grow adds an extent, if needed, so that SQLite's database can have size bytes.
 func (f *mainFile) grow(size int64) error {
-	if size <= f.c.pages.Load().capacity() {
+	if size <= f.c.pageExtents.Load().capacity() {
 		return nil
 	}
-	if err := f.c.changeable(); err != nil {
+	if err := f.c.checkSQLiteMayWrite(); err != nil {
 		return err
 	}
 	return writeError(f.c.growPages(size))
 }
 
-// SizeHint implements vfs.FileSizeHint: room is made before a checkpoint begins.
+// SizeHint implements vfs.FileSizeHint. It allocates the space before a checkpoint begins.
 func (f *mainFile) SizeHint(size int64) error { return f.grow(size) }
 
-// Truncate implements vfs.File. The end of the database is what its first page
-// says; pages after it stay ours.
+// Truncate implements vfs.File. It releases nothing: the first page records the database's size, and the pages
+// after that size stay allocated.
 func (f *mainFile) Truncate(size int64) error { return f.grow(size) }
 
-// Size implements vfs.File. When the first page is torn, which is expected after a
-// crash in a checkpoint and damage otherwise, any size that is not zero makes SQLite go
-// on: to the log, or to reading that page.
+// Size implements vfs.File. A torn first page is expected after a crash in a checkpoint, and is damage otherwise.
+// In both cases Size returns the capacity, because any nonzero size makes SQLite continue. SQLite then finds the
+// page in the WAL, or fails when it reads the page.
 func (f *mainFile) Size() (int64, error) {
 	size, err := f.size()
 	if errors.Is(err, ErrPage) {
-		return f.c.pages.Load().capacity(), nil
+		return f.c.pageExtents.Load().capacity(), nil
 	}
 	return size, vfs.SystemError(err, sqlite3.IOERR_READ)
 }
 
-// size returns what the first page says.
+// size returns the database's size in bytes as recorded in its first page.
 func (f *mainFile) size() (int64, error) {
 	return f.c.databaseSize(f.page[:])
 }
 
-// databaseSize reads how large SQLite's database is from its first page, which it
-// leaves in p.
+// databaseSize reads the first page into p, and returns the size of SQLite's database in bytes as recorded there.
 func (c *Container) databaseSize(p []byte) (int64, error) {
-	logged, err := c.resting.read(p, 0)
+	logged, err := c.overlay.read(p, 0)
 	if err != nil {
 		return 0, err
 	}
 	if logged {
 		return sqliteSize(p)
 	}
-	at, _ := c.pages.Load().locate(0) // there is always an extent
+	at, _ := c.pageExtents.Load().locate(0) // there is always an extent
 	for range readTries {
 		if n, err := c.disk.readAt(p, at); n < PageSize && !isEOF(err) {
 			return 0, fmt.Errorf("read the first page of %s: %w", c.path, err)
 		}
-		if c.sums.check(p, 0) && c.ledger.accepts(p, 0) {
+		if c.pageSums.check(p, 0) && c.ledger.accepts(p, 0) {
 			return sqliteSize(p)
 		}
 	}
@@ -240,8 +240,8 @@ func (f *mainFile) Sync(vfs.SyncFlag) error {
 	return syncError(f.c.disk.sync(SyncPages))
 }
 
-// syncError tells SQLite of a full disk, which some file systems notice only
-// when they sync.
+// syncError converts a sync's error for SQLite. A full disk becomes SQLITE_FULL, since some file systems detect it
+// only when they sync.
 func syncError(err error) error {
 	if isNoSpace(err) {
 		return vfs.SystemError(err, sqlite3.FULL)
@@ -267,25 +267,25 @@ func (f *mainFile) DeviceCharacteristics() vfs.DeviceCharacteristic {
 }
 
 // SharedMemory implements vfs.FileSharedMemory.
-func (f *mainFile) SharedMemory() vfs.SharedMemory { return f.memory }
+func (f *mainFile) SharedMemory() vfs.SharedMemory { return f.shm }
 
 // Close implements vfs.File.
 func (f *mainFile) Close() error {
 	var err error
-	if f.c.side.names != usualNames && f.memory != nil {
-		err = f.memory.Close()
+	if f.c.aux.names != defaultAuxNames && f.shm != nil {
+		err = f.shm.Close()
 	}
 	return errors.Join(err, f.File.Close())
 }
 
-// HasMoved implements vfs.FileHasMoved. SQLite then leaves the log alone when it closes.
+// HasMoved implements vfs.FileHasMoved. If the file has moved, SQLite leaves the WAL alone when it closes.
 func (f *mainFile) HasMoved() (bool, error) { return f.c.CheckAtPath() != nil, nil }
 
 // LockState implements vfs.FileLockState.
 func (f *mainFile) LockState() vfs.LockLevel { return vfsutil.WrapLockState(f.File) }
 
-// PersistWAL implements vfs.FilePersistWAL. SQLite asks just before it removes the side
-// files by their names.
+// PersistWAL implements vfs.FilePersistWAL. SQLite calls it just before removing the auxiliary files by name. It
+// returns true if the database has moved, since those names may then belong to another file.
 func (f *mainFile) PersistWAL() bool {
 	return f.c.CheckAtPath() != nil || vfsutil.WrapPersistWAL(f.File)
 }

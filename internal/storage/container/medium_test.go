@@ -112,7 +112,7 @@ func TestAPinnedFileHasNoWriter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := pin.Set(pinByte, false); err != nil {
+	if err := pin.Set(writerExclusionByte, false); err != nil {
 		t.Fatal(err)
 	}
 	_, err = Open(path, Options{LockTimeout: 20 * time.Millisecond})
@@ -136,13 +136,13 @@ func TestAReaderOfAReadOnlyFileLeavesNothingInAWritersWay(t *testing.T) {
 	c := openTest(t, path, Options{ReadOnly: true})
 	conn := connect(t, c)
 	wantText(t, conn, `SELECT count(*) FROM t`, "0")
-	if info, err := os.Stat(c.memoryPath()); err == nil && info.Mode().Perm() != 0o600 { // root makes one
+	if info, err := os.Stat(c.shmPath()); err == nil && info.Mode().Perm() != 0o600 { // root makes one
 		t.Errorf("the shared memory has mode %v, want 600", info.Mode())
 	}
 	if err := errors.Join(conn.Close(), c.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if c.lies(c.memoryPath()) {
+	if c.exists(c.shmPath()) {
 		t.Error("the shared memory was left behind")
 	}
 }

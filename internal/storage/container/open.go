@@ -19,46 +19,46 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
-// Options says how to open a file. The zero value opens an existing file for
-// writing, without waiting for another writer.
+// Options configure how a file is opened. The zero value opens an existing file for writing, without waiting for
+// another writer.
 type Options struct {
-	// ReadOnly opens the file without the right to change it. It works beside a
-	// writer, in this process or another.
+	// ReadOnly opens the file for reading only. That works while a writer, in this process or another, has the file
+	// open.
 	ReadOnly bool
-	// Create makes the file when there is none. It is built under a temporary
-	// name and appears whole.
+	// Create creates the file if it does not exist. The file is built under a temporary name, so it appears
+	// atomically.
 	Create bool
-	// Tentative opens a file for writing without changing anything yet: that
-	// happens when Begin is called. A Close before leaves everything as it was.
+	// Tentative opens a file for writing, but changes nothing until Begin is called. A Close before Begin leaves
+	// everything as it was.
 	Tentative bool
-	// AcceptMissingLog opens a file although its write-ahead log, or a part of
-	// it, is missing: as it was before the commits in it. See Accepted.
+	// AcceptMissingLog opens a file even if its write-ahead log, or a part of it, is missing. The file then lacks
+	// the missing commits. See [Container.Accepted].
 	AcceptMissingLog bool
-	// WithoutLastCommit opens the file as it was before the log's last commit, if that is
-	// inherited; see [Container.LastCommitInherited]. A writer erases it.
+	// WithoutLastCommit opens the file as it was before the WAL's last commit, if [Container.LastCommitInherited]
+	// is true. A writer erases that commit.
 	WithoutLastCommit bool
-	// Draft, with Create, marks a new file as one that is still being filled,
-	// until CloseAs; RemoveDraft removes only such files. Whoever writes to one
-	// without this option makes it theirs: it is no draft from then on.
+	// Draft, with Create, flags a new file as a temporary file that is still being filled. CloseAs clears the flag,
+	// and RemoveDraft removes only flagged files. A writer that opens a flagged file without this option also
+	// clears the flag.
 	Draft bool
-	// Credentials open an encrypted file. A plain one needs none.
+	// Credentials open an encrypted file. An unencrypted file needs none.
 	Credentials *seal.Credentials
 	// Seal, with Create, encrypts a new file.
 	Seal *Sealing
-	// Watch, for tests, sees every nonce that something is encrypted with.
+	// Watch lets tests observe every nonce that is used for encryption.
 	Watch seal.Watch
 	// LockTimeout is how long to wait for another writer to close the file.
 	LockTimeout time.Duration
 	// Logger receives informational messages; nil discards them.
 	Logger *slog.Logger
-	// Upgraded, if not nil, is told when the file is raised to a newer version. It must
-	// not call the Container.
+	// Upgraded, if not nil, is called when the file is upgraded to a newer format version. It must not call the
+	// Container.
 	Upgraded func(from, to int)
-	// Hook, for tests, sees every change on its way to the disk.
+	// Hook lets tests observe every file operation before it reaches the disk.
 	Hook Hook
 }
 
-func (o Options) upgraded(from, to int) {
+func (o Options) notifyUpgrade(from, to int) {
 	if o.Upgraded != nil {
 		o.Upgraded(from, to)
 	}
@@ -71,18 +71,18 @@ func (o Options) logger() *slog.Logger {
 	return o.Logger
 }
 
-// maxPath leaves room for the longest name SQLite makes from the file's.
-const maxPath = 1024 - len(journal) - 1
+// maxPath is the maximum length of a database's path, in bytes. SQLite's limit of 1024 must also fit the longest
+// suffix that SQLite appends.
+const maxPath = 1024 - len(journalSuffix) - 1
 
-// Open opens the database file at path. The error wraps one of this package's
-// sentinels, a *LockedError, or an error of package fs; the file is then as it
-// was and nothing is left beside it.
+// Open opens the database file at path. An error wraps one of this package's sentinel errors, a *LockedError, or an
+// error of package fs. After an error the file is unchanged, and no new auxiliary files are left.
 //
-// A read-only Container works while another one, here or in another process,
-// writes. In a directory where nothing can be created, a file at rest is opened
-// without SQLite's locks; writers are kept out while such a reader has it.
+// A read-only Container works while another Container, in this process or another, writes. In a directory where
+// nothing can be created, a reader opens a closed file without SQLite's locks, and locks writers out until the
+// reader closes.
 func Open(path string, o Options) (*Container, error) {
-	resolved, err := resolve(path)
+	resolved, err := resolvePath(path)
 	if err != nil {
 		return nil, err
 	}
@@ -99,16 +99,16 @@ func Open(path string, o Options) (*Container, error) {
 		}
 	}
 	c, err := open(resolved, o, made)
-	if errors.Is(err, ErrMoved) { // while it waited for the lock, as during a repair
+	if errors.Is(err, ErrMoved) { // the file was replaced while open waited for the lock, as a repair does
 		c, err = open(resolved, o, false)
 	}
 	if err != nil {
 		if _, ok := errors.AsType[*LockedError](err); ok {
-			return nil, err // names the file itself
+			return nil, err // a LockedError already names the file
 		}
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	vfs.Register(c.vfsName, &database{c})
+	vfs.Register(c.vfsName, &containerVFS{c})
 	if !o.Tentative && !o.ReadOnly {
 		if err := c.Begin(); err != nil {
 			return nil, fmt.Errorf("open %s: %w", path, errors.Join(err, c.Close()))
@@ -117,15 +117,15 @@ func Open(path string, o Options) (*Container, error) {
 	return c, nil
 }
 
-// resolve returns the absolute path without symbolic links; the last element need not
-// exist. SQLite's files are next to the real file.
-func resolve(path string) (string, error) {
+// resolvePath returns the absolute path without symbolic links; the last element need not exist. The auxiliary
+// files must be next to the real file, not next to a link.
+func resolvePath(path string) (string, error) {
 	if path == "" {
 		return "", fmt.Errorf("open: %w: the path is empty", fs.ErrInvalid)
 	}
 	real, err := system.Resolve(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		_, noLink := os.Readlink(path) // another process may just have made a file there
+		_, noLink := os.Readlink(path) // check for a link: another process may just have created a regular file there
 		if noLink == nil {
 			return "", fmt.Errorf("open %s: the symbolic link leads nowhere: %w", path, err)
 		}
@@ -149,72 +149,73 @@ func resolve(path string) (string, error) {
 }
 
 func open(path string, o Options, made bool) (_ *Container, err error) {
-	claim, err := takeClaim(path, o)
+	lock, err := acquireLockFile(path, o)
 	if err != nil {
 		return nil, err
 	}
 	f, info, err := openFile(path, o.ReadOnly)
 	if err != nil {
-		return nil, errors.Join(err, claim.release())
+		return nil, errors.Join(err, lock.release())
 	}
 	c := &Container{
 		path: path, vfsName: "stardust-" + randomHex(), readOnly: o.ReadOnly,
-		disk: &disk{file: f, hook: o.Hook, claim: claim}, hook: o.Hook, voidsLast: o.WithoutLastCommit, log: o.logger(), upgraded: o.upgraded,
-		opened: info, mode: info.Mode().Perm(),
+		disk: &disk{file: f, hook: o.Hook, lockFile: lock}, hook: o.Hook, discardsLastCommit: o.WithoutLastCommit, logger: o.logger(), onUpgrade: o.notifyUpgrade,
+		infoAtOpen: info, mode: info.Mode().Perm(),
 	}
 	defer func() {
 		if err != nil {
 			if c.locks != nil {
 				err = errors.Join(err, c.locks.Close())
 			}
-			err = errors.Join(err, c.resting.close(), f.Close(), claim.release())
+			err = errors.Join(err, c.overlay.close(), f.Close(), lock.release())
 		}
 	}()
-	// Look first, so that no lock is taken on a file that is not ours.
-	if _, _, err := c.load(); err != nil {
+	// Read the superblock first, so that no lock is taken on a file that is not a Stardust database.
+	if _, _, err := c.loadSuperblock(); err != nil {
 		return nil, err
 	}
 	if made && o.Seal != nil {
 		c.setKey(o.Seal.Key, o.Watch)
-	} else if err := c.unlock(o.Credentials, o.Watch); err != nil {
+	} else if err := c.unlockKey(o.Credentials, o.Watch); err != nil {
 		return nil, err
 	}
 	if c.locks, err = openLocks(path); err != nil {
 		return nil, err
 	}
-	if err := c.enter(o); err != nil {
+	if err := c.acquireLocks(o); err != nil {
 		return nil, err
 	}
 	if err := c.CheckAtPath(); err != nil {
 		return nil, err
 	}
 	var size int64
-	if c.damaged, size, err = c.load(); err != nil {
+	if c.hadDamagedSlot, size, err = c.loadSuperblock(); err != nil {
 		return nil, err
 	}
 	c.tail = max(size, c.super.tail)
 	if c.readOnly {
-		c.settled = c.side.closed && size == c.super.tail
+		c.wasClosedCleanly = c.aux.hasNoWAL && size == c.super.tail
 		return c, nil
 	}
-	if err := c.examineAlone(o); err != nil {
+	if err := c.examineWALAsWriter(o); err != nil {
 		return nil, err
 	}
-	c.log0.draft = c.log0.draft && o.Draft
-	c.settled = c.side.closed && size == c.super.tail
-	return c, c.recall()
+	c.control.isTemporary = c.control.isTemporary && o.Draft
+	c.wasClosedCleanly = c.aux.hasNoWAL && size == c.super.tail
+	return c, c.saveSHM()
 }
 
-// examineAlone is examine for a writer, once no other file's process uses the side files.
-func (c *Container) examineAlone(o Options) error {
-	err := c.examine(o.AcceptMissingLog)
-	if c.waitForSide(0) == nil {
+// examineWALAsWriter runs examineWAL for a writer. If a process of a replaced file still uses the auxiliary files,
+// it waits for that process for up to o.LockTimeout, and examines the WAL again.
+func (c *Container) examineWALAsWriter(o Options) error {
+	err := c.examineWAL(o.AcceptMissingLog)
+	if c.waitForAuxFiles(0) == nil {
 		return err
 	}
-	if err := c.waitForSide(o.LockTimeout); err != nil {
+	if err := c.waitForAuxFiles(o.LockTimeout); err != nil {
 		return err
 	}
-	return c.examine(o.AcceptMissingLog)
+	return c.examineWAL(o.AcceptMissingLog)
 }
 
 // openFile opens the database's file. It checks the type first: opening a pipe may wait
@@ -244,12 +245,13 @@ func openFile(path string, readOnly bool) (*os.File, fs.FileInfo, error) {
 	return f, info, nil
 }
 
-// load reads the superblock and compares it with the file.
-func (c *Container) load() (damaged bool, size int64, err error) {
-	return c.loadWith(c.disk.readAt)
+// loadSuperblock reads the superblock into c, and checks that the file is as long as the superblock requires.
+// damaged reports that one of the two slots is damaged.
+func (c *Container) loadSuperblock() (damaged bool, size int64, err error) {
+	return c.loadSuperblockWith(c.disk.readAt)
 }
 
-func (c *Container) loadWith(read slotReader) (damaged bool, size int64, err error) {
+func (c *Container) loadSuperblockWith(read slotReader) (damaged bool, size int64, err error) {
 	if size, err = c.disk.size(); err != nil {
 		return false, 0, err
 	}
@@ -265,83 +267,84 @@ func (c *Container) loadWith(read slotReader) (damaged bool, size int64, err err
 	}
 	if size < s.tail {
 		now, _ := c.disk.size()
-		if now > size { // a writer has lengthened it, and then promised more
-			return c.loadWith(read)
+		if now > size { // a writer extended the file and raised the tail since the size was read
+			return c.loadSuperblockWith(read)
 		}
 		return false, 0, &ShortError{s.tail, fmt.Sprintf("it has %d bytes, and at least %d are missing", size, s.tail-size)}
 	}
-	c.super, c.slot = *s, slot
-	c.identity, c.sums, c.reserved = s.identity, newPageSums(s.identity, c.keys), s.reservedBytes()
+	c.super, c.intactSlot = *s, slot
+	c.identity, c.pageSums, c.reservedBytes = s.identity, newPageSums(s.identity, c.keys), s.reservedBytes()
 	if !c.readOnly {
-		c.ledger = &ledger{content: PageSize - c.reserved}
+		c.ledger = &pageLedger{contentSize: PageSize - c.reservedBytes}
 	}
-	c.trailerNote.Store(s.noteOffset())
-	c.pages.Store(&s.extents)
+	c.trailerControlOff.Store(s.trailerControlOffset())
+	c.pageExtents.Store(&s.extents)
 	return damaged, size, nil
 }
 
-// readyTimeout bounds how long a reader waits for a writer to find out which log
-// is the file's own.
-const readyTimeout = 10 * time.Second
+// writerReadyTimeout bounds how long a reader waits for a starting writer to determine which WAL belongs to the
+// file.
+const writerReadyTimeout = 10 * time.Second
 
-// enter takes the locks that a writer or a reader needs.
-func (c *Container) enter(o Options) error {
+// acquireLocks takes the locks that a writer or a reader needs.
+func (c *Container) acquireLocks(o Options) error {
 	if !o.ReadOnly {
-		return c.enterWriter(o.LockTimeout)
+		return c.acquireWriterLocks(o.LockTimeout)
 	}
-	// On a medium without locks nobody can write, either.
-	if err := c.locks.wait(presentByte, false, o.LockTimeout, nil); err != nil {
+	// If the medium has no locks, no writer can open the file either.
+	if err := c.locks.acquire(presenceByte, false, o.LockTimeout, nil); err != nil {
 		return c.lockError(err)
 	}
-	// A reader that waited here would keep the next writer out meanwhile.
-	if err := c.claimName(0); err != nil {
-		return &atOnceError{err}
+	// Do not wait: a waiting reader would keep the next writer out meanwhile.
+	if err := c.lockOpenedName(0); err != nil {
+		return &noWaitError{err}
 	}
-	return c.enterReader(o)
+	return c.chooseReadMode(o)
 }
 
-func (c *Container) enterWriter(timeout time.Duration) error {
-	if !writableDir(c.dir()) {
+func (c *Container) acquireWriterLocks(timeout time.Duration) error {
+	if !isWritableDir(c.dir()) {
 		return fmt.Errorf("%w: SQLite needs a log beside it, but the directory %s cannot be written; open it read-only",
 			ErrReadOnly, c.dir())
 	}
 	if system.HasMandatoryLocks(c.path) {
-		c.log.Warn(system.MandatoryLocksAdvice, "path", c.path)
+		c.logger.Warn(system.MandatoryLocksAdvice, "path", c.path)
 	}
-	if err := c.locks.wait(writerByte, true, timeout, nil); err != nil {
+	if err := c.locks.acquire(writerByte, true, timeout, nil); err != nil {
 		return c.lockError(err)
 	}
-	err := c.locks.wait(pinByte, true, timeout, nil)
+	err := c.locks.acquire(writerExclusionByte, true, timeout, nil)
 	if errors.Is(err, errLockTaken) {
 		return &LockedError{Path: c.path, ByReader: true}
 	}
 	if err != nil {
 		return c.lockError(err)
 	}
-	if err := c.claimName(timeout); err != nil {
+	if err := c.lockOpenedName(timeout); err != nil {
 		return err
 	}
-	if err := c.locks.wait(presentByte, false, timeout, nil); err != nil {
+	if err := c.locks.acquire(presenceByte, false, timeout, nil); err != nil {
 		return c.lockError(err)
 	}
-	return c.awaitOpeners(timeout)
+	return c.waitForSHMInit(timeout)
 }
 
-// awaitOpeners waits for a reader that is making SQLite's shared memory, and may be stopped. SQLite would
-// wait for ten seconds or more, whatever the timeout. So without a timeout, that is left to SQLite.
-func (c *Container) awaitOpeners(timeout time.Duration) error {
-	const write, recovery, deadManSwitch = 120, 122, 128 // SQLite's locks in that file
+// waitForSHMInit waits for a reader that is initializing SQLite's shared-memory file. That reader may be suspended,
+// and SQLite would wait ten seconds or more for it, regardless of our timeout. If timeout is zero, the waiting is
+// left to SQLite.
+func (c *Container) waitForSHMInit(timeout time.Duration) error {
+	const write, recovery, deadManSwitch = 120, 122, 128 // offsets of SQLite's lock bytes in the shared-memory file
 	if timeout <= 0 {
 		return nil
 	}
-	memory, err := openLocks(c.memoryPath())
+	memory, err := openLocks(c.shmPath())
 	if err != nil {
-		return nil // nobody is making it, or SQLite meets the same error
+		return nil // nobody is creating the file, or SQLite will report the same error
 	}
 	defer memory.Close()
-	err = retry(timeout, nil, func() error {
+	err = retryWhileLocked(timeout, nil, func() error {
 		for _, at := range []int64{write, recovery, deadManSwitch} {
-			taken, _ := memory.taken(at) // as above
+			taken, _ := memory.isHeldExclusively(at) // SQLite will report any error
 			if taken {
 				return errLockTaken
 			}
@@ -349,156 +352,157 @@ func (c *Container) awaitOpeners(timeout time.Duration) error {
 		return nil
 	})
 	if err != nil {
-		return &LockedError{Path: c.path, ByReader: true, opening: true}
+		return &LockedError{Path: c.path, ByReader: true, readerIsOpening: true}
 	}
 	return nil
 }
 
-// enterReader decides how to read: the same way as the writer if there is one,
-// otherwise according to the log's state. Where nothing can be created beside the file,
-// or the disk is full, SQLite cannot make its shared memory, and a log that is not the
-// file's own must not be read; the file is read at rest then, and stays so while we
-// hold the pin.
-func (c *Container) enterReader(o Options) error {
-	over := time.Now().Add(max(o.LockTimeout, readyTimeout)) //nolint:forbidigo // waits for another process
+// chooseReadMode decides how a reader accesses the file. With an active writer, the reader shares the writer's WAL
+// and shared memory. Otherwise the choice depends on the WAL's status.
+//
+// SQLite cannot create its shared-memory file in a read-only directory or on a full disk, and it must not read a
+// WAL that belongs to another file. In those cases the reader opens the file as immutable, and holds
+// writerExclusionByte so that no writer can change the file.
+func (c *Container) chooseReadMode(o Options) error {
+	deadline := time.Now().Add(max(o.LockTimeout, writerReadyTimeout)) //nolint:forbidigo // waits for another process
 	for {
-		atWork, err := c.beside(over)
-		if atWork || err != nil {
-			c.side.closed = false
+		hasWriter, err := c.waitForActiveWriter(deadline)
+		if hasWriter || err != nil {
+			c.aux.hasNoWAL = false
 			return err
 		}
-		if _, _, err := c.load(); err != nil {
+		if _, _, err := c.loadSuperblock(); err != nil {
 			return err
 		}
-		if err := c.examine(o.AcceptMissingLog); err != nil {
-			if busy, _ := c.locks.taken(writerByte); busy {
-				continue // it may be the writer's doing
+		if err := c.examineWAL(o.AcceptMissingLog); err != nil {
+			if busy, _ := c.locks.isHeldExclusively(writerByte); busy {
+				continue // a writer that has just started may have caused the error
 			}
-			return cmp.Or(c.disk.claim.overtaken(), err)
+			return cmp.Or(c.disk.lockFile.checkNoForeignWrite(), err)
 		}
-		fate := c.side.fate
-		if c.side.skipped {
-			fate = logAbsent
+		status := c.aux.walStatus
+		if c.aux.skipsRetiredWAL {
+			status = walAbsent
 		}
-		pinned := fate == logForeign || fate == logSpent || fate == logAbsent && c.side.names != usualNames
-		if c.disk.claim.standsBy() {
-			pinned = true
+		readsImmutable := status == walForeign || status == walRetired || status == walAbsent && c.aux.names != defaultAuxNames
+		if c.disk.lockFile.isLocklessReader() {
+			readsImmutable = true
 		}
-		if err := c.waitForSide(0); err != nil {
-			if fate == logOurs {
-				return &atOnceError{err}
+		if err := c.waitForAuxFiles(0); err != nil {
+			if status == walOurs {
+				return &noWaitError{err}
 			}
-			pinned = true
+			readsImmutable = true
 		}
-		there := c.lies(c.logPath()) && c.lies(c.memoryPath())
-		writable := writableDir(c.dir())
-		if system.Windows { // where the driver cannot use shared memory that it may only read
-			there = there && writableFile(c.memoryPath())
+		auxFilesExist := c.exists(c.walPath()) && c.exists(c.shmPath())
+		writable := isWritableDir(c.dir())
+		if system.Windows { // on Windows the driver cannot use a read-only shared-memory file
+			auxFilesExist = auxFilesExist && isWritableFile(c.shmPath())
 		}
-		// A reader that may not write the file could not remove its shared memory, nor could the
-		// file's owner use it.
-		if !pinned && (there || writable && !fullDisk(c.dir()) && (fate == logOurs || writableFile(c.path))) {
+		// A reader without write permission on the database must not create the shared-memory file: the reader
+		// could not remove it, and the database's owner could not use it.
+		if !readsImmutable && (auxFilesExist || writable && !isDiskFull(c.dir()) && (status == walOurs || isWritableFile(c.path))) {
 			return nil
 		}
-		if fate == logOurs && !pinned && !writable {
+		if status == walOurs && !readsImmutable && !writable {
 			return fmt.Errorf("%w: it was not closed cleanly, and its directory %s cannot be written; open it once where it can be written",
 				ErrNotRecovered, c.dir())
 		}
-		switch err := c.locks.Set(pinByte, false); {
+		switch err := c.locks.Set(writerExclusionByte, false); {
 		case err == nil && c.immutable:
-			if fate == logOurs {
-				c.resting, err = c.openRestingLog()
+			if status == walOurs {
+				c.overlay, err = c.openWALOverlay()
 			}
 			return err
 		case err == nil:
-			c.immutable = true // check again, now that no writer can open the file
-		case errors.Is(err, errLockTaken) && time.Now().Before(over): //nolint:forbidigo // as above
-			time.Sleep(lockPoll) //nolint:forbidigo // nothing announces the end of a lock
+			c.immutable = true // loop to examine the file again, now that no writer can open it
+		case errors.Is(err, errLockTaken) && time.Now().Before(deadline): //nolint:forbidigo // as above
+			time.Sleep(lockPollInterval) //nolint:forbidigo // nothing announces the end of a lock
 		default:
 			return c.lockError(err)
 		}
 	}
 }
 
-// fullDisk reports whether a directory's file system has no room for SQLite's shared memory.
-func fullDisk(dir string) bool {
-	const memory = 64 << 10 // the file starts at half this size
+// isDiskFull reports whether a directory's file system lacks the free space for SQLite's shared-memory file.
+func isDiskFull(dir string) bool {
+	const memory = 64 << 10 // twice the initial size of the shared-memory file
 	free, known := system.FreeSpace(dir)
 	return known && free < memory
 }
 
-// beside reports whether a writer is active. It waits until the writer knows which log
-// is the file's own, and reads the log's name.
-func (c *Container) beside(over time.Time) (bool, error) {
+// waitForActiveWriter reports whether a writer has the file open. If so, it waits until that writer has determined
+// which WAL belongs to the file, and reads the auxiliary files' names from the control record. It fails once
+// deadline has passed.
+func (c *Container) waitForActiveWriter(deadline time.Time) (bool, error) {
 	if c.immutable {
-		return false, nil // we hold the pin
+		return false, nil // an immutable reader has locked writers out
 	}
 	for {
-		busy, err := c.locks.taken(writerByte)
+		busy, err := c.locks.isHeldExclusively(writerByte)
 		if !busy || err != nil {
 			return false, err
 		}
-		ready, err := c.locks.taken(readyByte)
+		ready, err := c.locks.isHeldExclusively(writerReadyByte)
 		if err != nil {
 			return false, err
 		}
-		n, kind, err := c.readNote(holderOff)
+		n, kind, err := c.readControlRecord(headControlOff)
 		switch {
 		case err != nil:
 			return false, err
 		case ready:
-			c.side.names = n.names
-			_, _, err := c.load()
+			c.aux.names = n.auxNames
+			_, _, err := c.loadSuperblock()
 			return true, err
-		case c.super.version == oldestVersion && kind == noteOld:
-			return true, nil // software of that version records nothing more
-		case time.Now().After(over): //nolint:forbidigo // waits for another process
+		case c.super.version == oldestVersion && kind == controlV1Open:
+			return true, nil // a version 1 writer never signals that it is ready
+		case time.Now().After(deadline): //nolint:forbidigo // waits for another process
 			return false, c.lockError(errLockTaken)
 		}
-		time.Sleep(lockPoll) //nolint:forbidigo // nothing announces the end of a lock
+		time.Sleep(lockPollInterval) //nolint:forbidigo // nothing announces the end of a lock
 	}
 }
 
-// lockError turns errLockTaken into an error that names the holder.
+// lockError converts errLockTaken to a *LockedError that names the holder. Other errors go through wrapUnsupported.
 func (c *Container) lockError(err error) error {
 	if !errors.Is(err, errLockTaken) {
-		return unsupported(err)
+		return wrapUnsupported(err)
 	}
 	locked := &LockedError{Path: c.path}
-	if n, _, err := c.readNote(holderOff); err == nil {
+	if n, _, err := c.readControlRecord(headControlOff); err == nil {
 		locked.Holder = n.holder
 	}
 	return locked
 }
 
-// lies reports whether anything exists at path.
-func (c *Container) lies(path string) bool {
+// exists reports whether anything exists at path.
+func (c *Container) exists(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// claimName keeps a writer and a reader apart that reach the file under different names:
-// by a hard link, a bind mount of the file alone, or after a rename. Each name has its
-// own log and shared memory, so the reader would miss commits and see pages change
-// under it. Both announce their name before they look for the other's, so at least one
-// notices.
-func (c *Container) claimName(timeout time.Duration) error {
-	name, err := c.nameNumber()
+// lockOpenedName keeps a writer and a reader from opening the file under different names: through a hard link, a
+// bind mount of the file alone, or after a rename. Each name has its own WAL and shared memory, so the reader would
+// miss commits and see pages change under it. Each process locks a byte for its own name before it checks for other
+// names, so at least one of the two detects the conflict.
+func (c *Container) lockOpenedName(timeout time.Duration) error {
+	name, err := c.nameHash()
 	if err != nil {
 		return err
 	}
-	mine, theirs, who := writerNames, readerNames, "read"
+	mine, theirs, who := writerNameLockBase, readerNameLockBase, "read"
 	if c.readOnly {
-		mine, theirs, who = readerNames, writerNames, "written"
+		mine, theirs, who = readerNameLockBase, writerNameLockBase, "written"
 	}
 	if err := c.locks.Set(mine+name, false); err != nil {
 		return err
 	}
-	err = retry(timeout, nil, func() error {
-		if err := c.locks.free(theirs, name); err != nil {
+	err = retryWhileLocked(timeout, nil, func() error {
+		if err := c.locks.checkUnlocked(theirs, name); err != nil {
 			return err
 		}
-		return c.locks.free(theirs+name+1, nameBytes-name-1)
+		return c.locks.checkUnlocked(theirs+name+1, lockRangeSize-name-1)
 	})
 	if errors.Is(err, errLockTaken) {
 		return fmt.Errorf("%w: it is being %s under another name (a hard link, a mount of the file alone, or its name before a move); "+
@@ -507,25 +511,25 @@ func (c *Container) claimName(timeout time.Duration) error {
 	return err
 }
 
-// nameNumber returns a number below nameBytes that is the same for all paths that lead
-// to the same side files, however their directory is reached.
-func (c *Container) nameNumber() (int64, error) {
+// nameHash returns a hash of the file's directory and name, below lockRangeSize. It is the same for all paths that
+// lead to the same auxiliary files, however the directory is reached.
+func (c *Container) nameHash() (int64, error) {
 	dir, err := system.FileID(c.dir())
 	if err != nil {
 		return 0, err
 	}
 	name := filepath.Base(c.path)
-	if lower := strings.ToLower(name); c.isCalled(lower) && c.isCalled(strings.ToUpper(name)) {
+	if lower := strings.ToLower(name); c.hasName(lower) && c.hasName(strings.ToUpper(name)) {
 		name = lower // the file system ignores case
 	}
 	sum := sha256.Sum256(fmt.Append(nil, dir, name))
-	return int64(binary.LittleEndian.Uint64(sum[:]) % uint64(nameBytes)), nil
+	return int64(binary.LittleEndian.Uint64(sum[:]) % uint64(lockRangeSize)), nil
 }
 
-// isCalled reports whether a name in the file's directory leads to the file.
-func (c *Container) isCalled(name string) bool { return c.isAt(filepath.Join(c.dir(), name)) }
+// hasName reports whether name, in the file's directory, refers to the open file.
+func (c *Container) hasName(name string) bool { return c.isAt(filepath.Join(c.dir(), name)) }
 
-// isAt reports whether a path leads to the file.
+// isAt reports whether path refers to the open file.
 func (c *Container) isAt(path string) bool {
 	at, err := os.Lstat(path)
 	open, openErr := c.Stat()

@@ -10,14 +10,13 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
-// pageSums computes the checksums of a file's pages. The file's identity and
-// the page's number go in first: a page that was copied over another, or that
-// comes from another database, does not match.
+// pageSums computes the checksums of a file's pages. Each checksum also covers the file's identity and the page's
+// number, so a page that was copied over another page, or from another database, does not match.
 //
-// In an encrypted file the pages are encrypted instead, bound to their numbers.
+// In an encrypted file the pages are encrypted instead, and authenticated together with their numbers.
 type pageSums struct {
 	seed   uint32
-	cipher *seal.Cipher // nil in a plain file
+	cipher *seal.Cipher // nil in an unencrypted file
 }
 
 func newPageSums(identity [16]byte, keys *seal.Keys) pageSums {
@@ -36,9 +35,9 @@ func (s pageSums) sum(page []byte, off int64) uint32 {
 	return crc32.Update(sum, castagnoli(), page[:PageSize-ReservedBytes])
 }
 
-// stamp makes a page ready for the file: the checksum goes into its reserved
-// bytes, or the page is encrypted in place.
-func (s pageSums) stamp(page []byte, off int64) {
+// protect prepares a page for writing. It stores the checksum in the page's reserved bytes, or encrypts the page in
+// place.
+func (s pageSums) protect(page []byte, off int64) {
 	if s.cipher != nil {
 		salted := s.cipher.New()
 		sealed := salted.Seal(page[:0], page[:PageSize-EncryptedReserved], 0, pageContext(off))
@@ -48,8 +47,8 @@ func (s pageSums) stamp(page []byte, off int64) {
 	binary.LittleEndian.PutUint32(page[PageSize-ReservedBytes:], s.sum(page, off))
 }
 
-// check reports whether a page is the one that was written at off. An encrypted one is
-// decrypted in place, or destroyed if that fails.
+// check reports whether page is intact and belongs at the offset off of SQLite's database. An encrypted page is
+// decrypted in place; its content is destroyed if decryption fails.
 func (s pageSums) check(page []byte, off int64) bool {
 	if s.cipher != nil {
 		const end = PageSize - seal.SaltSize
@@ -61,7 +60,7 @@ func (s pageSums) check(page []byte, off int64) bool {
 	return binary.LittleEndian.Uint32(page[PageSize-ReservedBytes:]) == s.sum(page, off)
 }
 
-// pageContext is what an encrypted page is bound to: its number.
+// pageContext returns the additional data with which an encrypted page is authenticated: its page number.
 func pageContext(off int64) []byte {
 	return binary.LittleEndian.AppendUint64(nil, uint64(off/PageSize+1))
 }
@@ -80,14 +79,13 @@ func firstPage(reserved int) []byte {
 	binary.BigEndian.PutUint32(p[28:], 1) // size in pages
 	binary.BigEndian.PutUint32(p[44:], 4) // schema format
 	binary.BigEndian.PutUint32(p[56:], 1) // UTF-8
-	binary.BigEndian.PutUint32(p[92:], 1) // the counter for which the size is valid
-	p[100] = 13                           // an empty leaf of a table
+	binary.BigEndian.PutUint32(p[92:], 1) // the change counter for which the size is valid
+	p[100] = 13                           // page type: table b-tree leaf, with no cells
 	binary.BigEndian.PutUint16(p[105:], uint16(PageSize-reserved))
 	return p
 }
 
-// sqliteSize returns the size of SQLite's database in bytes, as its first page
-// has it.
+// sqliteSize returns the size of SQLite's database in bytes, as recorded in its first page.
 func sqliteSize(first []byte) (int64, error) {
 	pages := int64(binary.BigEndian.Uint32(first[28:]))
 	if pages == 0 || string(first[:16]) != "SQLite format 3\x00" {
@@ -96,25 +94,28 @@ func sqliteSize(first []byte) (int64, error) {
 	return pages * PageSize, nil
 }
 
-// A disk that loses a write leaves an older page with a right checksum. The kernel's cache may hide that
-// for a long time. Only a check of all tables finds such a page, and only at the moment when it reads it.
+// pageLedger detects lost writes by remembering a 4-byte checksum of each page. A nil *pageLedger, which readers
+// have, accepts every page.
 //
-// But nobody else changes a file while a writer has it. So the writer remembers what each page was when it
-// first read it or last wrote it, and takes anything else for damage. Tables that have passed one check
-// then cannot go back unnoticed, for as long as the writer is open.
-
-// ledger is that memory: four bytes for each page. A nil *ledger, which readers have, accepts everything.
-type ledger struct {
-	content int // the bytes of a page that are SQLite's
+// A disk that loses a write leaves an older page with a valid checksum, and the kernel's cache may hide the loss
+// for a long time. Only a check of all tables finds such a page, and only if the page is stale when the check reads
+// it.
+//
+// But nobody else changes a file while a writer has it open. So the writer remembers each page's content as first
+// read or last written, and treats any other content as damage. Tables that have passed one check then cannot
+// revert unnoticed while the writer stays open.
+type pageLedger struct {
+	contentSize int // bytes of each page that hold SQLite's data, excluding the reserved bytes
 
 	mu   sync.Mutex
-	sums []uint32 // by page; zero if it is not known
+	sums []uint32 // checksums by page index; zero if not known
 
-	salts atomic.Uint64 // of the present log, or zero
+	salts atomic.Uint64 // the current WAL's salts, or zero if not known
 }
 
-// accepts reports whether a page that was read is the known one. If none was known, this is it.
-func (l *ledger) accepts(page []byte, off int64) bool {
+// accepts reports whether a page that was just read matches its remembered checksum. A page that was not known yet
+// is remembered and accepted.
+func (l *pageLedger) accepts(page []byte, off int64) bool {
 	if l == nil {
 		return true
 	}
@@ -128,8 +129,9 @@ func (l *ledger) accepts(page []byte, off int64) bool {
 	return *known == sum
 }
 
-// write calls put, which writes a page and may change its bytes. After an error the page is not known.
-func (l *ledger) write(page []byte, off int64, put func() error) error {
+// write remembers a page's checksum and calls put, which writes the page and may change its bytes. After an error
+// the page counts as not known.
+func (l *pageLedger) write(page []byte, off int64, put func() error) error {
 	sum := l.sum(page)
 	l.set(off, 0)
 	err := put()
@@ -139,40 +141,41 @@ func (l *ledger) write(page []byte, off int64, put func() error) error {
 	return err
 }
 
-func (l *ledger) sum(page []byte) uint32 {
-	return max(1, crc32.Checksum(page[:l.content], castagnoli()))
+func (l *pageLedger) sum(page []byte) uint32 {
+	return max(1, crc32.Checksum(page[:l.contentSize], castagnoli()))
 }
 
-func (l *ledger) set(off int64, sum uint32) {
+func (l *pageLedger) set(off int64, sum uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	*l.entry(off) = sum
 }
 
-// entry returns the place of a page's sum. l.mu is held.
-func (l *ledger) entry(off int64) *uint32 {
+// entry returns a pointer to the checksum of the page at off, growing l.sums if needed. l.mu must be held.
+func (l *pageLedger) entry(off int64) *uint32 {
 	page := int(off / PageSize)
 	l.sums = append(l.sums, make([]uint32, max(0, page+1-len(l.sums)))...)
 	return &l.sums[page]
 }
 
-// truncate drops the pages after a size.
-func (l *ledger) truncate(size int64) {
+// truncate drops the checksums of the pages beyond size bytes.
+func (l *pageLedger) truncate(size int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sums = l.sums[:min(len(l.sums), int(size/PageSize))]
 }
 
-// beginLog is told the salts of a new log.
-func (l *ledger) beginLog(salts [8]byte) {
+// beginWAL records the salts of a new WAL, for acceptsFrame.
+func (l *pageLedger) beginWAL(salts [8]byte) {
 	l.salts.Store(binary.BigEndian.Uint64(salts[:]))
 }
 
-// acceptsFrame is accepts for a frame of the log. Those of an earlier log still match each other's checksums.
-func (l *ledger) acceptsFrame(frame []byte) bool {
+// acceptsFrame reports whether a frame has the current WAL's salts. The frame's checksum is not enough, since stale
+// frames of an earlier WAL still match each other's checksums.
+func (l *pageLedger) acceptsFrame(frame []byte) bool {
 	if l == nil {
 		return true
 	}
-	salts := binary.BigEndian.Uint64(frame[frameSalts:])
+	salts := binary.BigEndian.Uint64(frame[frameSaltsOff:])
 	return l.salts.CompareAndSwap(0, salts) || l.salts.Load() == salts
 }

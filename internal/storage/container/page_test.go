@@ -167,7 +167,7 @@ func TestAMissingExtentIsDamage(t *testing.T) {
 	}
 	short := c.super
 	short.extents = extents{{headSize, minExtent}}
-	for i := range slots {
+	for i := range superblockSlots {
 		copy(data[i*PageSize:], short.encode())
 	}
 	if err := os.WriteFile(path, data, 0o644); err != nil {

@@ -7,51 +7,54 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// A pin tells every process that has the file open that somebody needs something, such as a
-// revision. It is a shared lock on one byte, so it takes no right to write, and ends with its
-// process.
+// A pin tells every process that has the file open that something, such as a revision, is in use. A pin is a shared
+// lock on one byte, so it needs no write permission, and it ends when its process does.
 
-// PinKind says what the number of a pin means.
+// PinKind determines what the number of a pin refers to.
 type PinKind int64
 
-// Each kind has a range of nameBytes. Processes of all releases must agree on these.
+// Each kind has a lock range of lockRangeSize bytes. The values must be the same in all releases.
 const (
-	// PinRevision is of a revision that is being read.
+	// PinRevision pins a revision that is being read.
 	PinRevision PinKind = iota
-	// PinHistory is of a revision that is being copied, with all before it.
+	// PinHistory pins a revision that is being copied, and all earlier revisions.
 	PinHistory
-	// PinPayloads is of a payload's row that is being copied, with all before it.
+	// PinPayloads pins the ID of a payload row that is being copied, and all earlier payload rows.
 	PinPayloads
-	// PinForget is held by a forget from its look at the pins to its commit. The number says which revisions it leaves.
+	// PinForget is held by a forget from its check of the pins until its commit. The number encodes which revisions
+	// the forget keeps.
 	PinForget
-	// PinOpen is of the row of a payload that a reader has open.
+	// PinOpen pins the row ID of a payload that a reader has open.
 	PinOpen
-	// PinLease is of a lease: a random number, under which its owner keeps rows in the file for as long as it lives.
+	// PinLease pins a lease: a random number under which a process stores rows in the file. The rows are valid
+	// while the pin is held.
 	PinLease
-	// PinTurn is of the id of a guest's exclusive turn, which the next holder continues.
+	// PinTurn pins the ID of a guest's exclusive turn (write lock), so that the next holder can continue that turn.
 	PinTurn
-	// PinFence is of a step in refusing commits to a file that its bucket has overtaken.
+	// PinFence is a signal between processes that makes all of their commits fail, because the file has fallen
+	// behind its bucket. The number is the stage of that handshake; see engine.Engine.Fence.
 	PinFence
 )
 
-const pinBytes = lockBase + 5*nameBytes
+const pinLockBase = lockBase + 5*lockRangeSize
 
-// LastPin is the greatest number of a pin. Greater ones stand for it.
-const LastPin = nameBytes - 1
+// LastPin is the greatest number that a pin can have. Greater numbers are clamped to it.
+const LastPin = lockRangeSize - 1
 
-// PinRange says that the numbers from First to Last are pinned.
+// PinRange is an inclusive range of pinned numbers.
 type PinRange struct{ First, Last int64 }
 
-// pins counts a Container's own pins, which its locks neither count nor show to it.
+// pins counts a Container's own pins. The kernel neither counts a descriptor's locks nor reports them to that
+// descriptor.
 type pins struct {
-	mu     sync.Mutex
-	counts map[int64]int // by byte
-	ended  bool          // the locks are closed
+	mu       sync.Mutex
+	counts   map[int64]int // number of pins, by lock byte offset
+	isClosed bool          // the Container's lock descriptor is closed
 }
 
-func (k PinKind) firstByte() int64 { return pinBytes + int64(k)*nameBytes }
+func (k PinKind) firstByte() int64 { return pinLockBase + int64(k)*lockRangeSize }
 
-// Pin pins a number that is not negative until unpin is called. Calling that again does nothing.
+// Pin pins a non-negative number until unpin is called. Calling unpin again does nothing.
 func (c *Container) Pin(kind PinKind, number int64) (unpin func()) {
 	c.CountPin(kind, number, 1)
 	return sync.OnceFunc(func() { c.CountPin(kind, number, -1) })
@@ -60,19 +63,19 @@ func (c *Container) Pin(kind PinKind, number int64) (unpin func()) {
 // CountPin adds a pin of a number if change is 1, and removes one if it is -1.
 func (c *Container) CountPin(kind PinKind, number int64, change int) {
 	at := kind.firstByte() + min(number, LastPin)
-	// Only the writer asks which payloads are open, so its own take no system call.
+	// Only the writer asks which payloads are open, so the writer's own PinOpen pins need no lock.
 	locked := kind != PinOpen || c.readOnly
 	p := &c.pins
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ended {
+	if p.isClosed {
 		return
 	}
 	if p.counts == nil {
 		p.counts = make(map[int64]int)
 	}
 	if locked && p.counts[at] == 0 {
-		_ = c.locks.Set(at, false) // it fails only on a medium without locks, where nobody writes
+		_ = c.locks.Set(at, false) // fails only on a medium without locks, where nobody can write
 	}
 	p.counts[at] += change
 	if p.counts[at] == 0 {
@@ -83,12 +86,12 @@ func (c *Container) CountPin(kind PinKind, number int64, change int) {
 	}
 }
 
-// Pins returns what all processes, this one included, have pinned of a kind, in no order.
+// Pins returns the numbers of one kind that any process, including this one, has pinned, in no particular order.
 func (c *Container) Pins(kind PinKind) (all []PinRange, err error) {
 	p := &c.pins
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ended {
+	if p.isClosed {
 		return nil, errors.New("look for pins: the file is closed")
 	}
 	base := kind.firstByte()
@@ -97,7 +100,7 @@ func (c *Container) Pins(kind PinKind) (all []PinRange, err error) {
 			all = append(all, PinRange{number, number})
 		}
 	}
-	// The kernel names one lock at a time, so the search goes on to both sides of each.
+	// The kernel reports one conflicting lock at a time, so continue the search below and above each lock found.
 	for left := []PinRange{{0, LastPin}}; len(left) > 0; left = left[1:] {
 		r := left[0]
 		if r.First > r.Last {
@@ -115,8 +118,8 @@ func (c *Container) Pins(kind PinKind) (all []PinRange, err error) {
 	return all, nil
 }
 
-func (p *pins) end() {
+func (p *pins) markClosed() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.ended = true
+	p.isClosed = true
 }

@@ -18,14 +18,14 @@ func TestPushesAreNotedBesideAWriter(t *testing.T) {
 	conn := connect(t, writer)
 	defer conn.Close()
 	var want []string
-	for i := range maxPushes + 2 {
-		place := fmt.Sprint(i, strings.Repeat("ä", maxPlace))
+	for i := range maxRemotes + 2 {
+		remote := fmt.Sprint(i, strings.Repeat("ä", maxRemoteLen))
 		for range 2 {
-			if err := reader.AddPush(place); err != nil {
+			if err := reader.AddPush(remote); err != nil {
 				t.Fatal(err)
 			}
 		}
-		want = append(want, place[:maxPlace-1]) // no half character
+		want = append(want, remote[:maxRemoteLen-1]) // no half character
 		run(t, conn, `INSERT INTO t (b) VALUES (1)`)
 	}
 	if got, err := writer.Pushes(); err != nil || !slices.Equal(got, want[2:]) {
@@ -47,14 +47,14 @@ func TestPushesAreNotedBesideAWriter(t *testing.T) {
 
 func TestTheLongestListOfPushesIsEncrypted(t *testing.T) {
 	keys := seal.NewKey().Of([16]byte{}, nil)
-	list := slices.Repeat([]string{strings.Repeat("s", maxPlace)}, maxPushes)
-	p := encodePushes(pushList{places: list}, keys)
-	if got, ok := decodePushes(p, keys); !ok || !slices.Equal(got.places, list) || bytes.Contains(p, []byte("ssssssss")) {
-		t.Errorf("%d places, %v", len(got.places), ok)
+	list := slices.Repeat([]string{strings.Repeat("s", maxRemoteLen)}, maxRemotes)
+	p := encodePushes(pushList{remotes: list}, keys)
+	if got, ok := decodePushes(p, keys); !ok || !slices.Equal(got.remotes, list) || bytes.Contains(p, []byte("ssssssss")) {
+		t.Errorf("%d places, %v", len(got.remotes), ok)
 	}
-	bookmarks := slices.Repeat([]Bookmark{{Remote: 1}}, maxPushes)
-	if got, ok := decodePushes(encodePushes(pushList{list, bookmarks}, keys), keys); !ok || len(got.places) != maxPushes-1 || !slices.Equal(got.bookmarks, bookmarks) {
-		t.Errorf("with bookmarks: %d places, %v, %v", len(got.places), got.bookmarks, ok)
+	bookmarks := slices.Repeat([]Bookmark{{Remote: 1}}, maxRemotes)
+	if got, ok := decodePushes(encodePushes(pushList{list, bookmarks}, keys), keys); !ok || len(got.remotes) != maxRemotes-1 || !slices.Equal(got.bookmarks, bookmarks) {
+		t.Errorf("with bookmarks: %d places, %v, %v", len(got.remotes), got.bookmarks, ok)
 	}
 }
 
@@ -63,7 +63,7 @@ func FuzzPushes(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		p := append(data, make([]byte, pushesSize)...)[:pushesSize]
 		if list, ok := decodePushes(p, nil); ok {
-			if again, ok := decodePushes(encodePushes(list, nil), nil); !ok || !slices.Equal(again.places, list.places) || !slices.Equal(again.bookmarks, list.bookmarks) {
+			if again, ok := decodePushes(encodePushes(list, nil), nil); !ok || !slices.Equal(again.remotes, list.remotes) || !slices.Equal(again.bookmarks, list.bookmarks) {
 				t.Errorf("%v came back as %v", list, again)
 			}
 		}

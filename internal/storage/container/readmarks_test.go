@@ -8,19 +8,19 @@ import (
 
 // A connection that moves a read mark locks it for a moment.
 func TestAReadGoesOnOnceTheReadMarksAreFree(t *testing.T) {
-	const firstMark, marks = 123, 5 // SQLite's locks in the shared memory
+	const firstReadLock, readLocks = 123, 5 // SQLite's locks in the shared memory
 	c := openTest(t, filepath.Join(t.TempDir(), "db"), Options{Create: true})
 	conn := connect(t, c)
 	defer conn.Close()
 	run(t, conn, `CREATE TABLE t AS SELECT 7 AS a`)
 	wantText(t, conn, `SELECT a FROM t`, "7")
 
-	other, err := openLocks(c.memoryPath())
+	other, err := openLocks(c.shmPath())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for mark := range int64(marks) {
-		err := other.wait(firstMark+mark, true, 0, nil)
+	for readLock := range int64(readLocks) {
+		err := other.acquire(firstReadLock+readLock, true, 0, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,35 +12,36 @@ import (
 	"github.com/ncruces/go-sqlite3/vfs/readervfs"
 )
 
-// A commit has one fate.
+// Reconciling the write-ahead log (WAL) with its index, so that a commit is either present for good or absent for
+// good.
 //
-// The problem: a commit takes four steps. Its frames are written to the log, the log is flushed, the
-// first note marks it, and the log's index in shared memory counts it. A writer may die or fail after
-// any of them. The log then has a commit that the index lacks. Connections go by the index for as long
-// as one of them is open, and the next one after that rebuilds the index from the log
+// The problem: a commit takes four steps. Its frames are written to the WAL, the WAL is synced, the head control
+// record stores the new WAL position, and the WAL index in shared memory publishes the frames. A writer may die or
+// fail after any step. The WAL then has a commit that the index lacks. Connections trust the index while any of
+// them is open, but the first connection after that rebuilds the index from the WAL
 // (https://sqlite.org/walformat.html). So the commit would be absent now, and present later.
 //
-// Who may believe what:
+// What each structure is trusted for:
 //
-//   - The index says which commits exist. Every connection believes it.
-//   - The log is believed only by SQLite's recovery, when there is no index. The log is flushed first,
-//     so that nobody reads a commit that a power cut could take back.
-//   - The notes say which log is the file's, and how far it must reach. They prove that commits are
-//     missing. They never prove that one exists.
+//   - The index determines which commits exist. Every connection trusts it.
+//   - The WAL is trusted only by SQLite's recovery, when there is no index. The WAL is synced before recovery reads
+//     it, so that nobody reads a commit that a power cut could undo.
+//   - The control records determine which WAL belongs to the file, and the position that the WAL must reach. They
+//     can prove that commits are missing, but never that a commit exists.
 //
-// Invariant: while the log has a commit that the index lacks, no free space is written, punched or cut
-// off, nothing is added to the log, and nobody is told that the commit has failed.
+// Invariant: while the WAL has a commit that the index lacks, no free space is written, punched or truncated,
+// nothing is appended to the WAL, and no caller is told that the commit has failed.
 //
 // A writer takes these steps before its first change, and the last three after a commit has failed:
 //
-//  1. It flushes what it has inherited. A predecessor's writes may be only in the kernel's cache.
-//  2. It asks SQLite how many frames the index has. If there was no index, recovery has just adopted
-//     every whole commit of the log.
-//  3. It marks that frame in the notes.
-//  4. It cuts the log there, and flushes it. This erases a commit that the index lacks.
+//  1. Sync the inherited files. A previous writer's changes may be only in the kernel's cache.
+//  2. Ask SQLite how many frames the index has. If there was no index, recovery has just adopted every complete
+//     commit in the WAL.
+//  3. Store that WAL position in the control records.
+//  4. Truncate the WAL at that position, and sync it. This erases a commit that the index lacks.
 
-// indexedFrames returns how many frames of the log its index has. The connection must have read the
-// database, and be in no transaction.
+// indexedFrames returns the number of WAL frames that the WAL index has. The connection must have read the
+// database, and must not be in a transaction.
 func indexedFrames(conn *sqlite3.Conn) (uint64, error) {
 	frames, _, err := conn.WALCheckpoint("main", sqlite3.CHECKPOINT_NOOP)
 	if err == nil && frames < 0 {
@@ -49,79 +50,83 @@ func indexedFrames(conn *sqlite3.Conn) (uint64, error) {
 	return uint64(frames), err
 }
 
-// errOtherIndex says that the index was not made from the log as it is now.
-var errOtherIndex = fmt.Errorf("%w: another process opened it before its log was replaced or damaged; stop that process first", ErrLocked)
+// errStaleWALIndex means that the WAL index in shared memory was not built from the current WAL.
+var errStaleWALIndex = fmt.Errorf("%w: another process opened it before its log was replaced or damaged; stop that process first", ErrLocked)
 
-// inherit takes the first two steps for a new writer, and returns the mark of the last commit that exists.
-func (c *Container) inherit() (mark, error) {
-	if c.side.named || !c.side.closed { // a compaction ends the log, and then changes the superblock
+// reconcileInheritedWAL syncs the files that the previous writer left, and asks SQLite which commits the WAL index
+// has. It returns the WAL position of the last of those commits. These are steps 1 and 2 of the procedure at the
+// top of this file.
+func (c *Container) reconcileInheritedWAL() (walPosition, error) {
+	if c.aux.hadUnclosedWriter || !c.aux.hasNoWAL { // sync even without a WAL: a compaction ends the WAL and then changes the superblock
 		if err := c.disk.sync(SyncInherited); err != nil {
-			return mark{}, err
+			return walPosition{}, err
 		}
 	}
-	if c.side.closed {
-		return c.log0.log, nil
+	if c.aux.hasNoWAL {
+		return c.control.wal, nil
 	}
 	conn, err := c.connect()
 	if err != nil {
-		return mark{}, err
+		return walPosition{}, err
 	}
 	indexed, err := indexedFrames(conn)
 	if err := errors.Join(err, conn.Close()); err != nil {
-		return mark{}, err
+		return walPosition{}, err
 	}
-	// An index that is ahead, or further behind, does not mean a death, and must not cost commits.
-	logged := c.log0.log.frames
-	restarted := indexed == 0 && c.side.checkpointed == logged // SQLite was about to begin the next log
-	if indexed != logged && indexed != c.side.beforeLast && !restarted {
-		return mark{}, &atOnceError{fmt.Errorf("%s: %w", c.path, errOtherIndex)}
+	// A dead writer leaves the index at most one commit behind the WAL. An index that is ahead, or further behind,
+	// has another cause, so refuse the file rather than erase commits.
+	logged := c.control.wal.frames
+	restarted := indexed == 0 && c.aux.checkpointedFrames == logged // SQLite had reset the index and was about to begin the next WAL
+	if indexed != logged && indexed != c.aux.framesBeforeLastCommit && !restarted {
+		return walPosition{}, &noWaitError{fmt.Errorf("%s: %w", c.path, errStaleWALIndex)}
 	}
-	if c.side.fate != logOurs {
-		return c.log0.log, nil
+	if c.aux.walStatus != walOurs {
+		return c.control.wal, nil
 	}
-	f, err := c.openLog(os.O_RDWR)
+	f, err := c.openWAL(os.O_RDWR)
 	if err != nil {
-		return mark{}, err
+		return walPosition{}, err
 	}
 	defer f.Close()
-	if err := c.flushAgain(f, c.side.acknowledged, indexed); err != nil {
-		return mark{}, err
+	if err := c.rewriteAndSyncFrames(f, c.aux.acknowledgedFrames, indexed); err != nil {
+		return walPosition{}, err
 	}
-	return c.markAt(f, indexed)
+	return c.positionAt(f, indexed)
 }
 
-// flushAgain makes the frames in [from, to) durable. It writes them once more, since the kernel takes
-// them for written after a flush that has failed.
-func (c *Container) flushAgain(log *os.File, from, to uint64) error {
-	piece := make([]byte, mostPending)
-	for at, end := c.logSize(from), c.logSize(to); at < end; at += mostPending {
-		p := piece[:min(mostPending, end-at)]
+// rewriteAndSyncFrames makes the WAL frames in [from, to) durable. It writes them again before syncing, since the
+// kernel marks pages as clean even after a failed sync.
+func (c *Container) rewriteAndSyncFrames(log *os.File, from, to uint64) error {
+	piece := make([]byte, maxPendingBytes)
+	for at, end := c.walFileSize(from), c.walFileSize(to); at < end; at += maxPendingBytes {
+		p := piece[:min(maxPendingBytes, end-at)]
 		if _, err := log.ReadAt(p, at); err != nil {
 			return fmt.Errorf("read the log: %w", err)
 		}
-		if err := c.writeLog(log, p, at); err != nil {
+		if err := c.writeWAL(log, p, at); err != nil {
 			return err
 		}
 	}
-	return c.syncLog(log)
+	return c.syncWAL(log)
 }
 
-// markAt returns the mark after so many frames of the log in use.
-func (c *Container) markAt(log *os.File, frames uint64) (mark, error) {
-	m := mark{salts: c.log0.log.salts, frames: frames}
+// positionAt returns the position after the given number of frames in the current WAL.
+func (c *Container) positionAt(log *os.File, frames uint64) (walPosition, error) {
+	m := walPosition{salts: c.control.wal.salts, frames: frames}
 	if frames == 0 {
 		return m, nil
 	}
-	if _, err := c.plainLog(log).ReadAt(m.sum[:], checksumBefore(int64(frames))); err != nil {
+	if _, err := c.plaintextWAL(log).ReadAt(m.checksum[:], previousChecksumOffset(int64(frames))); err != nil {
 		return m, fmt.Errorf("read the log: %w", err)
 	}
-	m.sum = markSum(m.sum, c.keys)
+	m.checksum = storedFrameChecksum(m.checksum, c.keys)
 	return m, nil
 }
 
-// cutLog takes the last step. The notes must not ask for more than so many frames.
-func (c *Container) cutLog(frames uint64) error {
-	f, err := c.openLog(os.O_RDWR)
+// cutWAL truncates the WAL to the given number of frames, and syncs it. The control records must not require more
+// frames than that.
+func (c *Container) cutWAL(frames uint64) error {
+	f, err := c.openWAL(os.O_RDWR)
 	if err != nil {
 		return err
 	}
@@ -130,24 +135,26 @@ func (c *Container) cutLog(frames uint64) error {
 	if err != nil {
 		return err
 	}
-	if size := c.logSize(frames); size < info.Size() {
-		if err := c.truncateLog(f, size); err != nil {
+	if size := c.walFileSize(frames); size < info.Size() {
+		if err := c.truncateWAL(f, size); err != nil {
 			return err
 		}
 	}
-	if err := c.syncLog(f); err != nil {
+	if err := c.syncWAL(f); err != nil {
 		return err
 	}
-	c.logged.Store(frames)
+	c.lastCommitFrames.Store(frames)
 	return nil
 }
 
-// EraseFailed erases what a transaction that has failed left in the log. Call it with the connection
-// that wrote it, once that is in no transaction, and before anything that the transaction named is freed.
+// EraseFailed removes a failed transaction's frames from the WAL. Call it with the connection that wrote the
+// transaction, once that connection is outside any transaction, and before freeing any space that the transaction
+// refers to.
 //
-// An error wraps [ErrUnerased]. Each later change then tries again first, and is refused if that fails.
+// An error wraps [ErrUnerased]. Each later change to the file then retries the erase first, and is refused if the
+// retry fails.
 func (c *Container) EraseFailed(conn *sqlite3.Conn) error {
-	if !c.begun.Load() {
+	if !c.changesAllowed.Load() {
 		return nil
 	}
 	indexed, err := indexedFrames(conn)
@@ -155,109 +162,115 @@ func (c *Container) EraseFailed(conn *sqlite3.Conn) error {
 	if err == nil {
 		erase = func() error { return c.eraseAfter(indexed) }
 	}
-	c.unerased.Store(&erase)
-	return c.reconciled()
+	c.pendingErase.Store(&erase)
+	return c.finishPendingErase()
 }
 
-// reconciled upholds the invariant: it returns nil once the log has no commit that has failed.
-func (c *Container) reconciled() error {
-	if c.unerased.Load() == nil {
+// finishPendingErase removes a failed commit from the WAL, if there is one. It returns nil only once the WAL has no
+// failed commit. Every change to the file calls it first.
+func (c *Container) finishPendingErase() error {
+	if c.pendingErase.Load() == nil {
 		return nil
 	}
-	c.notes.Lock()
-	defer c.notes.Unlock()
-	erase := c.unerased.Load()
+	c.controlMu.Lock()
+	defer c.controlMu.Unlock()
+	erase := c.pendingErase.Load()
 	if erase == nil {
 		return nil
 	}
 	if err := (*erase)(); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnerased, err)
 	}
-	c.unerased.Store(nil)
+	c.pendingErase.Store(nil)
 	return nil
 }
 
-// eraseAfter takes the last two steps. c.notes is held.
+// eraseAfter lowers the WAL position in the control records to indexed frames, and truncates the WAL there.
+// c.controlMu must be held.
 func (c *Container) eraseAfter(indexed uint64) error {
-	err := c.lowerNotes(indexed)
+	err := c.rewindControlRecords(indexed)
 	if err == nil {
-		err = c.cutLog(indexed)
+		err = c.cutWAL(indexed)
 	}
-	if c.logged.Load() <= indexed {
-		return nil // frames without a commit only take room
+	if c.lastCommitFrames.Load() <= indexed {
+		return nil // the extra frames contain no commit, so they only waste space
 	}
 	return err
 }
 
-// lowerNotes makes sure that the notes on the disk ask for no more than so many frames. c.notes is held.
-func (c *Container) lowerNotes(frames uint64) error {
-	if c.log0.log.frames > frames {
-		f, err := c.openLog(os.O_RDONLY)
+// rewindControlRecords ensures that the control records on disk require no more than the given number of WAL
+// frames. c.controlMu must be held.
+func (c *Container) rewindControlRecords(frames uint64) error {
+	if c.control.wal.frames > frames {
+		f, err := c.openWAL(os.O_RDONLY)
 		if err != nil {
 			return err
 		}
-		lower, err := c.markAt(f, frames)
+		lower, err := c.positionAt(f, frames)
 		if err := cmp.Or(err, f.Close()); err != nil {
 			return err
 		}
-		c.log0.log, c.notesOwed = lower, true
+		c.control.wal, c.controlNeedsWrite = lower, true
 	}
-	if !c.notesOwed {
+	if !c.controlNeedsWrite {
 		return nil
 	}
-	return c.writeNotesInOrder()
+	return c.writeControlRecordsInOrder()
 }
 
-// beforeRecovery is told what SQLite has read of the log, and acts if that is a part of its recovery.
-// Nothing else reads the header, or a frame as a whole.
-func (f *logFile) beforeRecovery(p []byte, off int64) {
+// beforeRecovery intercepts the WAL reads of SQLite's recovery; p has the bytes just read at off. It syncs the WAL
+// before the first frame is used, and zeroes p to hide a fully checkpointed WAL or a discarded commit. Only
+// recovery reads the WAL header, or a whole frame at once, which is how these reads are recognized.
+func (f *walFile) beforeRecovery(p []byte, off int64) {
 	c := f.c
-	frame, isFrame := framePage(off + frameHeader)
+	frame, isFrame := frameOfPageOffset(off + frameHeaderSize)
 	switch {
-	case off == 0 && len(p) == logHeader && c.readOnly:
-		// A writer may have ended the log, and died before it was gone.
-		n, kind, _ := c.readNote(holderOff) // the open has read it once
-		if kind == noteWhole && n.hasSpent([8]byte(p[logSalts:])) {
+	case off == 0 && len(p) == walHeaderSize && c.readOnly:
+		// A writer may have ended the WAL in the control record, and died before removing the WAL.
+		n, kind, _ := c.readControlRecord(headControlOff) // ignore the error: Open has already read this record
+		if kind == controlIntact && n.isRetiredWAL([8]byte(p[walSaltsOff:])) {
 			clear(p)
 		}
 	case isFrame && len(p) == frameSize:
 		if frame == 0 {
-			_ = c.syncLog(f.file) // a reader may lack the right, and a writer does it again
+			_ = c.syncWAL(f.file) // ignore the error: a reader may lack permission, and a writer syncs again
 		}
-		if uint64(frame)+1 == c.side.void.frames && markSum([8]byte(p[frameChecksum:]), c.keys) == c.side.void.sum {
+		if uint64(frame)+1 == c.aux.discardedCommit.frames && storedFrameChecksum([8]byte(p[frameChecksumOff:]), c.keys) == c.aux.discardedCommit.checksum {
 			clear(p)
 		}
 	}
 }
 
-// Unacknowledged reports whether the leftover log has commits after the last one that the
-// file's first note records. A crash leaves at most a few. In a copy that was made while
-// somebody wrote they may be many, and only their records can be missing from the file.
+// Unacknowledged reports whether the leftover WAL has commits beyond the position in the head control record. A
+// crash leaves at most a few such commits. A copy of the file that was made during writes may have many, and only
+// their chunk records can be missing from the copy.
 func (c *Container) Unacknowledged() bool {
-	return c.Recovered() && c.log0.log.frames > c.side.acknowledged
+	return c.Recovered() && c.control.wal.frames > c.aux.acknowledgedFrames
 }
 
-// LastCommitInherited reports whether the notes may have the log's last commit only from a writer that found
-// it there. Writers up to release 39de5140 note such a commit although the index lacks it, and cut off its records.
-func (c *Container) LastCommitInherited() bool { return c.side.inherited }
+// LastCommitInherited reports whether the WAL's last commit may be in the control records only because a new writer
+// found it in the WAL at startup. Writers up to release 0.5 record such a commit even if the WAL index lacks it,
+// and then truncate the commit's chunk records.
+func (c *Container) LastCommitInherited() bool { return c.aux.lastCommitInherited }
 
-// WithoutLastCommit reports whether the option of that name has taken effect.
-func (c *Container) WithoutLastCommit() bool { return c.side.void.frames > 0 }
+// WithoutLastCommit reports whether [Options.WithoutLastCommit] took effect, so that the WAL's last commit is
+// discarded.
+func (c *Container) WithoutLastCommit() bool { return c.aux.discardedCommit.frames > 0 }
 
-// Acknowledged calls fn with the URI of a read-only SQLite database that has the tables as
-// they were at the last commit that the first note records. Reading a page fails where a
-// checkpoint may have replaced it with a later one. Nothing may be written meanwhile.
+// Acknowledged calls fn with the URI of a read-only SQLite database that shows the tables as of the last commit in
+// the head control record. Reading a page fails if a checkpoint may have replaced the page with a later version.
+// Nothing may be written meanwhile.
 func (c *Container) Acknowledged(fn func(dsn string) error) error {
-	f, err := c.openLog(os.O_RDONLY)
+	f, err := c.openWAL(os.O_RDONLY)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	image := acknowledgedImage{pageImage: c.newPageImage(f)}
-	if image.frames, err = image.newestFrames(0, c.side.acknowledged); err != nil {
+	if image.frames, err = image.newestFrames(0, c.aux.acknowledgedFrames); err != nil {
 		return err
 	}
-	if image.later, err = image.newestFrames(c.side.acknowledged, c.side.checkpointed); err != nil {
+	if image.laterFrames, err = image.newestFrames(c.aux.acknowledgedFrames, c.aux.checkpointedFrames); err != nil {
 		return err
 	}
 	name := c.vfsName + "-acknowledged"
@@ -266,24 +279,24 @@ func (c *Container) Acknowledged(fn func(dsn string) error) error {
 	return fn("file:" + name + "?vfs=reader")
 }
 
-// pageImage is SQLite's database, read without SQLite: the file's pages, and over them
-// some frames of the log.
+// pageImage reads the pages of SQLite's database without using SQLite. It overlays selected WAL frames on the pages
+// in the file.
 type pageImage struct {
 	c      *Container
-	log    io.ReaderAt     // as SQLite sees it
-	frames map[int64]int64 // by page, from 0
+	wal    io.ReaderAt     // the WAL, decrypted if necessary
+	frames map[int64]int64 // maps a page number to its frame in the WAL; frames count from 0
 }
 
 func (c *Container) newPageImage(log *os.File) pageImage {
-	return pageImage{c: c, log: c.plainLog(log)}
+	return pageImage{c: c, wal: c.plaintextWAL(log)}
 }
 
-// newestFrames returns the newest frame of each page among the frames in [from, to).
+// newestFrames maps each page number to the page's newest frame among the WAL frames in [from, to).
 func (m *pageImage) newestFrames(from, to uint64) (map[int64]int64, error) {
 	frames := make(map[int64]int64)
 	var number [4]byte
 	for n := int64(from); n < int64(to); n++ {
-		if _, err := m.log.ReadAt(number[:], logHeader+n*frameSize); err != nil {
+		if _, err := m.wal.ReadAt(number[:], walHeaderSize+n*frameSize); err != nil {
 			return nil, fmt.Errorf("read the log: %w", err)
 		}
 		frames[int64(binary.BigEndian.Uint32(number[:]))] = n
@@ -291,7 +304,7 @@ func (m *pageImage) newestFrames(from, to uint64) (map[int64]int64, error) {
 	return frames, nil
 }
 
-// Pages returns how many pages the file and its log may have.
+// Pages returns an upper bound on the number of pages in the file and its WAL.
 func (m *pageImage) Pages() int64 {
 	n := m.c.super.extents.capacity() / PageSize
 	for page := range m.frames {
@@ -304,7 +317,7 @@ func (m *pageImage) Pages() int64 {
 // is intact.
 func (m *pageImage) Page(number int64, p []byte) (bool, error) {
 	if frame, ok := m.frames[number]; ok {
-		_, err := m.log.ReadAt(p[:PageSize], logHeader+frame*frameSize+frameHeader)
+		_, err := m.wal.ReadAt(p[:PageSize], walHeaderSize+frame*frameSize+frameHeaderSize)
 		return err == nil, err
 	}
 	off := (number - 1) * PageSize
@@ -319,23 +332,23 @@ func (m *pageImage) Page(number int64, p []byte) (bool, error) {
 		}
 		return false, err
 	}
-	return m.c.sums.check(p, off), nil
+	return m.c.pageSums.check(p, off), nil
 }
 
-// acknowledgedImage is the file that Acknowledged gives to SQLite.
+// acknowledgedImage is the read-only database file that Acknowledged presents to SQLite.
 type acknowledgedImage struct {
 	pageImage
-	later map[int64]int64 // pages of later commits that a checkpoint may have written
+	laterFrames map[int64]int64 // pages of later commits, which a checkpoint may have written to the file
 }
 
 // Size implements ioutil.SizeReaderAt.
 func (m *acknowledgedImage) Size() (int64, error) { return m.Pages() * PageSize, nil }
 
-// ReadAt implements io.ReaderAt for a part of one page, as SQLite reads.
+// ReadAt implements io.ReaderAt. A read must not cross a page boundary; SQLite's reads never do.
 func (m *acknowledgedImage) ReadAt(p []byte, off int64) (int, error) {
 	number := off/PageSize + 1
 	_, logged := m.frames[number]
-	if _, replaced := m.later[number]; replaced && !logged {
+	if _, replaced := m.laterFrames[number]; replaced && !logged {
 		return 0, fmt.Errorf("%w: page %d may be of a later commit", ErrPage, number)
 	}
 	var page [PageSize]byte
@@ -345,162 +358,165 @@ func (m *acknowledgedImage) ReadAt(p []byte, off int64) (int, error) {
 	return copy(p, page[off%PageSize:]), nil
 }
 
-// logFate says what to do with the log found next to a file.
-type logFate int
+// walStatus classifies the WAL found next to a database file.
+type walStatus int
 
 const (
-	logAbsent  logFate = iota // there is none, or one that never began
-	logOurs                   // it is the file's own and complete
-	logSpent                  // it was the file's own, and all of it is in the file
-	logForeign                // it belongs to another file, or to another state of this one
+	walAbsent  walStatus = iota // there is no WAL, or nothing was ever written to it
+	walOurs                     // the WAL belongs to the file, and must be applied
+	walRetired                  // the WAL belonged to the file, and is fully checkpointed
+	walForeign                  // the WAL belongs to another file, or to another state of this file
 )
 
-// evidence is what is known of a file's log when nobody writes.
-type evidence struct {
-	head, trailer         note
-	headKind, trailerKind noteKind
-	log                   *scannedLog
-	oneNote               bool // the file is of version 1, and has no trailer
+// walEvidence has the inputs for classifying a file's WAL: both control records and a scan of the WAL. They are
+// read while no writer is active.
+type walEvidence struct {
+	head, trailer         controlRecord
+	headKind, trailerKind controlKind
+	wal                   *walScan
+	hasNoTrailer          bool // the file has format version 1, and so only the head control record
 }
 
-// judge classifies the log beside a file. It never guesses: the file's notes say which
-// log belongs to it and how far that must reach, and an error that wraps ErrLogMissing,
-// ErrLogDamaged or ErrTornCopy says that something is missing.
-func (e *evidence) judge() (logFate, error) {
+// classify determines the status of the WAL next to a file. It never guesses: the control records state which WAL
+// belongs to the file, and the position that the WAL must reach. If commits are missing, the error wraps
+// ErrLogMissing, ErrLogDamaged or ErrTornCopy.
+func (e *walEvidence) classify() (walStatus, error) {
 	head, unsure := e.head, false
-	// A trailer that moved leaves free space, which may hold a record by the time
-	// that somebody who copies the file reaches it.
-	if !e.oneNote && e.trailerKind != noteWhole && e.trailerKind != noteDamaged {
-		fate := logForeign
-		if e.headKind == noteWhole && e.log.header && e.log.salts == head.log.salts {
-			fate = logOurs // for salvage, and for those who accept the file
+	// A trailer that moves leaves free space behind. A chunk record may have overwritten that space by the time a
+	// program that is copying the file reaches it.
+	if !e.hasNoTrailer && e.trailerKind != controlIntact && e.trailerKind != controlDamaged {
+		status := walForeign
+		if e.headKind == controlIntact && e.wal.hasValidHeader && e.wal.salts == head.wal.salts {
+			status = walOurs // lets salvage and Options.AcceptMissingLog use the WAL
 		}
-		return fate, fmt.Errorf("%w: its second note has moved meanwhile, or is lost", ErrTornCopy)
+		return status, fmt.Errorf("%w: its second note has moved meanwhile, or is lost", ErrTornCopy)
 	}
 	switch e.headKind {
-	case noteZero, noteOld:
-		if e.trailerKind != noteWhole {
-			return e.judgeOld()
+	case controlV1Closed, controlV1Open:
+		if e.trailerKind != controlIntact {
+			return e.classifyV1()
 		}
 		head, unsure = e.trailer, true
-	case noteDamaged, noteGone:
-		if e.trailerKind != noteWhole {
-			return logForeign, fmt.Errorf("%w: both notes that tell which log belongs to the file are damaged", ErrLogDamaged)
+	case controlDamaged, controlOverwritten:
+		if e.trailerKind != controlIntact {
+			return walForeign, fmt.Errorf("%w: both notes that tell which log belongs to the file are damaged", ErrLogDamaged)
 		}
 		head, unsure = e.trailer, true
 	}
-	need := head.log
-	if !unsure && e.trailerKind == noteWhole {
+	need := head.wal
+	if !unsure && e.trailerKind == controlIntact {
 		var err error
-		if need, err = e.compare(); err != nil {
-			return logForeign, err
+		if need, err = e.requiredPosition(); err != nil {
+			return walForeign, err
 		}
 	}
-	return e.weigh(head, need, unsure)
+	return e.classifyAgainst(head, need, unsure)
 }
 
-// reached returns how many frames of the log a note records.
-func (e *evidence) reached(n *note) uint64 {
-	for _, m := range []mark{n.log, n.spent} {
-		if m.salts == e.log.salts {
-			return min(m.frames, e.log.commits)
+// recordedFrames returns how many of the scanned WAL's committed frames the control record n covers.
+func (e *walEvidence) recordedFrames(n *controlRecord) uint64 {
+	for _, m := range []walPosition{n.wal, n.retiredWAL} {
+		if m.salts == e.wal.salts {
+			return min(m.frames, e.wal.committedFrames)
 		}
 	}
 	return 0
 }
 
-// inherited reports whether both notes were last written together, with a commit as their mark. A writer
-// does that when it begins. After a commit of its own it writes only the first.
-func (e *evidence) inherited(last mark) bool {
-	return last.frames > 0 && e.head.log == last && e.trailer.log == last && e.trailer.sequence == e.head.sequence+1
+// isInherited reports whether both control records were last written together, with the commit last as their WAL
+// position. A writer does that at startup. After its own commits it writes only the head record.
+func (e *walEvidence) isInherited(last walPosition) bool {
+	return last.frames > 0 && e.head.wal == last && e.trailer.wal == last && e.trailer.sequence == e.head.sequence+1
 }
 
-// judgeOld is for files of version 1, whose note says only whether somebody had
-// the file open.
-func (e *evidence) judgeOld() (logFate, error) {
-	l := e.log
+// classifyV1 classifies the WAL of a version 1 file, whose control record shows only whether a writer had the file
+// open.
+func (e *walEvidence) classifyV1() (walStatus, error) {
+	l := e.wal
 	switch {
-	case e.headKind == noteZero && l.header:
-		return logForeign, nil
-	case e.headKind == noteZero, l.exists && l.size == 0:
-		return logAbsent, nil
+	case e.headKind == controlV1Closed && l.hasValidHeader:
+		return walForeign, nil
+	case e.headKind == controlV1Closed, l.exists && l.size == 0:
+		return walAbsent, nil
 	case !l.exists:
-		return logAbsent, fmt.Errorf("%w: it was not closed, and there is no log beside it", ErrLogMissing)
-	case l.broken:
-		return logOurs, fmt.Errorf("%w: frame %d, with commits after it", ErrLogDamaged, l.bad)
-	case !l.header:
-		return logAbsent, nil
+		return walAbsent, fmt.Errorf("%w: it was not closed, and there is no log beside it", ErrLogMissing)
+	case l.isCorrupt:
+		return walOurs, fmt.Errorf("%w: frame %d, with commits after it", ErrLogDamaged, l.corruptFrame)
+	case !l.hasValidHeader:
+		return walAbsent, nil
 	}
-	return logOurs, nil
+	return walOurs, nil
 }
 
-// compare compares the two notes and returns the mark that the log must reach.
-// They are written together, then synced, when a log begins or ends; a crash may
-// leave one of them from before. In a copy that was torn they are further apart.
-func (e *evidence) compare() (mark, error) {
+// requiredPosition compares the two control records, and returns the position that the WAL must reach. When a WAL
+// begins or ends, both records are written and then synced, so a crash may leave one record a single step behind.
+// If they are further apart, the file is a torn copy, and the error wraps ErrTornCopy.
+func (e *walEvidence) requiredPosition() (walPosition, error) {
 	head, tail := &e.head, &e.trailer
-	torn := func(why string) (mark, error) {
-		return mark{}, fmt.Errorf("%w: %s", ErrTornCopy, why)
+	torn := func(why string) (walPosition, error) {
+		return walPosition{}, fmt.Errorf("%w: %s", ErrTornCopy, why)
 	}
 	switch {
-	case tail.moved:
+	case tail.trailerMoved:
 		return torn("the file grew meanwhile")
-	case !head.log.exists() && tail.sequence > head.sequence && tail.spent.salts != head.spent.salts:
+	case !head.wal.exists() && tail.sequence > head.sequence && tail.retiredWAL.salts != head.retiredWAL.salts:
 		return torn("a log began and ended meanwhile")
-	case tail.log.salts == head.log.salts && head.sequence > tail.sequence:
-		return head.log, nil // the second one may mark a commit that was erased
-	case tail.log.salts == head.log.salts:
-		return further(head.log, tail.log), nil
+	case tail.wal.salts == head.wal.salts && head.sequence > tail.sequence:
+		return head.wal, nil // the trailer record may still refer to a commit that was erased
+	case tail.wal.salts == head.wal.salts:
+		return laterPosition(head.wal, tail.wal), nil
 	case tail.sequence > head.sequence:
-		if tail.log.exists() && (tail.log.frames > 0 || e.log.header && e.log.salts == tail.log.salts) {
+		if tail.wal.exists() && (tail.wal.frames > 0 || e.wal.hasValidHeader && e.wal.salts == tail.wal.salts) {
 			return torn("a log began meanwhile")
 		}
-		if !head.log.exists() {
-			return mark{}, nil
+		if !head.wal.exists() {
+			return walPosition{}, nil
 		}
-		if tail.spent.salts != head.log.salts {
+		if tail.retiredWAL.salts != head.wal.salts {
 			return torn("more than one log began or ended meanwhile")
 		}
-		return further(head.log, tail.spent), nil
-	case head.log.exists() && e.log.header && e.log.salts == head.log.salts, head.log.frames > 0:
+		return laterPosition(head.wal, tail.retiredWAL), nil
+	case head.wal.exists() && e.wal.hasValidHeader && e.wal.salts == head.wal.salts, head.wal.frames > 0:
 		return torn("its end is older than its head")
 	}
-	return head.log, nil
+	return head.wal, nil
 }
 
-// weigh compares the log with the mark that it must reach.
-func (e *evidence) weigh(head note, need mark, unsure bool) (logFate, error) {
-	l := e.log
+// classifyAgainst classifies the scanned WAL, given need, the position that it must reach. unsure means that the
+// head control record is unusable, so the argument head is the trailer's record, which may lag behind.
+func (e *walEvidence) classifyAgainst(head controlRecord, need walPosition, unsure bool) (walStatus, error) {
+	l := e.wal
 	switch {
-	case !need.exists() && !l.header:
-		return logAbsent, nil
-	case l.header && head.spent.exists() && l.salts == head.spent.salts && need.frames == 0:
-		return logSpent, nil
+	case !need.exists() && !l.hasValidHeader:
+		return walAbsent, nil
+	case l.hasValidHeader && head.retiredWAL.exists() && l.salts == head.retiredWAL.salts && need.frames == 0:
+		return walRetired, nil
 	case !need.exists():
-		return logForeign, nil
-	case need.frames == 0 && !unsure && !l.header && !l.broken:
-		return logAbsent, nil
-	case need.frames == 0 && !unsure && l.header && l.salts != need.salts:
-		return logForeign, nil
+		return walForeign, nil
+	case need.frames == 0 && !unsure && !l.hasValidHeader && !l.isCorrupt:
+		return walAbsent, nil
+	case need.frames == 0 && !unsure && l.hasValidHeader && l.salts != need.salts:
+		return walForeign, nil
 	case !l.exists || l.size == 0:
-		return logAbsent, fmt.Errorf("%w: %s", ErrLogMissing, lacking(need.frames))
-	case l.broken:
-		return logOurs, fmt.Errorf("%w: frame %d, with commits after it", ErrLogDamaged, l.bad)
-	case !l.header:
-		return logForeign, fmt.Errorf("%w: its header", ErrLogDamaged)
+		return walAbsent, fmt.Errorf("%w: %s", ErrLogMissing, describeLostFrames(need.frames))
+	case l.isCorrupt:
+		return walOurs, fmt.Errorf("%w: frame %d, with commits after it", ErrLogDamaged, l.corruptFrame)
+	case !l.hasValidHeader:
+		return walForeign, fmt.Errorf("%w: its header", ErrLogDamaged)
 	case l.salts != need.salts:
-		return logForeign, fmt.Errorf("%w: the log beside it belongs to another file; %s", ErrLogMissing, lacking(need.frames))
-	case l.commits < need.frames && l.size < logHeader+int64(need.frames)*frameSize:
-		return logOurs, fmt.Errorf("%w: the log has %d frames of at least %d; it is truncated or older than the file", ErrLogMissing, l.commits, need.frames)
-	case l.commits < need.frames:
-		return logOurs, fmt.Errorf("%w: only its first %d frames of %d are intact", ErrLogDamaged, l.commits, need.frames)
-	case need.frames > 0 && l.sums[need.frames] != need.sum:
-		return logOurs, fmt.Errorf("%w: frame %d differs from the one the file recorded", ErrLogDamaged, need.frames)
+		return walForeign, fmt.Errorf("%w: the log beside it belongs to another file; %s", ErrLogMissing, describeLostFrames(need.frames))
+	case l.committedFrames < need.frames && l.size < walHeaderSize+int64(need.frames)*frameSize:
+		return walOurs, fmt.Errorf("%w: the log has %d frames of at least %d; it is truncated or older than the file", ErrLogMissing, l.committedFrames, need.frames)
+	case l.committedFrames < need.frames:
+		return walOurs, fmt.Errorf("%w: only its first %d frames of %d are intact", ErrLogDamaged, l.committedFrames, need.frames)
+	case need.frames > 0 && l.checksumsAt[need.frames] != need.checksum:
+		return walOurs, fmt.Errorf("%w: frame %d differs from the one the file recorded", ErrLogDamaged, need.frames)
 	}
-	return logOurs, nil
+	return walOurs, nil
 }
 
-func lacking(frames uint64) string {
+// describeLostFrames describes the content of a missing WAL, for an error message.
+func describeLostFrames(frames uint64) string {
 	if frames == 0 {
 		return "what it held is not known"
 	}

@@ -50,23 +50,23 @@ func edit(data []byte, change func(p []byte)) []byte {
 	return p
 }
 
-// secondNote returns the offset of the second note.
-func secondNote(t testing.TB, data []byte) int64 {
+// trailerControlOffsetOf returns the offset of the trailer's control record.
+func trailerControlOffsetOf(t testing.TB, data []byte) int64 {
 	t.Helper()
-	s, err := decodeSlot(data[:PageSize])
+	s, err := decodeSuperblock(data[:PageSize])
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s.noteOffset()
+	return s.trailerControlOffset()
 }
 
-// TestOneDamagedNoteIsHealed flips a bit in either note: the other has all the
+// TestOneDamagedNoteIsHealed flips a bit in either control record: the other has all the
 // information needed.
 func TestOneDamagedNoteIsHealed(t *testing.T) {
 	good := sample(t)
-	for _, at := range []int64{holderOff, secondNote(t, good)} {
+	for _, at := range []int64{headControlOff, trailerControlOffsetOf(t, good)} {
 		path := filepath.Join(t.TempDir(), "db")
-		if err := os.WriteFile(path, edit(good, func(p []byte) { p[at+noteSequence] ^= 1 }), 0o600); err != nil {
+		if err := os.WriteFile(path, edit(good, func(p []byte) { p[at+controlSequenceOff] ^= 1 }), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		c := openTest(t, path, Options{})
@@ -77,7 +77,7 @@ func TestOneDamagedNoteIsHealed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, kind := decodeNote(data[at:][:noteSize]); kind != noteWhole {
+		if _, kind := decodeControlRecord(data[at:][:controlSize]); kind != controlIntact {
 			t.Errorf("the note at %d is of kind %v after a writer", at, kind)
 		}
 	}
@@ -87,14 +87,14 @@ func TestRefusedFilesStayAsTheyAre(t *testing.T) {
 	good := sample(t)
 	bothSlots := func(change func(slot []byte)) []byte {
 		return edit(good, func(p []byte) {
-			for i := range slots {
+			for i := range superblockSlots {
 				change(p[i*PageSize : (i+1)*PageSize])
 				resum(p[i*PageSize : (i+1)*PageSize])
 			}
 		})
 	}
-	second := func(change func(note []byte)) []byte {
-		return edit(good, func(p []byte) { change(p[secondNote(t, p):][:noteSize]) })
+	second := func(change func(control []byte)) []byte {
+		return edit(good, func(p []byte) { change(p[trailerControlOffsetOf(t, p):][:controlSize]) })
 	}
 	for _, test := range []struct {
 		name string
@@ -114,21 +114,21 @@ func TestRefusedFilesStayAsTheyAre(t *testing.T) {
 		{"newer in one slot", edit(good, func(p []byte) { p[sbVersion] = 9; resum(p[:PageSize]) }), ErrNewer},
 		{"version 0", bothSlots(func(s []byte) { s[sbVersion] = 0 }), ErrDamaged},
 		{"both slots damaged", edit(good, func(p []byte) { p[100] ^= 1; p[PageSize+3000] ^= 1 }), ErrDamaged},
-		{"no extents", bothSlots(func(s []byte) { s[sbExtents] = 0 }), ErrDamaged},
-		{"many extents", bothSlots(func(s []byte) { s[sbExtents], s[sbExtents+1] = 255, 255 }), ErrDamaged},
-		{"an extent in the head", bothSlots(func(s []byte) { clear(s[sbList : sbList+8]) }), ErrDamaged},
-		{"an extent of odd size", bothSlots(func(s []byte) { s[sbList+8]++ }), ErrDamaged},
-		{"a huge extent", bothSlots(func(s []byte) { s[sbList+14] = 0x7f }), ErrDamaged},
-		{"a negative extent", bothSlots(func(s []byte) { s[sbList+15] = 0xff }), ErrDamaged},
+		{"no extents", bothSlots(func(s []byte) { s[sbExtentCount] = 0 }), ErrDamaged},
+		{"many extents", bothSlots(func(s []byte) { s[sbExtentCount], s[sbExtentCount+1] = 255, 255 }), ErrDamaged},
+		{"an extent in the head", bothSlots(func(s []byte) { clear(s[sbExtentList : sbExtentList+8]) }), ErrDamaged},
+		{"an extent of odd size", bothSlots(func(s []byte) { s[sbExtentList+8]++ }), ErrDamaged},
+		{"a huge extent", bothSlots(func(s []byte) { s[sbExtentList+14] = 0x7f }), ErrDamaged},
+		{"a negative extent", bothSlots(func(s []byte) { s[sbExtentList+15] = 0xff }), ErrDamaged},
 		{"another page size", bothSlots(func(s []byte) { s[sbPageSize+1] = 0x20 }), ErrDamaged},
 		{"another reserve", bothSlots(func(s []byte) { s[sbReserved] = 8 }), ErrDamaged},
 		{"a tail in the head", bothSlots(func(s []byte) { clear(s[sbTail : sbTail+8]) }), ErrDamaged},
-		{"a record where the second note was", second(func(note []byte) { copy(note, bytes.Repeat([]byte("chunk"), noteSize/5)) }), ErrTornCopy},
-		{"the end of a record there", second(func(note []byte) {
-			binary.LittleEndian.PutUint32(note, 1)
-			note[noteMoved] = 1
+		{"a record where the second note was", second(func(control []byte) { copy(control, bytes.Repeat([]byte("chunk"), controlSize/5)) }), ErrTornCopy},
+		{"the end of a record there", second(func(control []byte) {
+			binary.LittleEndian.PutUint32(control, 1)
+			control[controlMovedOff] = 1
 		}), ErrTornCopy},
-		{"zeros where the second note was", second(func(note []byte) { clear(note) }), ErrTornCopy},
+		{"zeros where the second note was", second(func(control []byte) { clear(control) }), ErrTornCopy},
 	} {
 		for _, readOnly := range []bool{false, true} {
 			dir := t.TempDir()
@@ -208,7 +208,7 @@ func TestASymbolicLinkLeadsToTheFile(t *testing.T) {
 
 func TestOneDamagedSlotIsHealed(t *testing.T) {
 	good := sample(t)
-	for slot := range slots {
+	for slot := range superblockSlots {
 		path := filepath.Join(t.TempDir(), "db")
 		data := edit(good, func(p []byte) { clear(p[slot*PageSize : (slot+1)*PageSize]) })
 		if err := os.WriteFile(path, data, 0o644); err != nil {
@@ -224,8 +224,8 @@ func TestOneDamagedSlotIsHealed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range slots {
-			if _, err := decodeSlot(healed[i*PageSize : (i+1)*PageSize]); err != nil {
+		for i := range superblockSlots {
+			if _, err := decodeSuperblock(healed[i*PageSize : (i+1)*PageSize]); err != nil {
 				t.Errorf("slot %d after slot %d was damaged: %v", i, slot, err)
 			}
 		}
@@ -241,11 +241,11 @@ func FuzzSlot(f *testing.F) {
 		if len(p) == PageSize {
 			resum(p)
 		}
-		s, err := decodeSlot(p)
+		s, err := decodeSuperblock(p)
 		if err != nil {
 			return
 		}
-		again, err := decodeSlot(s.encode())
+		again, err := decodeSuperblock(s.encode())
 		if err != nil || again.tail != s.tail || len(again.extents) != len(s.extents) || again.generation != s.generation {
 			t.Errorf("%+v became %+v, %v", s, again, err)
 		}
@@ -253,23 +253,23 @@ func FuzzSlot(f *testing.F) {
 }
 
 func FuzzNote(f *testing.F) {
-	n := note{
-		holder: Holder{1234, "host"}, sequence: 7, names: otherNames,
-		log: mark{salts: [8]byte{1}, frames: 3, sum: [8]byte{2}}, spent: mark{salts: [8]byte{3}},
+	n := controlRecord{
+		holder: Holder{1234, "host"}, sequence: 7, auxNames: alternateAuxNames,
+		wal: walPosition{salts: [8]byte{1}, frames: 3, checksum: [8]byte{2}}, retiredWAL: walPosition{salts: [8]byte{3}},
 	}
 	f.Add(n.encode())
-	f.Add(make([]byte, noteSize))
+	f.Add(make([]byte, controlSize))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		if len(p) == noteSize {
-			binary.LittleEndian.PutUint32(p, crc32.Checksum(p[notePID:], castagnoli()))
+		if len(p) == controlSize {
+			binary.LittleEndian.PutUint32(p, crc32.Checksum(p[controlPIDOff:], castagnoli()))
 		}
-		n, kind := decodeNote(p)
-		if kind != noteWhole {
+		n, kind := decodeControlRecord(p)
+		if kind != controlIntact {
 			return
 		}
-		again, kind := decodeNote(n.encode())
+		again, kind := decodeControlRecord(n.encode())
 		n.holder.Host, again.holder.Host = "", "" // invalid UTF-8 is replaced
-		if kind != noteWhole || again != n {
+		if kind != controlIntact || again != n {
 			t.Errorf("%+v became %+v", n, again)
 		}
 	})

@@ -8,27 +8,28 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// restingLog lets a reader that uses no shared memory see the commits in a log. It lays their pages
-// over the file's, and changes nothing on the disk. A nil *restingLog has no pages.
-type restingLog struct {
+// walOverlay lets a reader that uses no shared memory see the commits in a WAL. It overlays the WAL's pages on the
+// file's pages, and changes nothing on disk. A nil *walOverlay has no pages.
+type walOverlay struct {
 	pageImage
 	file *os.File
 }
 
-// frameSalts is where a frame's header repeats the salts of its log.
-const frameSalts = 8
+// frameSaltsOff is the offset at which a frame header repeats the WAL's salts.
+const frameSaltsOff = 8
 
-// openRestingLog finds the pages of the log that examine has judged to be the file's own.
-func (c *Container) openRestingLog() (*restingLog, error) {
-	f, err := system.Open(c.logPath())
+// openWALOverlay opens the WAL and indexes its committed pages. examineWAL must have found that the WAL belongs to
+// the file.
+func (c *Container) openWALOverlay() (*walOverlay, error) {
+	f, err := system.Open(c.walPath())
 	if err != nil {
 		return nil, err
 	}
-	end := c.log0.log.frames
+	end := c.control.wal.frames
 	if c.WithoutLastCommit() {
-		end = c.side.beforeLast
+		end = c.aux.framesBeforeLastCommit
 	}
-	l := &restingLog{pageImage: c.newPageImage(f), file: f}
+	l := &walOverlay{pageImage: c.newPageImage(f), file: f}
 	l.frames, err = l.newestFrames(0, end)
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
@@ -36,8 +37,8 @@ func (c *Container) openRestingLog() (*restingLog, error) {
 	return l, nil
 }
 
-// read fills p with the page at an offset of SQLite's database, if the log has it.
-func (l *restingLog) read(p []byte, off int64) (found bool, err error) {
+// read fills p with the page at the offset off of SQLite's database, if the WAL has that page.
+func (l *walOverlay) read(p []byte, off int64) (found bool, err error) {
 	if l == nil {
 		return false, nil
 	}
@@ -47,16 +48,17 @@ func (l *restingLog) read(p []byte, off int64) (found bool, err error) {
 		return false, nil
 	}
 	_, err = l.Page(number, p)
-	// A writer on another machine may have begun the log anew. It writes a frame's header before
-	// its page, so the page is the old one if the header still is afterward.
+	// A writer on another machine may have restarted the WAL. That writer writes a frame's header before the
+	// frame's page. So if the header still has the old salts after the read, the page that was read is the old one
+	// too.
 	var salts [8]byte
 	if err == nil {
-		_, err = l.log.ReadAt(salts[:], logHeader+frame*frameSize+frameSalts)
+		_, err = l.wal.ReadAt(salts[:], walHeaderSize+frame*frameSize+frameSaltsOff)
 	}
-	if isEOF(err) || err == nil && salts != l.c.log0.log.salts {
-		return true, errOvertaken(l.c.path)
+	if isEOF(err) || err == nil && salts != l.c.control.wal.salts {
+		return true, errForeignWrite(l.c.path)
 	}
-	if overtaken := l.c.disk.claim.overtaken(); overtaken != nil {
+	if overtaken := l.c.disk.lockFile.checkNoForeignWrite(); overtaken != nil {
 		return true, overtaken
 	}
 	if err != nil {
@@ -65,7 +67,7 @@ func (l *restingLog) read(p []byte, off int64) (found bool, err error) {
 	return true, nil
 }
 
-func (l *restingLog) close() error {
+func (l *walOverlay) close() error {
 	if l == nil {
 		return nil
 	}

@@ -9,14 +9,14 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
-// Sealing is what a file is encrypted with: its key, and the slots from which
-// the key can be recovered.
+// Sealing holds an encrypted file's key, and the key slots from which users can recover that key.
 type Sealing struct {
 	Key   seal.Key
 	Slots []seal.Slot
 }
 
-// Files returns the cipher for content that waits beside the database. It is nil if s is.
+// Files returns the cipher for temporary files next to the database, such as unfinished uploads. It returns nil if
+// s is nil.
 func (s *Sealing) Files() *seal.Cipher {
 	if s == nil {
 		return nil
@@ -24,7 +24,7 @@ func (s *Sealing) Files() *seal.Cipher {
 	return s.Key.Files()
 }
 
-// check reports whether a file can be made with it.
+// check returns an error unless s has a valid number of key slots.
 func (s *Sealing) check() error {
 	if n := len(s.Slots); n == 0 || n > seal.MaxSlots {
 		return fmt.Errorf("an encrypted file has 1 to %d keys, not %d", seal.MaxSlots, n)
@@ -32,24 +32,23 @@ func (s *Sealing) check() error {
 	return nil
 }
 
-// errWrongSum is wrapped by the error of a superblock that was modified without the
-// key.
-var errWrongSum = errors.New("it failed authentication")
+// errAuthFailed is wrapped by the error for a superblock that was modified without the key.
+var errAuthFailed = errors.New("it failed authentication")
 
-// The kinds of things that have a keyed sum.
+// The kind arguments of seal.Keys.Sum, which keep the keyed hashes of different structures apart.
 const (
-	sumSuper = 's'
-	sumNote  = 'n'
-	sumMark  = 'm'
+	sumKindSuperblock  = 's'
+	sumKindControl     = 'n'
+	sumKindWALPosition = 'm'
 )
 
-// unlock finds the key of an encrypted file whose superblock was read. A plain file
-// needs none.
-func (c *Container) unlock(with *seal.Credentials, watch seal.Watch) error {
+// unlockKey uses the credentials to recover an encrypted file's key from the key slots in c.super. It does nothing
+// for an unencrypted file.
+func (c *Container) unlockKey(with *seal.Credentials, watch seal.Watch) error {
 	if !c.super.encrypted() || c.keys != nil {
 		return nil
 	}
-	key, err := with.Open(c.super.slots)
+	key, err := with.Open(c.super.keySlots)
 	if err != nil {
 		return err
 	}
@@ -61,37 +60,36 @@ func (c *Container) setKey(key seal.Key, watch seal.Watch) {
 	c.key, c.keys = key, key.Of(c.super.identity, watch)
 }
 
-// Sealing returns the key and the slots of an encrypted file, for a copy of it, and
-// nil for a plain one.
+// Sealing returns an encrypted file's key and key slots, for creating a copy with the same keys. It returns nil for
+// an unencrypted file.
 func (c *Container) Sealing() *Sealing {
 	if c.keys != nil {
-		_ = c.reloadPages() // a writer may have changed the slots; on failure those last read will do
+		_ = c.reloadPages() // a writer may have changed the key slots; on failure, use the slots read last
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.keys == nil {
 		return nil
 	}
-	return &Sealing{Key: c.key, Slots: c.super.slots}
+	return &Sealing{Key: c.key, Slots: c.super.keySlots}
 }
 
-// Keys returns what the file is encrypted with, nil for a plain one.
+// Keys returns the ciphers derived from the file's key, or nil for an unencrypted file.
 func (c *Container) Keys() *seal.Keys { return c.keys }
 
-// SetSlots replaces the slots of an encrypted file with the result of change. Once it
-// returns, none of the old ones is left in the file, provided that EraseStrayTrailers came
-// before; only perhaps in blocks that the disk itself keeps. After a crash either all old
-// ones are there or all new ones.
+// SetSlots replaces the key slots of an encrypted file with the result of change. If EraseStrayTrailers was called
+// first, no old key slot is left in the file when SetSlots returns, although the disk itself may retain old blocks.
+// After a crash the file has either all of the old slots or all of the new ones.
 func (c *Container) SetSlots(change func(key seal.Key, slots []seal.Slot) ([]seal.Slot, error)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.mayChange(); err != nil {
+	if err := c.checkMayChange(); err != nil {
 		return err
 	}
 	if c.keys == nil {
 		return errors.New("the file is not encrypted")
 	}
-	slots, err := change(c.key, c.super.slots)
+	slots, err := change(c.key, c.super.keySlots)
 	if err != nil {
 		return err
 	}
@@ -99,16 +97,15 @@ func (c *Container) SetSlots(change func(key seal.Key, slots []seal.Slot) ([]sea
 		return err
 	}
 	next := c.super
-	next.slots = slots
+	next.keySlots = slots
 	if err := c.replaceSuper(next); err != nil {
 		return err
 	}
 	return c.refreshTrailer()
 }
 
-// refreshTrailer brings the trailer's copy of the superblock up to date, in
-// place. It only matters when the head is lost, so it may be torn. c.mu is
-// held.
+// refreshTrailer overwrites the trailer's copy of the superblock with the current superblock. A torn write is
+// acceptable, since that copy is used only when the head of the file is lost. c.mu must be held.
 func (c *Container) refreshTrailer() error {
 	if err := c.disk.write(c.super.trailer, c.encodeSuper(&c.super)); err != nil {
 		return err
@@ -116,9 +113,9 @@ func (c *Container) refreshTrailer() error {
 	return c.disk.sync(SyncSuperblock)
 }
 
-// finishSlots finishes a change of the slots that a crash interrupted: a slot that was
-// removed must not be left in a copy. c.mu is held.
-func (c *Container) finishSlots() error {
+// finishKeySlotChange completes a change of the key slots that a crash interrupted, so that no copy of the
+// superblock keeps a removed key slot. c.mu must be held.
+func (c *Container) finishKeySlotChange() error {
 	if c.keys == nil {
 		return nil
 	}
@@ -128,8 +125,8 @@ func (c *Container) finishSlots() error {
 		if n, err := c.disk.readAt(p, at); n < PageSize && !isEOF(err) {
 			return err
 		}
-		s, err := decodeSlot(p)
-		same = same && err == nil && string(encodeSlots(s.slots)) == string(encodeSlots(c.super.slots))
+		s, err := decodeSuperblock(p)
+		same = same && err == nil && string(encodeKeySlots(s.keySlots)) == string(encodeKeySlots(c.super.keySlots))
 	}
 	if same {
 		return nil
@@ -140,47 +137,49 @@ func (c *Container) finishSlots() error {
 	return c.refreshTrailer()
 }
 
-// encodeSuper returns the bytes of a slot, with its keyed sum in an encrypted file.
+// encodeSuper returns the encoded superblock, including the keyed hash if the file is encrypted.
 func (c *Container) encodeSuper(s *superblock) []byte { return signSuper(s.encode(), c.keys) }
 
 func signSuper(p []byte, keys *seal.Keys) []byte {
 	if keys != nil {
-		copy(p[sbSum:], keys.Sum(sumSuper, p[:sbSum]))
+		copy(p[sbKeyedSum:], keys.Sum(sumKindSuperblock, p[:sbKeyedSum]))
 		binary.LittleEndian.PutUint32(p[sbChecksum:], crc32.Checksum(p[:sbChecksum], castagnoli()))
 	}
 	return p
 }
 
-// checkSuper compares the keyed sum of a slot.
+// checkSuper verifies the keyed hash of an encoded superblock. It does nothing if keys is nil.
 func checkSuper(p []byte, keys *seal.Keys) error {
-	if keys != nil && !seal.Same(keys.Sum(sumSuper, p[:sbSum]), p[sbSum:sbSum+seal.SumSize]) {
-		return fmt.Errorf("%w: %w", ErrDamaged, errWrongSum)
+	if keys != nil && !seal.Same(keys.Sum(sumKindSuperblock, p[:sbKeyedSum]), p[sbKeyedSum:sbKeyedSum+seal.SumSize]) {
+		return fmt.Errorf("%w: %w", ErrDamaged, errAuthFailed)
 	}
 	return nil
 }
 
-// encodeNote returns the bytes of a note, with its keyed sum in an encrypted file.
-func (c *Container) encodeNote(n *note) []byte { return signNote(n.encode(), c.keys) }
+// encodeControlRecord returns the encoded control record, including the keyed hash if the file is encrypted.
+func (c *Container) encodeControlRecord(n *controlRecord) []byte {
+	return signControlRecord(n.encode(), c.keys)
+}
 
-func signNote(p []byte, keys *seal.Keys) []byte {
+func signControlRecord(p []byte, keys *seal.Keys) []byte {
 	if keys != nil {
-		copy(p[noteSum:], keys.Sum(sumNote, p[notePID:noteSum]))
-		binary.LittleEndian.PutUint32(p[noteChecksum:], crc32.Checksum(p[notePID:], castagnoli()))
+		copy(p[controlKeyedSumOff:], keys.Sum(sumKindControl, p[controlPIDOff:controlKeyedSumOff]))
+		binary.LittleEndian.PutUint32(p[controlChecksumOff:], crc32.Checksum(p[controlPIDOff:], castagnoli()))
 	}
 	return p
 }
 
-// checkNote reports whether a note of an encrypted file is one that somebody with the
-// key wrote.
-func checkNote(p []byte, keys *seal.Keys) bool {
-	return keys == nil || seal.Same(keys.Sum(sumNote, p[notePID:noteSum]), p[noteSum:noteSum+seal.SumSize])
+// isAuthenticControlRecord reports whether an encoded control record has a valid keyed hash. It is always true if
+// keys is nil.
+func isAuthenticControlRecord(p []byte, keys *seal.Keys) bool {
+	return keys == nil || seal.Same(keys.Sum(sumKindControl, p[controlPIDOff:controlKeyedSumOff]), p[controlKeyedSumOff:controlKeyedSumOff+seal.SumSize])
 }
 
-// markSum returns the value a mark stores for the checksum of a frame. The checksum is
-// computed from what the log holds, so an encrypted file has a keyed hash of it.
-func markSum(sum [8]byte, keys *seal.Keys) [8]byte {
+// storedFrameChecksum returns the value that a walPosition stores for a frame's checksum. The checksum is derived
+// from the WAL's plaintext, so an encrypted file stores a keyed hash of it instead.
+func storedFrameChecksum(sum [8]byte, keys *seal.Keys) [8]byte {
 	if keys == nil {
 		return sum
 	}
-	return [8]byte(keys.Sum(sumMark, sum[:]))
+	return [8]byte(keys.Sum(sumKindWALPosition, sum[:]))
 }

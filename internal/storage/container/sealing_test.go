@@ -79,7 +79,7 @@ func TestNothingOfAnEncryptedFileCanBeRead(t *testing.T) {
 		}
 	}
 	look("in use", 3)
-	if n, kind, err := c.readNote(holderOff); err != nil || kind != noteWhole || n.holder != (Holder{PID: int64(os.Getpid())}) {
+	if n, kind, err := c.readControlRecord(headControlOff); err != nil || kind != controlIntact || n.holder != (Holder{PID: int64(os.Getpid())}) {
 		t.Errorf("the note in use: %+v, %v, %v", n, kind, err)
 	}
 	if err := errors.Join(conn.Close(), c.Close()); err != nil {
@@ -156,11 +156,11 @@ func TestALogOfAnEncryptedFileIsItsOwn(t *testing.T) {
 	o := encrypted(t)
 	mine, same, other, plain := killed(t, o), killed(t, o), killed(t, encrypted(t)), killed(t, Options{})
 	frame := func(log string, n int) string {
-		return log[sealedLogHeader+int64(n)*sealedFrame:][:sealedFrame]
+		return log[sealedWALHeaderSize+int64(n)*sealedFrameSize:][:sealedFrameSize]
 	}
 	change := func(log string, n int, to string) string {
-		at := sealedLogHeader + int64(n)*sealedFrame
-		return log[:at] + to + log[at+sealedFrame:]
+		at := sealedWALHeaderSize + int64(n)*sealedFrameSize
+		return log[:at] + to + log[at+sealedFrameSize:]
 	}
 	own := mine["-wal"]
 	for name, log := range map[string]string{
@@ -211,7 +211,7 @@ func TestALogOfAnEncryptedFileIsItsOwn(t *testing.T) {
 func TestWhoLacksTheKeyCannotForge(t *testing.T) {
 	o := encrypted(t)
 	good := sampleOf(t, o)
-	s, err := decodeSlot(good[:PageSize])
+	s, err := decodeSuperblock(good[:PageSize])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,9 +224,9 @@ func TestWhoLacksTheKeyCannotForge(t *testing.T) {
 			}
 		}),
 		"notes": edit(good, func(p []byte) {
-			for _, at := range []int64{holderOff, s.noteOffset()} {
-				n, _ := decodeNote(p[at : at+noteSize])
-				n.spent = mark{}
+			for _, at := range []int64{headControlOff, s.trailerControlOffset()} {
+				n, _ := decodeControlRecord(p[at : at+controlSize])
+				n.retiredWAL = walPosition{}
 				copy(p[at:], n.encode())
 			}
 		}),
@@ -317,8 +317,8 @@ func TestSlotsSurviveACrash(t *testing.T) {
 func FuzzLogReader(f *testing.F) {
 	o := encrypted(f)
 	log := killed(f, o)["-wal"]
-	f.Add([]byte(log[:3*sealedFrame]), int64(0), 5000)
-	f.Add([]byte(log[:sealedLogHeader+100]), int64(logHeader), frameSize)
+	f.Add([]byte(log[:3*sealedFrameSize]), int64(0), 5000)
+	f.Add([]byte(log[:sealedWALHeaderSize+100]), int64(walHeaderSize), frameSize)
 	f.Add([]byte{}, int64(1<<40), 1)
 	keys := o.Seal.Key.Of([16]byte{}, nil)
 	f.Fuzz(func(t *testing.T, data []byte, off int64, n int) {
@@ -326,8 +326,8 @@ func FuzzLogReader(f *testing.F) {
 			return
 		}
 		p := make([]byte, n)
-		got, err := (&logReader{bytes.NewReader(data), keys}).ReadAt(p, off)
-		if got < n && !isEOF(err) || got > 0 && off+int64(got) > plainLogSize(int64(len(data))) {
+		got, err := (&sealedWALReader{bytes.NewReader(data), keys}).ReadAt(p, off)
+		if got < n && !isEOF(err) || got > 0 && off+int64(got) > plainWALSize(int64(len(data))) {
 			t.Fatalf("%d bytes from %d on: %d, %v", n, off, got, err)
 		}
 		if len(bytes.Trim(p, "\x00")) > 0 {

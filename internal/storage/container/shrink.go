@@ -8,11 +8,11 @@ import (
 	"slices"
 )
 
-// Punch gives the whole pages of an unreferenced range back to the file system. It
-// reports false where that cannot be done. The range reads as zeros, or as what it
-// held, until something is written to it.
+// Punch turns the whole pages within an unreferenced range into a hole, which returns their space to the file
+// system. It reports false if the file system cannot do that. Until the range is written again, it reads as zeros
+// or as its old content.
 func (c *Container) Punch(off, n int64) (bool, error) {
-	if err := c.mayReuse(); err != nil {
+	if err := c.checkMayReuseSpace(); err != nil {
 		return false, err
 	}
 	begin, end := align(off, PageSize), (off+n)/PageSize*PageSize
@@ -22,7 +22,7 @@ func (c *Container) Punch(off, n int64) (bool, error) {
 	return c.disk.punch(begin, end-begin)
 }
 
-// Erase is Punch, and also writes zeros over what is left of the range.
+// Erase is like Punch, but also writes zeros over the parts of the range that did not become a hole.
 func (c *Container) Erase(off, n int64) (punched bool, err error) {
 	if punched, err = c.Punch(off, n); err != nil {
 		return false, err
@@ -34,7 +34,8 @@ func (c *Container) Erase(off, n int64) (punched bool, err error) {
 	return true, cmp.Or(c.zero(off, begin), c.zero(end, off+n))
 }
 
-// zero writes only where there are other bytes, so that no hole takes room again.
+// zero overwrites the range [from, until) with zeros. It skips parts that are already zero, so that holes are not
+// allocated again.
 func (c *Container) zero(from, until int64) error {
 	const window = 256 << 10
 	buffer := make([]byte, min(window, until-from))
@@ -55,7 +56,7 @@ func (c *Container) zero(from, until int64) error {
 	return nil
 }
 
-// Sizes returns the file's size, and how many bytes of the file system it takes.
+// Sizes returns the file's size and its disk usage, in bytes.
 func (c *Container) Sizes() (size, stored int64, err error) {
 	info, err := c.disk.file.Stat()
 	if err != nil {
@@ -64,14 +65,14 @@ func (c *Container) Sizes() (size, stored int64, err error) {
 	return info.Size(), storedBytes(info), nil
 }
 
-// TrimPages removes extents after the end of SQLite's database, and returns the freed
-// ranges. Only whole extents are removed, so that their list never outgrows its slot.
-// All of the database must be in the file, with nothing in its log, and nobody may
-// write to it meanwhile. Readers have the same pages at the same places.
+// TrimPages removes the extents after the end of SQLite's database, and returns the freed ranges. Only whole
+// extents are removed, so that the list of extents never outgrows the superblock. The WAL must be fully
+// checkpointed and empty, and nobody may write to the database meanwhile. Readers are not affected, since the
+// remaining pages do not move.
 func (c *Container) TrimPages() ([]Extent, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.mayChange(); err != nil {
+	if err := c.checkMayChange(); err != nil {
 		return nil, err
 	}
 	if err := c.upgrade(); err != nil {
@@ -87,9 +88,10 @@ func (c *Container) TrimPages() ([]Extent, error) {
 		n++
 	}
 	c.ledger.truncate(size)
-	// Salvage must not find old rows there, should the first page be lost.
+	// Blank the unused pages of the last extent, so that a salvage cannot find old rows there if the first page is
+	// lost.
 	unused := max(0, list[:n].capacity()-size)
-	if err := writeBlankPages(c.disk, c.sums, Extent{list[n-1].End() - unused, unused}, size); err != nil {
+	if err := writeBlankPages(c.disk, c.pageSums, Extent{list[n-1].End() - unused, unused}, size); err != nil {
 		return nil, err
 	}
 	if n == len(list) {
@@ -97,24 +99,24 @@ func (c *Container) TrimPages() ([]Extent, error) {
 	}
 	gone := append(slices.Clone(list[n:]), Extent{c.super.trailer, trailerSize})
 	from := c.tail
-	at, err := c.take(trailerSize, PageSize)
+	at, err := c.allocate(trailerSize, PageSize)
 	if err != nil {
 		return nil, err
 	}
-	err = c.moveTrailer(slices.Clone(list[:n]), at, func() { c.untake(from, Extent{at, trailerSize}) })
+	err = c.moveTrailer(slices.Clone(list[:n]), at, func() { c.undoAllocate(from, Extent{at, trailerSize}) })
 	if err != nil {
 		return nil, err
 	}
-	c.leaveOver(from, at)
-	c.log.Debug("released space for SQLite pages", "path", c.path, "extents", len(gone)-1)
+	c.addLeftover(from, at)
+	c.logger.Debug("released space for SQLite pages", "path", c.path, "extents", len(gone)-1)
 	return gone, nil
 }
 
-// TrailerSize is how many bytes a trailer takes.
+// TrailerSize is the size of the file's trailer, in bytes.
 const TrailerSize = trailerSize
 
-// LowestTrailer returns the lowest possible offset of a trailer, and its current
-// offset.
+// LowestTrailer returns the lowest offset to which the trailer could move, which is the end of the last extent, and
+// the trailer's current offset.
 func (c *Container) LowestTrailer() (earliest, now int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,34 +133,34 @@ func (c *Container) LowerTrailer(at int64) (Extent, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := Extent{c.super.trailer, trailerSize}
-	if err := c.mayChange(); err != nil {
+	if err := c.checkMayChange(); err != nil {
 		return old, err
 	}
 	for _, e := range c.super.extents {
-		if c.isOld() || at%PageSize != 0 || at < e.End() || at+trailerSize > c.tail {
+		if c.isVersion1() || at%PageSize != 0 || at < e.End() || at+trailerSize > c.tail {
 			return old, fmt.Errorf("%s: invalid trailer offset %d", c.path, at)
 		}
 	}
 	return old, c.moveTrailer(c.super.extents, at, func() {})
 }
 
-// EraseStrayTrailers durably overwrites the copies of the superblock, and so of its key
-// slots, that interrupted moves of the trailer have left in free ranges. Nothing may be
-// written to these meanwhile. It reads a few bytes of each free page.
+// EraseStrayTrailers durably overwrites the stray copies of the superblock, with their key slots, that interrupted
+// trailer moves have left in the free ranges. Nothing may be written to those ranges meanwhile. It reads a few
+// bytes of each free page.
 func (c *Container) EraseStrayTrailers(free []Extent) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.mayChange(); err != nil {
+	if err := c.checkMayChange(); err != nil {
 		return err
 	}
-	if c.strayed {
+	if c.mayHaveStrayTrailer {
 		return fmt.Errorf("a failed write may have left a copy of the keys in %s; close it, open it and try again", c.path)
 	}
-	// A copy is known by its own offset, near its end: records fill a free range from the
-	// front, so the magic may be gone while the slots are still there.
+	// Recognize a copy by the trailer offset near its end, which equals the copy's own position. Records fill a
+	// free range from the front, so the magic may be overwritten while the key slots are still there.
 	var own [8]byte
 	for _, e := range free {
-		for page := e.Offset / PageSize * PageSize; page+sbSum <= e.End(); page += PageSize {
+		for page := e.Offset / PageSize * PageSize; page+sbKeyedSum <= e.End(); page += PageSize {
 			n, err := c.disk.readAt(own[:], page+sbTrailer)
 			if err != nil && !isEOF(err) {
 				return err
@@ -172,5 +174,5 @@ func (c *Container) EraseStrayTrailers(free []Extent) error {
 			}
 		}
 	}
-	return c.disk.sync(SyncErased) // also for the zeros of a move that was not interrupted
+	return c.disk.sync(SyncErased) // also syncs the zeros that completed trailer moves have written
 }

@@ -14,25 +14,25 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// Dense reports whether the file's records are dense: they have no padding, and those of small
-// chunks have short headers. That never changes.
+// Dense reports whether the file's chunk records use the dense layout: no padding, and short headers for small
+// chunks. The layout of a file never changes.
 func (c *Container) Dense() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.super.dense()
+	return c.super.isDense()
 }
 
-// Take takes n bytes from the tail and returns where they begin, aligned for a record.
-// Nothing is written: the caller fills the range. After a crash, unreferenced ranges
-// are free again.
+// Take allocates n bytes at the tail of the file and returns their offset, aligned for a chunk record. Nothing is
+// written: the caller fills the range. After a crash, unreferenced ranges are free again.
 func (c *Container) Take(n int64) (int64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.take(n, c.super.recordUnit())
+	return c.allocate(n, c.super.recordUnit())
 }
 
-func (c *Container) take(n, unit int64) (int64, error) {
-	if err := c.mayChange(); err != nil {
+// allocate reserves n bytes at the tail, aligned to unit, and returns their offset. c.mu must be held.
+func (c *Container) allocate(n, unit int64) (int64, error) {
+	if err := c.checkMayChange(); err != nil {
 		return 0, err
 	}
 	off := align(c.tail, unit)
@@ -43,16 +43,16 @@ func (c *Container) take(n, unit int64) (int64, error) {
 	return off, nil
 }
 
-// Tail returns the end of what is in use. After Open that is the end of the
-// file, until SetTail says where the last record ends.
+// Tail returns the end of the used part of the file. After Open that is the end of the file, until SetTail reports
+// where the last chunk record ends.
 func (c *Container) Tail() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.tail
 }
 
-// SetTail says that nothing after end is in use. The file is cut there. Nothing
-// may be taken from the tail or written after end meanwhile.
+// SetTail declares that nothing after end is in use, and truncates the file there. Nothing may be allocated at the
+// tail, or written after end, meanwhile.
 func (c *Container) SetTail(end int64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -61,7 +61,7 @@ func (c *Container) SetTail(end int64) error {
 	}
 	end = max(end, c.super.fixedEnd())
 	if end-c.tail > 0 && end-c.tail < c.super.recordUnit() && !c.readOnly {
-		c.tail = end // a record is padded to where the next one may begin
+		c.tail = end // the last record's padding may extend beyond the end of the file
 	}
 	if end > c.tail && !c.readOnly {
 		return fmt.Errorf("%w: records reach to %d, the file ends at %d", ErrTruncated, end, c.tail)
@@ -69,27 +69,27 @@ func (c *Container) SetTail(end int64) error {
 	if c.readOnly || end == c.tail {
 		return nil
 	}
-	if !c.begun.Load() { // the file is truncated once changes are allowed
+	if !c.changesAllowed.Load() { // the file is truncated once changes are allowed
 		c.tail = end
 		return nil
 	}
-	return c.cut(end)
+	return c.truncateTo(end)
 }
 
-// EndsAt reports whether the file has the size that SetTail would give it. Call it before any change.
+// EndsAt reports whether the file already has the size that SetTail(end) would give it. Call it before any change.
 func (c *Container) EndsAt(end int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.tail == max(align(end, c.super.recordUnit()), c.super.fixedEnd())
 }
 
-// GiveBack truncates the file to from, after which nothing is in use, unless space was
-// taken since the file ended at end. The size promised to other processes is kept
-// unless all is set. It returns the new end, or end if nothing was truncated.
+// GiveBack truncates the file to from, given that the range [from, end) is unused. It does nothing if the tail is
+// no longer at end, because space was allocated meanwhile. Unless all is set, it keeps the minimum size that the
+// superblock records for other processes. It returns the new end, or end if nothing was truncated.
 func (c *Container) GiveBack(from, end int64, all bool) (int64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.mayChange(); err != nil {
+	if err := c.checkMayChange(); err != nil {
 		return end, err
 	}
 	if from = max(from, c.super.fixedEnd()); !all {
@@ -98,31 +98,32 @@ func (c *Container) GiveBack(from, end int64, all bool) (int64, error) {
 	if c.tail != end || from >= end {
 		return end, nil
 	}
-	if err := c.cut(from); err != nil {
+	if err := c.truncateTo(from); err != nil {
 		return end, err
 	}
 	return from, nil
 }
 
-// mayChange returns why nothing in the file may be changed, if so. c.mu is held.
-func (c *Container) mayChange() error {
+// checkMayChange returns an error if the file must not be changed now. c.mu must be held.
+func (c *Container) checkMayChange() error {
 	if c.closed {
 		return ErrClosed
 	}
-	return c.mayReuse()
+	return c.checkMayReuseSpace()
 }
 
-// mayReuse returns why free space may not be changed, if so.
-func (c *Container) mayReuse() error {
-	if !c.begun.Load() {
+// checkMayReuseSpace returns an error if free space must not be written or released now: before Begin, or while a
+// failed commit cannot be erased from the WAL.
+func (c *Container) checkMayReuseSpace() error {
+	if !c.changesAllowed.Load() {
 		return ErrReadOnly
 	}
-	return c.reconciled()
+	return c.finishPendingErase()
 }
 
-// cut makes the file end at end. c.mu is held.
-func (c *Container) cut(end int64) error {
-	if end < c.super.tail { // a promise that must be lowered first
+// truncateTo sets the file's size, and the tail, to end. c.mu must be held.
+func (c *Container) truncateTo(end int64) error {
+	if end < c.super.tail { // lower the superblock's minimum size before truncating
 		if err := c.writeSuper(c.super.extents, end); err != nil {
 			return err
 		}
@@ -141,42 +142,42 @@ func (c *Container) CheckEnd(end int64) error {
 	if err != nil {
 		return err
 	}
-	if max(size, c.extended) < end {
+	if max(size, c.extendTo) < end {
 		return &ShortError{end, fmt.Sprintf("%s has %d bytes, its records reach to %d", c.path, size, end)}
 	}
 	return nil
 }
 
-// Extend has Begin lengthen the file to end, if it is shorter. Until then it counts as that long.
-// Call it before the Container is used concurrently.
+// Extend makes Begin lengthen the file to end, if the file is shorter. Until Begin, the file is treated as having
+// that length. Call Extend before the Container is used concurrently.
 func (c *Container) Extend(end int64) {
-	c.extended = max(c.extended, end)
+	c.extendTo = max(c.extendTo, end)
 	c.tail = max(c.tail, end)
 }
 
-// Reserved returns the ranges that are not records: the head of the file, the
-// extents of SQLite's pages, the trailer, and the leftovers that nobody has taken yet, in order.
+// Reserved returns the ranges that chunk records must not use, sorted by offset: the head of the file, the extents
+// of SQLite's pages, the trailer, and the ranges that Leftovers has not handed out yet.
 func (c *Container) Reserved() []Extent {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	ranges := append(c.super.reserved(), c.leftovers...)
+	ranges := append(c.super.reservedRanges(), c.leftovers...)
 	slices.SortFunc(ranges, func(a, b Extent) int { return cmp.Compare(a.Offset, b.Offset) })
 	return ranges
 }
 
-// WriteAt writes the pieces one after the other, beginning at off, with one
-// system call where there is one for it. The range must have been taken. A
-// failed write may have written a part.
+// WriteAt writes the pieces consecutively, starting at off, with one vectored system call where the platform has
+// one. The range must have been allocated. A failed write may have written a part of the data.
 func (c *Container) WriteAt(off int64, pieces ...[]byte) error {
-	if err := cmp.Or(c.mayReuse(), c.reserve.check()); err != nil {
+	if err := cmp.Or(c.checkMayReuseSpace(), c.reserve.check()); err != nil {
 		return err
 	}
 	return c.disk.write(off, pieces...)
 }
 
-// Rewrite writes a record again at the place that it has. It works while the reserve is lent.
+// Rewrite writes an existing chunk record again at its current offset. Unlike WriteAt, it works while the disk
+// reserve is lent; see LendReserve.
 func (c *Container) Rewrite(off int64, record []byte) error {
-	if err := c.mayReuse(); err != nil {
+	if err := c.checkMayReuseSpace(); err != nil {
 		return err
 	}
 	return c.disk.write(off, record)
@@ -193,13 +194,12 @@ func (c *Container) ReadPieces(off int64, pieces ...[]byte) error {
 	return readPieces(c.disk.file, off, pieces)
 }
 
-// Sync makes durable what was written before. After an error, what was written
-// since the last good Sync may be lost, even when a later Sync succeeds.
+// Sync makes all earlier writes durable. After an error, anything written since the last successful Sync may be
+// lost, even if a later Sync succeeds.
 func (c *Container) Sync() error { return c.disk.sync(SyncRecords) }
 
-// growPages adds room for SQLite's database up to need bytes. The new pages are on the
-// disk before the superblock references them, and the superblock is on the disk before
-// SQLite uses them.
+// growPages adds an extent so that SQLite's database can have need bytes. The new pages are on the disk before the
+// superblock references them, and the superblock is on the disk before SQLite uses them.
 func (c *Container) growPages(need int64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -207,44 +207,44 @@ func (c *Container) growPages(need int64) error {
 	if need <= have {
 		return nil
 	}
-	size := c.super.growth(need)
+	size := c.super.nextExtentSize(need)
 	from := c.tail
-	off, err := c.take(size+trailerSize, PageSize)
+	off, err := c.allocate(size+trailerSize, PageSize)
 	if err != nil {
 		return err
 	}
 	e, taken := Extent{off, size}, Extent{off, size + trailerSize}
-	longer := c.super.extents.with(e)
+	longer := c.super.extents.appended(e)
 	if len(longer) > c.super.maxExtents() {
 		return fmt.Errorf("%s: SQLite's database needs %d bytes, more than the file's list of extents can name", c.path, need)
 	}
-	if err := writeBlankPages(c.disk, c.sums, e, have); err != nil {
-		c.untake(from, taken)
+	if err := writeBlankPages(c.disk, c.pageSums, e, have); err != nil {
+		c.undoAllocate(from, taken)
 		return err
 	}
 	old := c.super.trailer
-	if err := c.moveTrailer(longer, e.End(), func() { c.untake(from, taken) }); err != nil {
+	if err := c.moveTrailer(longer, e.End(), func() { c.undoAllocate(from, taken) }); err != nil {
 		return err
 	}
 	if old != 0 {
-		c.leaveOver(old, old+trailerSize)
+		c.addLeftover(old, old+trailerSize)
 	}
-	c.leaveOver(from, off)
-	c.log.Debug("added space for SQLite pages", "path", c.path, "offset", off, "size", size)
+	c.addLeftover(from, off)
+	c.logger.Debug("added space for SQLite pages", "path", c.path, "offset", off, "size", size)
 	return nil
 }
 
-// leaveOver notes a range for Leftovers. c.mu is held.
-func (c *Container) leaveOver(from, until int64) {
+// addLeftover records the unused range [from, until) for Leftovers. c.mu must be held.
+func (c *Container) addLeftover(from, until int64) {
 	from = align(from, c.super.recordUnit())
 	if from < until {
 		c.leftovers = append(c.leftovers, Extent{from, until - from})
 	}
 }
 
-// Leftovers hands over the ranges that growing and trimming the pages have left unused since the
-// last call: former trailers, and the gaps before ranges that begin at a page. They lie between the
-// extents, so the file cannot be truncated below them until the caller frees them.
+// Leftovers hands over the ranges that adding and trimming extents have left unused since the last call: former
+// trailers, and alignment gaps. These ranges lie between the extents, so the file cannot be truncated below them
+// until the caller frees them.
 func (c *Container) Leftovers() []Extent {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -253,51 +253,51 @@ func (c *Container) Leftovers() []Extent {
 	return ranges
 }
 
-// untake gives a range back when it is still the last one that was taken.
-func (c *Container) untake(from int64, e Extent) {
+// undoAllocate resets the tail to from, if e is still the last range that was allocated.
+func (c *Container) undoAllocate(from int64, e Extent) {
 	if c.tail == e.End() {
 		c.tail = from
 	}
 }
 
-// writeSuper makes a new superblock durable and then makes it current. The slot known
-// to be intact is written last, as a copy, once the other one is safe. c.mu is held or
-// nobody else has the Container yet.
+// writeSuper durably writes a superblock with the given extents and tail, and makes it current. c.mu must be held,
+// unless nobody else has the Container yet.
 func (c *Container) writeSuper(list extents, tail int64) error {
 	next := c.super
 	next.extents, next.tail = list, tail
 	return c.replaceSuper(next)
 }
 
-// replaceSuper does the work of writeSuper.
+// replaceSuper durably writes next as the new superblock, and makes it current. The slot that is known to be intact
+// is overwritten last, once the other slot is synced.
 func (c *Container) replaceSuper(next superblock) error {
 	next.generation = c.super.generation + 1
-	if !c.durable {
+	if !c.slotIsDurable {
 		// A slot found at open may have been written by a process just before it died,
 		// and exist only in the kernel's cache.
 		if err := c.disk.sync(SyncSuperblock); err != nil {
 			return err
 		}
-		c.durable = true
+		c.slotIsDurable = true
 	}
 	p := c.encodeSuper(&next)
-	other := slots - 1 - c.slot
-	c.super.generation++ // never used twice, even if this fails half way
+	other := superblockSlots - 1 - c.intactSlot
+	c.super.generation++ // never reuse a generation, even if this write fails partway
 	if err := c.disk.write(int64(other)*PageSize, p); err != nil {
 		return err
 	}
 	if err := c.disk.sync(SyncSuperblock); err != nil {
 		return err
 	}
-	whole := c.slot
-	c.super, c.slot = next, other
-	c.pages.Store(&next.extents)
-	// Durable with the next sync; until then the slot just written is enough.
+	whole := c.intactSlot
+	c.super, c.intactSlot = next, other
+	c.pageExtents.Store(&next.extents)
+	// The second slot becomes durable with the next sync. Until then the slot just synced is enough.
 	return c.disk.write(int64(whole)*PageSize, p)
 }
 
-// reloadPages learns of extents that the writer added since. Only a read-only
-// Container has anything to learn.
+// reloadPages reads the superblock again, to pick up the writer's changes to the extents. It does nothing in a
+// writer, which always has the current superblock.
 func (c *Container) reloadPages() error {
 	if !c.readOnly {
 		return nil
@@ -312,8 +312,8 @@ func (c *Container) reloadPages() error {
 		return fmt.Errorf("%w: another file took the place of %s", ErrPage, c.path)
 	}
 	if s.generation > c.super.generation {
-		c.super, c.slot = *s, slot
-		c.pages.Store(&s.extents)
+		c.super, c.intactSlot = *s, slot
+		c.pageExtents.Store(&s.extents)
 	}
 	return nil
 }
@@ -324,11 +324,11 @@ type Extent struct{ Offset, Size int64 }
 // End returns the offset of the first byte after the extent.
 func (e Extent) End() int64 { return e.Offset + e.Size }
 
-// extents are the ranges that hold SQLite's main database, in its order. The
-// list only grows, and a list that others read is never changed.
+// extents lists the file ranges that hold SQLite's main database, in page order. A list that others may be reading
+// is never modified; it is replaced.
 type extents []Extent
 
-// capacity returns how many bytes of SQLite's database there is room for.
+// capacity returns the total size of the extents, in bytes.
 func (x extents) capacity() (n int64) {
 	for _, e := range x {
 		n += e.Size
@@ -336,8 +336,8 @@ func (x extents) capacity() (n int64) {
 	return n
 }
 
-// locate returns where in the file a page of SQLite's database is stored, given its
-// offset there. It reports false when the offset lies beyond the extents.
+// locate converts an offset in SQLite's database to an offset in the file. It reports false when the offset lies
+// beyond the extents.
 func (x extents) locate(off int64) (int64, bool) {
 	if off < 0 {
 		return 0, false
@@ -351,8 +351,9 @@ func (x extents) locate(off int64) (int64, bool) {
 	return 0, false
 }
 
-// with returns a list that has e at its end, joined to the last when they touch.
-func (x extents) with(e Extent) extents {
+// appended returns a copy of the list with e added at the end. If e directly follows the last extent, the two are
+// merged.
+func (x extents) appended(e Extent) extents {
 	longer := slices.Clone(x)
 	if last := len(longer) - 1; last >= 0 && longer[last].End() == e.Offset {
 		longer[last].Size += e.Size
@@ -361,7 +362,8 @@ func (x extents) with(e Extent) extents {
 	return append(longer, e)
 }
 
-// check reports whether the list can be right for a file with the given tail.
+// check returns an error unless the extents are page-aligned, do not overlap, and lie between the file's head and
+// the given tail.
 func (x extents) check(tail int64) error {
 	if tail < headSize {
 		return fmt.Errorf("the tail %d lies within the head", tail)
@@ -384,25 +386,26 @@ func (x extents) check(tail int64) error {
 	return nil
 }
 
-// Removing files and forgetting them are commits, and so need room before they make any. A server
-// whose clients have filled its volume has nobody to free that room. So it keeps a reserve: a file
-// without a name beside the database, which it gives up for the length of such a commit.
-
-// reserveBytes is the size of the reserve. It holds the log of some hundred removals.
+// reserveBytes is the size of the disk reserve. It is enough for the WAL frames of a few hundred removals.
 const reserveBytes = 4 << 20
 
-// reserve is the room that a holder keeps.
-type reserve struct {
-	mu    sync.Mutex
-	file  *os.File // nil while none is kept
-	size  int64
-	users int // of its room, which the file lacks meanwhile
-	// lent says that there are users. Records are refused then, or uploads would take the room.
-	lent atomic.Bool
+// diskReserve is disk space that a holder sets aside, as an unnamed file next to the database.
+//
+// Removing files and forgetting them are commits, so they need free space before they free any. A server whose
+// clients have filled its volume has nobody to free that space. So the server releases its reserve for the duration
+// of such a commit.
+type diskReserve struct {
+	mu        sync.Mutex
+	file      *os.File // nil while no reserve is kept
+	size      int64
+	borrowers int // number of active LendReserve calls; the file is empty meanwhile
+	// isLent is set while there are borrowers. New chunk records are refused meanwhile, so that uploads cannot use
+	// up the released space.
+	isLent atomic.Bool
 }
 
-// KeepReserve keeps a reserve until DropReserve or Close, and takes what that lacks as far as the volume
-// has room. If its file cannot be made, there is none.
+// KeepReserve sets aside reserveBytes of disk space until DropReserve or Close. If the volume is too full, it takes
+// what it can, and a later call tops the reserve up. If the reserve's file cannot be created, there is no reserve.
 func (c *Container) KeepReserve() {
 	r := &c.reserve
 	r.mu.Lock()
@@ -413,24 +416,24 @@ func (c *Container) KeepReserve() {
 	r.fill()
 }
 
-// DropReserve gives up the reserve, if there is one.
+// DropReserve releases the reserved disk space, if there is any.
 func (c *Container) DropReserve() {
 	r := &c.reserve
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.file != nil {
-		_, _ = r.file.Truncate(0), r.file.Close() // nothing in it matters
+		_, _ = r.file.Truncate(0), r.file.Close() // the file's content does not matter
 	}
 	r.file, r.size = nil, 0
 }
 
-func (r *reserve) fill() {
-	if r.file == nil || r.users > 0 || r.size >= reserveBytes {
+func (r *diskReserve) fill() {
+	if r.file == nil || r.borrowers > 0 || r.size >= reserveBytes {
 		return
 	}
 	piece := make([]byte, 64<<10)
 	for r.size < reserveBytes {
-		_, _ = rand.Read(piece) // zeros might take no room
+		_, _ = rand.Read(piece) // random bytes, since a file system may compress zeros
 		n, err := r.file.WriteAt(piece, r.size)
 		r.size += int64(n)
 		if err != nil {
@@ -439,8 +442,8 @@ func (r *reserve) fill() {
 	}
 }
 
-// LendReserve frees the reserve's room until takeBack is called, and reports whether there is a
-// reserve. Meanwhile no record can be written.
+// LendReserve releases the reserved disk space until takeBack is called, and reports whether there is a reserve.
+// Meanwhile no new chunk record can be written.
 func (c *Container) LendReserve() (takeBack func(), ok bool) {
 	r := &c.reserve
 	r.mu.Lock()
@@ -448,23 +451,23 @@ func (c *Container) LendReserve() (takeBack func(), ok bool) {
 	if r.file == nil {
 		return nil, false
 	}
-	r.users++
-	r.lent.Store(true)
+	r.borrowers++
+	r.isLent.Store(true)
 	if r.file.Truncate(0) == nil {
 		r.size = 0
 	}
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.users--
+		r.borrowers--
 		r.fill()
-		r.lent.Store(r.users > 0)
+		r.isLent.Store(r.borrowers > 0)
 	}, true
 }
 
-// check refuses a record while the reserve is lent.
-func (r *reserve) check() error {
-	if r.lent.Load() {
+// check returns ENOSPC while the reserve is lent, so that no new chunk record is written.
+func (r *diskReserve) check() error {
+	if r.isLent.Load() {
 		return fmt.Errorf("the last room is being used to free space: %w", syscall.ENOSPC)
 	}
 	return nil

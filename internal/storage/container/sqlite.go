@@ -20,8 +20,8 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/addressspace"
 )
 
-// DSN returns the URI to open SQLite connections with, by sqlite3.OpenFlags and
-// OPEN_URI. Run [Pragmas] on each before anything else.
+// DSN returns the URI for opening SQLite connections with sqlite3.OpenFlags and OPEN_URI. Run [Pragmas] on each
+// connection before anything else.
 func (c *Container) DSN() string {
 	uri := url.URL{Scheme: "file", Opaque: url.PathEscape(c.path)}
 	dsn := uri.String() + "?vfs=" + c.vfsName
@@ -38,21 +38,23 @@ func (c *Container) DSN() string {
 func Pragmas() []string {
 	return []string{
 		`PRAGMA synchronous = FULL`,
-		`PRAGMA fullfsync = ON`, // Darwin: through the drive's cache
+		`PRAGMA fullfsync = ON`, // on Darwin, flush the drive's cache too
 		`PRAGMA checkpoint_fullfsync = ON`,
 		`PRAGMA cell_size_check = ON`,
-		`PRAGMA secure_delete = ON`, // or salvage may find old rows on free pages
+		`PRAGMA secure_delete = ON`, // otherwise a salvage may find old rows on free pages
 		`PRAGMA trusted_schema = OFF`,
 		`PRAGMA temp_store = MEMORY`,
 		`PRAGMA mmap_size = 0`,
-		`PRAGMA journal_size_limit = 8240032`, // 2,000 frames: twice the usual log, to which it returns after a long read
+		// 2,000 frames, twice the usual WAL size; a WAL that grew during a long read shrinks to this.
+		`PRAGMA journal_size_limit = 8240032`,
 	}
 }
 
 // busyTimeout bounds a connection's wait for SQLite's locks, which other processes hold briefly.
 const busyTimeout = 30 * time.Second
 
-// connect returns a writer's connection that has read the database. It waits for no lock from then on.
+// connect opens a read-write SQLite connection, and runs the pragmas, which read the database. The returned
+// connection does not wait for locks.
 func (c *Container) connect() (*sqlite3.Conn, error) {
 	conn, err := addressspace.OpenSQLite(c.DSN(), sqlite3.OPEN_READWRITE|sqlite3.OPEN_URI)
 	if err != nil {
@@ -65,24 +67,24 @@ func (c *Container) connect() (*sqlite3.Conn, error) {
 	return conn, nil
 }
 
-// checkpoint writes a leftover log back into the file. SQLite does so itself when the
-// last connection to close may write and no other process reads.
+// checkpoint writes a leftover WAL back into the file. SQLite does that itself only if the last connection to close
+// may write and no other process is reading.
 func (c *Container) checkpoint() error {
 	if moved := c.CheckAtPath(); moved != nil {
-		c.notes.Lock()
-		defer c.notes.Unlock()
-		if c.log0.log.frames == 0 {
+		c.controlMu.Lock()
+		defer c.controlMu.Unlock()
+		if c.control.wal.frames == 0 {
 			return nil
 		}
-		return fmt.Errorf("the latest commits are only in the log, %s: %w", c.logPath(), moved)
+		return fmt.Errorf("the latest commits are only in the log, %s: %w", c.walPath(), moved)
 	}
-	info, err := os.Stat(c.logPath())
+	info, err := os.Stat(c.walPath())
 	if err != nil || info.Size() == 0 {
 		return nil
 	}
 	conn, err := c.connect()
 	if err == nil {
-		// A reader elsewhere may keep the log; then the next writer does this.
+		// A reader in another process may block the checkpoint. The next writer then does it.
 		if _, _, err = conn.WALCheckpoint("main", sqlite3.CHECKPOINT_TRUNCATE); errors.Is(err, sqlite3.BUSY) {
 			err = nil
 		}
@@ -94,45 +96,45 @@ func (c *Container) checkpoint() error {
 	return err
 }
 
-// database is the VFS of one Container. The main database is in our file; the
-// log and the shared memory are beside it; temporary files are the system's.
-type database struct{ c *Container }
+// containerVFS is the SQLite VFS of one Container. The main database is in the Container's extents, and the WAL and
+// the shared-memory file are next to the Container's file. Temporary files go to the default VFS.
+type containerVFS struct{ c *Container }
 
-var _ vfs.VFSFilename = (*database)(nil)
+var _ vfs.VFSFilename = (*containerVFS)(nil)
 
-func (d *database) system() vfs.VFS { return vfs.Find("") }
+func (d *containerVFS) defaultVFS() vfs.VFS { return vfs.Find("") }
 
-// FullPathname implements vfs.VFS. The path was resolved when it was opened, and
-// doing so again might find another file.
-func (d *database) FullPathname(name string) (string, error) { return name, nil }
+// FullPathname implements vfs.VFS. It returns name unchanged: Open has already resolved the path, and resolving it
+// again might find another file.
+func (d *containerVFS) FullPathname(name string) (string, error) { return name, nil }
 
-// Access implements vfs.VFS. A rollback journal is never ours: one found next to the
+// Access implements vfs.VFS. It hides rollback journals: our databases never have one, so a journal next to the
 // file must not be played back into it.
-func (d *database) Access(name string, flags vfs.AccessFlag) (bool, error) {
+func (d *containerVFS) Access(name string, flags vfs.AccessFlag) (bool, error) {
 	switch {
-	case strings.HasSuffix(name, journal), d.c.immutable:
+	case strings.HasSuffix(name, journalSuffix), d.c.immutable:
 		return false, nil
-	case name != d.c.path+usualNames.log():
-		return d.system().Access(name, flags)
-	case d.c.logHidden():
+	case name != d.c.path+defaultAuxNames.walSuffix():
+		return d.defaultVFS().Access(name, flags)
+	case d.c.isWALHidden():
 		return false, nil
 	}
-	return d.system().Access(d.c.logPath(), flags)
+	return d.defaultVFS().Access(d.c.walPath(), flags)
 }
 
 // Delete implements vfs.VFS.
-func (d *database) Delete(name string, sync bool) error {
-	if name != d.c.path+usualNames.log() {
-		return d.system().Delete(name, sync)
+func (d *containerVFS) Delete(name string, sync bool) error {
+	if name != d.c.path+defaultAuxNames.walSuffix() {
+		return d.defaultVFS().Delete(name, sync)
 	}
-	// SQLite deletes a log whose pages are all in the file, durably.
-	if err := d.c.changeable(); err != nil {
+	// SQLite deletes a WAL only when all of its pages are durably in the file.
+	if err := d.c.checkSQLiteMayWrite(); err != nil {
 		return err
 	}
-	if err := d.c.endLog(); err != nil {
+	if err := d.c.endWAL(); err != nil {
 		return vfs.SystemError(err, sqlite3.IOERR_DELETE)
 	}
-	err := d.c.removeLog(removeAny)
+	err := d.c.removeWAL(removeIfExists)
 	if err == nil && sync {
 		err = system.SyncDir(d.c.dir())
 	}
@@ -140,7 +142,7 @@ func (d *database) Delete(name string, sync bool) error {
 }
 
 // Open implements vfs.VFS; SQLite calls OpenFilename instead.
-func (d *database) Open(name string, flags vfs.OpenFlag) (vfs.File, vfs.OpenFlag, error) {
+func (d *containerVFS) Open(name string, flags vfs.OpenFlag) (vfs.File, vfs.OpenFlag, error) {
 	if name == "" {
 		return d.OpenFilename(nil, flags)
 	}
@@ -148,22 +150,22 @@ func (d *database) Open(name string, flags vfs.OpenFlag) (vfs.File, vfs.OpenFlag
 }
 
 // OpenFilename implements vfs.VFSFilename.
-func (d *database) OpenFilename(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, vfs.OpenFlag, error) {
+func (d *containerVFS) OpenFilename(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, vfs.OpenFlag, error) {
 	switch {
 	case flags&vfs.OPEN_MAIN_DB != 0:
 		return d.openMain(name, flags)
 	case flags&vfs.OPEN_WAL != 0:
-		return newLogFile(d.c), flags, nil
+		return newWALFile(d.c), flags, nil
 	case flags&(vfs.OPEN_MAIN_JOURNAL|vfs.OPEN_SUPER_JOURNAL) != 0:
-		return nil, 0, sqlite3.CANTOPEN // the database never leaves the log mode
+		return nil, 0, sqlite3.CANTOPEN // the database is always in WAL mode
 	case d.c.keys != nil:
-		// A temporary file may hold all of the tables. It gets a random key that is kept nowhere.
-		return vfsutil.WrapOpenFilename(xts.Wrap(d.system(), nil), name, flags)
+		// A temporary file may hold all of the tables, so encrypt it with a random key that is never stored.
+		return vfsutil.WrapOpenFilename(xts.Wrap(d.defaultVFS(), nil), name, flags)
 	}
-	return vfsutil.WrapOpenFilename(d.system(), name, flags)
+	return vfsutil.WrapOpenFilename(d.defaultVFS(), name, flags)
 }
 
-func (d *database) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, vfs.OpenFlag, error) {
+func (d *containerVFS) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, vfs.OpenFlag, error) {
 	if name.String() != d.c.path {
 		return nil, 0, vfs.SystemError(errors.New("not the file of this VFS: "+name.String()), sqlite3.CANTOPEN)
 	}
@@ -171,15 +173,16 @@ func (d *database) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, v
 	if d.c.readOnly {
 		flags = flags&^vfs.OPEN_READWRITE | vfs.OPEN_READONLY
 	}
-	file, flags, err := vfsutil.WrapOpenFilename(d.system(), name, flags)
+	file, flags, err := vfsutil.WrapOpenFilename(d.defaultVFS(), name, flags)
 	if err != nil {
 		return nil, flags, err
 	}
-	// SQLite's locks would be on another file, and the side files that one's.
+	// If the database has moved, SQLite has just opened another file, and would use that file's locks and auxiliary
+	// files.
 	if err := d.c.CheckAtPath(); err != nil {
 		return nil, flags, vfs.SystemError(errors.Join(err, file.Close()), sqlite3.CANTOPEN)
 	}
-	m := &mainFile{File: file, c: d.c, memory: vfsutil.WrapSharedMemory(file)}
+	m := &mainFile{File: file, c: d.c, shm: vfsutil.WrapSharedMemory(file)}
 	if d.c.immutable {
 		return m, flags, nil
 	}
@@ -188,18 +191,18 @@ func (d *database) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, v
 		if err != nil {
 			return nil, flags, vfs.SystemError(errors.Join(err, file.Close()), sqlite3.CANTOPEN)
 		}
-		m.File = &farLocks{File: file, locks: far}
+		m.File = &windowsLockShim{File: file, locks: far}
 	}
-	// Creating it here gives it the database's permissions and not those of a new file.
-	// It stays writable for its owner, or a reader of a read-only file would make the next writer fail.
-	if f, err := d.c.openSide(d.c.memoryPath(), os.O_RDWR|os.O_CREATE, d.c.mode|0o200); err == nil {
-		_ = f.Close() // it was only made
+	// Create the shared-memory file here, so that it gets the database's permissions instead of the defaults. Keep
+	// it writable for its owner; otherwise a reader of a read-only database would make the next writer fail.
+	if f, err := d.c.openAuxFile(d.c.shmPath(), os.O_RDWR|os.O_CREATE, d.c.mode|0o200); err == nil {
+		_ = f.Close() // nothing was written
 	}
-	if d.c.side.names != usualNames {
-		m.memory = vfs.NewSharedMemory(d.c.memoryPath(), flags)
+	if d.c.aux.names != defaultAuxNames {
+		m.shm = vfs.NewSharedMemory(d.c.shmPath(), flags)
 	}
-	if system.Windows && m.memory != nil {
-		m.memory = polledMemory{m.memory}
+	if system.Windows && m.shm != nil {
+		m.shm = polledMemory{m.shm}
 	}
 	return m, flags, nil
 }
@@ -208,74 +211,80 @@ func (d *database) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, v
 // SQLite then sleeps and tries again, as it does in its default build.
 type polledMemory struct{ vfs.SharedMemory }
 
-// indexHeader is the size of the header of the log's index, with which the shared memory begins.
-const indexHeader = 48
+// walIndexHeaderSize is the size of the WAL index header, which is at the start of the shared-memory file.
+const walIndexHeaderSize = 48
 
-// stamps reads that header.
-type stamps struct {
-	open sync.Once
-	file *os.File // nil if it cannot be opened
+// stampReader holds the descriptor through which Stamp reads the shared-memory file.
+type stampReader struct {
+	openOnce sync.Once
+	file     *os.File // nil if the shared-memory file cannot be opened
 }
 
-// Stamp returns a value that each commit of any process changes as it becomes visible, and whether it
-// could be read. A connection must be open, which keeps the shared memory in place.
+// Stamp returns a value that changes whenever a commit of any process becomes visible, and reports whether the
+// value could be read. A SQLite connection must be open, so that the shared-memory file is not removed.
 //
-// It is the first copy of the header of the log's index. That counts the commits and has the log's
-// salts, and SQLite writes it last of all (https://sqlite.org/walformat.html).
-func (c *Container) Stamp() (stamp [indexHeader]byte, known bool) {
+// The value is the first copy of the WAL index header. That header has a commit counter and the WAL's salts, and
+// SQLite writes it as the last step of a commit (https://sqlite.org/walformat.html).
+func (c *Container) Stamp() (stamp [walIndexHeaderSize]byte, known bool) {
 	if c.immutable {
-		return stamp, true // no writer can come
+		return stamp, true // writers are locked out, so nothing changes
 	}
 	if system.Windows {
-		return stamp, false // it does not promise that a read sees what was written to a mapping
+		return stamp, false // Windows does not guarantee that a read sees writes to a mapping
 	}
-	c.stamps.open.Do(func() { c.stamps.file, _ = os.Open(c.memoryPath()) }) // reading a nil file fails
-	_, err := c.stamps.file.ReadAt(stamp[:], 0)
-	const initialized = 12 // the offset of a byte that says so
+	c.stampReader.openOnce.Do(func() { c.stampReader.file, _ = os.Open(c.shmPath()) }) // reading a nil file fails
+	_, err := c.stampReader.file.ReadAt(stamp[:], 0)
+	const initialized = 12 // offset of the header's isInit byte
 	return stamp, err == nil && stamp[initialized] == 1
 }
 
-func (s *stamps) close() { _ = s.file.Close() } // it was only read
+func (s *stampReader) close() { _ = s.file.Close() } // the file was only read, so Close cannot lose data
 
-// A process checks the tables' version only when it opens the file. So a writer that raises the version must
-// know whether a process of release 0.7 or earlier has the file open. Such a process does not announce its release.
+// earlierReleaseByte is the last byte of SQLite's shared lock range. A lock on it reveals a process of release 0.7
+// or earlier.
 //
-// Its locks show it. Every open SQLite connection holds a shared lock on one range of bytes. Connections of this
-// release unlock the last byte of that range, which is safe: SQLite's exclusive lock needs the whole range.
-// So a lock on the last byte belongs to an earlier release.
-const earlierByte = sqliteLocks + sqliteLockBytes - 1
+// A process checks the tables' version only when it opens the file. So a writer that upgrades the tables must know
+// whether a process of release 0.7 or earlier has the file open, but such a process does not announce its release.
+//
+// Every open SQLite connection holds a shared lock on one range of bytes. Connections of later releases unlock the
+// last byte of that range. That is safe, because SQLite's exclusive lock needs the whole range.
+const earlierReleaseByte = sqliteLockOffset + sqliteLockBytes - 1
 
-// earlierPatience is how long to wait for that byte. A connection of this release holds it briefly while it opens.
-const earlierPatience = 250 * time.Millisecond
+// earlierReleaseTimeout is how long ExcludeEarlier waits for earlierReleaseByte. A connection of the current
+// release also holds that byte briefly while it opens.
+const earlierReleaseTimeout = 250 * time.Millisecond
 
-// Lock implements vfs.File.
+// Lock implements vfs.File. After taking a shared lock it unlocks earlierReleaseByte, to show that this process is
+// newer than release 0.7.
 func (f *mainFile) Lock(level vfs.LockLevel) error {
 	err := f.File.Lock(level)
 	if err == nil && level == vfs.LOCK_SHARED {
-		system.ReleaseByte(f.File, earlierByte)
+		system.ReleaseByte(f.File, earlierReleaseByte)
 	}
 	return err
 }
 
-// ErrEarlierRelease is the error of ExcludeEarlier.
+// ErrEarlierRelease is returned by ExcludeEarlier if a process that may be of release 0.7 or earlier has the file
+// open.
 var ErrEarlierRelease = errors.New("a process that may be of release 0.7 or earlier has the database open")
 
-// ExcludeEarlier keeps processes of release 0.7 or earlier out until AdmitEarlier. No connection can be opened
-// meanwhile. On Windows, any other process counts as one of those.
+// ExcludeEarlier keeps processes of release 0.7 or earlier from opening the file until AdmitEarlier. No SQLite
+// connection can be opened meanwhile. It returns ErrEarlierRelease if such a process already has the file open. On
+// Windows, every other process counts as an earlier release.
 func (c *Container) ExcludeEarlier() error {
-	at := int64(earlierByte)
+	at := int64(earlierReleaseByte)
 	if system.Windows {
-		at = presentByte
+		at = presenceByte
 	}
-	err := c.locks.wait(at, true, earlierPatience, nil)
+	err := c.locks.acquire(at, true, earlierReleaseTimeout, nil)
 	if errors.Is(err, errLockTaken) {
 		return ErrEarlierRelease
 	}
 	return err
 }
 
-// AdmitEarlier ends what ExcludeEarlier has begun, if anything.
+// AdmitEarlier releases the lock that ExcludeEarlier took, if any.
 func (c *Container) AdmitEarlier() {
-	c.locks.Release(earlierByte)
-	_ = c.locks.Set(presentByte, false) // it has that lock already
+	c.locks.Release(earlierReleaseByte)
+	_ = c.locks.Set(presenceByte, false) // cannot fail: the Container already holds this byte
 }

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// storedBytes returns how much of the file system a file takes.
+// storedBytes returns the disk space that a file occupies, which excludes its holes.
 func storedBytes(info fs.FileInfo) int64 {
 	if s, ok := info.Sys().(*syscall.Stat_t); ok {
 		return s.Blocks * 512

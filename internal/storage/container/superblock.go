@@ -11,66 +11,67 @@ import (
 
 // The layout of a file. Everything is little endian.
 const (
-	// FormatVersion is the newest version.
+	// FormatVersion is the newest version of the file format.
 	FormatVersion = encryptedVersion
 
-	// The versions of new files. Their records are dense: they have no padding, and those of
-	// small chunks have short headers.
+	// plainVersion and encryptedVersion are the format versions of new files. Their chunk records are dense: they
+	// have no padding, and small chunks have short headers.
 	plainVersion     = 4
 	encryptedVersion = 5
 
-	// Earlier files keep these versions, or are raised to paddedVersion by their next commit.
+	// Older files keep their format version, except that a file of oldestVersion is upgraded to paddedVersion by
+	// its next commit.
 	paddedVersion          = 2
 	paddedEncryptedVersion = 3
 	oldestVersion          = 1
 
-	// PageSize is the size of SQLite's pages, of a superblock's slot and of the
-	// holder's note, in bytes. Extents are aligned to it.
+	// PageSize is the size in bytes of SQLite's pages, of a superblock slot, and of the block that has a control
+	// record. Extents are aligned to it.
 	PageSize = 4096
 
-	// RecordUnit is what the heap's records are aligned to unless they are dense, in bytes.
+	// RecordUnit is the alignment, in bytes, of chunk records in a file that is not dense.
 	RecordUnit = 64
 
-	// ReservedBytes is what SQLite leaves to us at the end of each page, in an
-	// encrypted file EncryptedReserved. It must not be 8: the driver would take
-	// these bytes for its own checksum.
+	// ReservedBytes is the number of bytes at the end of each page that SQLite leaves for our checksum. An
+	// encrypted file reserves EncryptedReserved bytes instead. The number must not be 8: the driver would use those
+	// bytes for its own checksum.
 	ReservedBytes     = 4
 	EncryptedReserved = seal.Overhead
 
-	slots     = 2
-	holderOff = slots * PageSize
-	headSize  = holderOff + PageSize // the first byte of extents and records
+	superblockSlots = 2
+	headControlOff  = superblockSlots * PageSize
+	headSize        = headControlOff + PageSize // offset at which extents and chunk records may begin
 
-	// The trailer follows the last extent: a copy of the superblock, and the second
-	// note at the beginning of a page of its own.
+	// trailerSize is the size of the trailer, which follows the last extent. Its first page is a copy of the
+	// superblock, and its second page begins with the trailer's control record.
 	trailerSize = 2 * PageSize
 
-	// An extent is at least minExtent bytes, or one eighth of SQLite's current
-	// capacity. At that growth rate the list of extents never outgrows its slot.
-	minExtent  = 256 << 10
-	growthPart = 8
-	// The longer list of a plain file has room for smaller steps at first, which leave
-	// fewer pages unused.
-	earlyPart, earlyCapacity = 32, 128 << 20
+	// A new extent is at least minExtent bytes, and at least one eighth of SQLite's current capacity. At that
+	// growth rate the list of extents never outgrows the superblock.
+	minExtent     = 256 << 10
+	growthDivisor = 8
+	// An unencrypted superblock can list more extents. So while such a file's capacity is below earlyGrowthLimit,
+	// it grows in steps of 1/earlyGrowthDivisor, which leaves fewer pages unused.
+	earlyGrowthDivisor, earlyGrowthLimit = 32, 128 << 20
 )
 
-// magic begins both slots. Like PNG's signature it contains bytes that any
-// conversion of line ends or to 7 bits would change.
+// magic begins both superblock slots. Like PNG's signature, it contains bytes that a conversion of line endings or
+// to 7-bit characters would change.
 const magic = "\x89Stardust DB\r\n\x1a\n"
 
 func align(n, unit int64) int64 {
 	return (n + unit - 1) / unit * unit
 }
 
-// superblock describes a file. One slot holds all of it.
+// superblock describes a file's identity and layout. It fits in one page-sized slot.
 type superblock struct {
 	version    uint32
-	generation uint64   // grows with every change
-	identity   [16]byte // random, of this file only
+	generation uint64   // incremented by every change
+	identity   [16]byte // random bytes that are unique to this file
 	tail       int64    // the file is at least this long
 	extents    extents
 	trailer    int64       // offset of the trailer; 0 in version 1, which has none
-	slots      []seal.Slot // of an encrypted file
+	keySlots   []seal.Slot // empty unless the file is encrypted
 }
 
 // encrypted reports whether the file is encrypted.
@@ -78,10 +79,11 @@ func (s *superblock) encrypted() bool {
 	return s.version == encryptedVersion || s.version == paddedEncryptedVersion
 }
 
-// dense reports whether the file's records are dense.
-func (s *superblock) dense() bool { return s.version >= plainVersion }
+// isDense reports whether the file's chunk records use the dense layout, which has no padding.
+func (s *superblock) isDense() bool { return s.version >= plainVersion }
 
-// reservedBytes returns how many bytes of each page SQLite leaves to us.
+// reservedBytes returns the number of bytes at the end of each page that SQLite leaves for the checksum or the
+// encryption overhead.
 func (s *superblock) reservedBytes() int {
 	if s.encrypted() {
 		return EncryptedReserved
@@ -89,50 +91,51 @@ func (s *superblock) reservedBytes() int {
 	return ReservedBytes
 }
 
-// maxExtents returns how many extents the superblock has room for.
+// maxExtents returns the maximum number of extents that the superblock can list.
 func (s *superblock) maxExtents() int {
 	if s.encrypted() {
-		return (sbSlots - sbList) / extentSize
+		return (sbKeySlots - sbExtentList) / extentSize
 	}
 	return maxExtents
 }
 
-// growth returns how large an extent to add so that need bytes fit.
-func (s *superblock) growth(need int64) int64 {
-	have, part := s.extents.capacity(), int64(growthPart)
-	if have < earlyCapacity && !s.encrypted() {
-		part = earlyPart
+// nextExtentSize returns the size of the extent to add so that SQLite's database can have need bytes.
+func (s *superblock) nextExtentSize(need int64) int64 {
+	have, part := s.extents.capacity(), int64(growthDivisor)
+	if have < earlyGrowthLimit && !s.encrypted() {
+		part = earlyGrowthDivisor
 	}
 	return align(max(minExtent, have/part, need-have), PageSize)
 }
 
-// recordUnit returns what records are aligned to.
+// recordUnit returns the alignment of chunk records, in bytes.
 func (s *superblock) recordUnit() int64 {
-	if s.dense() {
+	if s.isDense() {
 		return 1
 	}
 	return RecordUnit
 }
 
-// noteOffset returns the offset of the second note, or 0.
-func (s *superblock) noteOffset() int64 {
+// trailerControlOffset returns the file offset of the trailer's control record, or 0 if the file has no trailer.
+func (s *superblock) trailerControlOffset() int64 {
 	if s.trailer == 0 {
 		return 0
 	}
 	return s.trailer + PageSize
 }
 
-// fixedEnd returns the end of the ranges that are neither records nor free space.
+// fixedEnd returns the end of the last reserved range: the head, an extent or the trailer.
 func (s *superblock) fixedEnd() int64 {
 	end := int64(headSize)
-	for _, e := range s.reserved() {
+	for _, e := range s.reservedRanges() {
 		end = max(end, e.End())
 	}
 	return end
 }
 
-// reserved returns the ranges that are not for records, in no order.
-func (s *superblock) reserved() []Extent {
+// reservedRanges returns the ranges that chunk records must not use (the head, the extents and the trailer), in no
+// particular order.
+func (s *superblock) reservedRanges() []Extent {
 	ranges := append([]Extent{{0, headSize}}, s.extents...)
 	if s.trailer > 0 {
 		ranges = append(ranges, Extent{s.trailer, trailerSize})
@@ -140,34 +143,34 @@ func (s *superblock) reserved() []Extent {
 	return ranges
 }
 
-// A slot's fields. Magic, version and checksum stay where they are in every later
+// The byte offsets of the superblock's fields. The magic, version and checksum keep their offsets in every later
 // format, so that a newer file can be distinguished from a damaged one.
 const (
-	sbVersion    = 16
-	sbPageSize   = 20
-	sbGeneration = 24
-	sbIdentity   = 32
-	sbTail       = 48
-	sbReserved   = 56
-	sbExtents    = 60
-	sbList       = 64
-	sbTrailer    = PageSize - 12
-	sbChecksum   = PageSize - 4
+	sbVersion     = 16
+	sbPageSize    = 20
+	sbGeneration  = 24
+	sbIdentity    = 32
+	sbTail        = 48
+	sbReserved    = 56
+	sbExtentCount = 60
+	sbExtentList  = 64
+	sbTrailer     = PageSize - 12
+	sbChecksum    = PageSize - 4
 
-	// An encrypted file has fewer extents, and after them its key slots and a
-	// keyed sum of everything before.
-	sbSlots = sbSum - seal.MaxSlots*seal.SlotSize
-	sbSum   = sbTrailer - 4 - seal.SumSize
+	// An encrypted superblock has a shorter list of extents, followed by the key slots and a keyed hash of all
+	// preceding bytes.
+	sbKeySlots = sbKeyedSum - seal.MaxSlots*seal.SlotSize
+	sbKeyedSum = sbTrailer - 4 - seal.SumSize
 
 	extentSize = 16
-	maxExtents = (sbTrailer - sbList) / extentSize
+	maxExtents = (sbTrailer - sbExtentList) / extentSize
 )
 
-// IdentityEnd is how many of a file's first bytes [IdentityOf] needs.
+// IdentityEnd is the number of leading bytes of a file that [IdentityOf] needs.
 const IdentityEnd = sbTail
 
-// IdentityOf returns the identity of the database that begins with head, or nil if no
-// database begins that way.
+// IdentityOf returns the identity of the database whose first bytes are head, or nil if head is not the start of a
+// database.
 func IdentityOf(head []byte) []byte {
 	if len(head) < IdentityEnd || string(head[:len(magic)]) != magic {
 		return nil
@@ -177,7 +180,7 @@ func IdentityOf(head []byte) []byte {
 
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
-// encode returns the bytes of a slot.
+// encode returns the superblock as it is stored in a slot, without the keyed hash.
 func (s *superblock) encode() []byte {
 	p := make([]byte, PageSize)
 	copy(p, magic)
@@ -187,45 +190,44 @@ func (s *superblock) encode() []byte {
 	copy(p[sbIdentity:], s.identity[:])
 	binary.LittleEndian.PutUint64(p[sbTail:], uint64(s.tail))
 	binary.LittleEndian.PutUint32(p[sbReserved:], uint32(s.reservedBytes()))
-	binary.LittleEndian.PutUint32(p[sbExtents:], uint32(len(s.extents)))
+	binary.LittleEndian.PutUint32(p[sbExtentCount:], uint32(len(s.extents)))
 	for i, e := range s.extents {
-		binary.LittleEndian.PutUint64(p[sbList+i*extentSize:], uint64(e.Offset))
-		binary.LittleEndian.PutUint64(p[sbList+i*extentSize+8:], uint64(e.Size))
+		binary.LittleEndian.PutUint64(p[sbExtentList+i*extentSize:], uint64(e.Offset))
+		binary.LittleEndian.PutUint64(p[sbExtentList+i*extentSize+8:], uint64(e.Size))
 	}
-	copy(p[sbSlots:], encodeSlots(s.slots))
+	copy(p[sbKeySlots:], encodeKeySlots(s.keySlots))
 	binary.LittleEndian.PutUint64(p[sbTrailer:], uint64(s.trailer))
 	binary.LittleEndian.PutUint32(p[sbChecksum:], crc32.Checksum(p[:sbChecksum], castagnoli()))
 	return p
 }
 
-func encodeSlots(slots []seal.Slot) (p []byte) {
+func encodeKeySlots(slots []seal.Slot) (p []byte) {
 	for i := range slots {
 		p = append(p, slots[i].Encode()...)
 	}
 	return p
 }
 
-// decodeSlots reads the key slots of an encrypted file.
-func (s *superblock) decodeSlots(p []byte) error {
+// decodeKeySlots reads the key slots of an encrypted file into s.
+func (s *superblock) decodeKeySlots(p []byte) error {
 	for ; len(p) > 0; p = p[seal.SlotSize:] {
 		slot, used, err := seal.DecodeSlot(p[:seal.SlotSize])
 		if err != nil {
 			return err
 		}
 		if used {
-			s.slots = append(s.slots, slot)
+			s.keySlots = append(s.keySlots, slot)
 		}
 	}
-	if len(s.slots) == 0 {
+	if len(s.keySlots) == 0 {
 		return errors.New("it has no key slots")
 	}
 	return nil
 }
 
-// decodeSlot reads one slot. The error is ErrNotDatabase when the slot does not begin
-// with the magic, ErrNewer when it is intact but of a later version, and ErrDamaged
-// otherwise.
-func decodeSlot(p []byte) (*superblock, error) {
+// decodeSuperblock decodes the superblock in one slot. The error is ErrNotDatabase if the slot does not begin with
+// the magic, ErrNewer if the slot is intact but has a later version, and ErrDamaged otherwise.
+func decodeSuperblock(p []byte) (*superblock, error) {
 	if len(p) < len(magic) || string(p[:len(magic)]) != magic {
 		return nil, ErrNotDatabase
 	}
@@ -255,21 +257,21 @@ func decodeSlot(p []byte) (*superblock, error) {
 		return nil, fmt.Errorf("%w: %d reserved bytes a page", ErrDamaged, n)
 	}
 	if s.encrypted() {
-		if err := s.decodeSlots(p[sbSlots:sbSum]); err != nil {
+		if err := s.decodeKeySlots(p[sbKeySlots:sbKeyedSum]); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
 	}
 	if v > 1 {
 		s.trailer = int64(binary.LittleEndian.Uint64(p[sbTrailer:]))
 	}
-	n := binary.LittleEndian.Uint32(p[sbExtents:])
+	n := binary.LittleEndian.Uint32(p[sbExtentCount:])
 	if n == 0 || int64(n) > int64(s.maxExtents()) {
 		return nil, fmt.Errorf("%w: %d extents", ErrDamaged, n)
 	}
 	for i := range int(n) {
 		s.extents = append(s.extents, Extent{
-			Offset: int64(binary.LittleEndian.Uint64(p[sbList+i*extentSize:])),
-			Size:   int64(binary.LittleEndian.Uint64(p[sbList+i*extentSize+8:])),
+			Offset: int64(binary.LittleEndian.Uint64(p[sbExtentList+i*extentSize:])),
+			Size:   int64(binary.LittleEndian.Uint64(p[sbExtentList+i*extentSize+8:])),
 		})
 	}
 	if err := s.extents.check(s.tail); err != nil {
@@ -297,72 +299,73 @@ func (s *superblock) checkTrailer() error {
 	return nil
 }
 
-// slotReader reads the slots of a file, which may be truncated.
+// slotReader is a ReadAt function for reading a file's superblock slots. The file may be truncated.
 type slotReader func(p []byte, off int64) (n int, err error)
 
-// readSuperblock returns the newest intact superblock and the slot that holds it.
-// damaged says that the other slot is not an intact copy of some generation. With keys,
-// which an encrypted file has once it is unlocked, a slot is intact only if its writer
-// had them.
+// readSuperblock returns the newest intact superblock and the index of its slot. damaged reports that the other
+// slot has no intact superblock of any generation. keys is nil until an encrypted file is unlocked. With keys, a
+// slot is intact only if its keyed hash is valid.
 func readSuperblock(read slotReader, keys *seal.Keys) (s *superblock, slot int, damaged bool, err error) {
 	var refusal error
 	p := make([]byte, PageSize)
-	for i := range slots {
+	for i := range superblockSlots {
 		n, readErr := read(p, int64(i)*PageSize)
 		if n < PageSize && !isEOF(readErr) {
 			return nil, 0, false, fmt.Errorf("read the superblock: %w", readErr)
 		}
-		found, slotErr := decodeSlot(p[:n])
+		found, slotErr := decodeSuperblock(p[:n])
 		if slotErr == nil {
 			slotErr = checkSuper(p, keys)
 		}
 		switch {
 		case slotErr != nil:
 			damaged = true
-			refusal = worse(refusal, slotErr)
+			refusal = moreSpecificError(refusal, slotErr)
 		case s == nil || found.generation > s.generation:
 			s, slot = found, i
 		}
 	}
-	// An upgrade leaves a newer slot beside an old one; the newer one wins.
+	// An upgrade may leave a slot of a newer format next to an old slot. The newer slot wins, so the file is
+	// refused.
 	if s == nil || isNewer(refusal) {
 		return nil, 0, false, refusal
 	}
 	return s, slot, damaged, nil
 }
 
-// A file of version 1 has no trailer, and its one note is zeros unless a log belongs to it.
-// It stays so until a log is written or the trailer is needed, so that the release that made
-// it still opens it after a session that commits nothing.
+// isVersion1 reports whether the file has format version 1.
+//
+// Such a file has no trailer, and its only control record is zeros unless a WAL belongs to the file. The file keeps
+// that format until a WAL is written or a trailer is needed. So after a session that commits nothing, the release
+// that created the file can still open it.
+func (c *Container) isVersion1() bool { return c.trailerControlOff.Load() == 0 }
 
-// isOld reports whether the file is of version 1.
-func (c *Container) isOld() bool { return c.trailerNote.Load() == 0 }
-
-// writeOldNote is writeNote for a file of version 1. c.notes is held.
-func (c *Container) writeOldNote() error {
-	if c.log0.log.exists() {
-		return nil // the note of the writer that left the log says so
+// writeV1Control updates the control record of a version 1 file: it zeroes the record if the file has no WAL.
+// c.controlMu must be held.
+func (c *Container) writeV1Control() error {
+	if c.control.wal.exists() {
+		return nil // keep the record of the writer that left the WAL, which shows that the WAL belongs to the file
 	}
-	c.disk.holder.Store(0) // after an upgrade that failed
-	return c.disk.write(holderOff, make([]byte, noteSize))
+	c.disk.expectedPID.Store(0) // a failed upgrade may have set it
+	return c.disk.write(headControlOff, make([]byte, controlSize))
 }
 
-// Upgrade brings a file of version 1 to version 2, and leaves others as they are.
+// Upgrade converts a file of format version 1 to version 2. It does nothing to other files.
 func (c *Container) Upgrade() error {
-	if !c.isOld() {
+	if !c.isVersion1() {
 		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.mayChange(); err != nil {
+	if err := c.checkMayChange(); err != nil {
 		return err
 	}
 	return c.upgrade()
 }
 
-// upgrade gives a file of version 1 its trailer. c.mu is held.
+// upgrade adds a trailer to a version 1 file, which makes it version 2. c.mu must be held.
 func (c *Container) upgrade() error {
-	if !c.isOld() {
+	if !c.isVersion1() {
 		return nil
 	}
 	from := c.tail
@@ -371,12 +374,12 @@ func (c *Container) upgrade() error {
 	return c.moveTrailer(c.super.extents, at, func() { c.tail = from })
 }
 
-// upgradeNote writes the first note in the form of version 2. c.notes is held.
-func (c *Container) upgradeNote() error {
-	c.log0.sequence++
-	if err := c.disk.write(holderOff, c.encodeNote(&c.log0)); err != nil {
+// upgradeControlRecord rewrites the head control record in the format of version 2. c.controlMu must be held.
+func (c *Container) upgradeControlRecord() error {
+	c.control.sequence++
+	if err := c.disk.write(headControlOff, c.encodeControlRecord(&c.control)); err != nil {
 		return err
 	}
-	c.disk.holder.Store(c.log0.holder.PID)
+	c.disk.expectedPID.Store(c.control.holder.PID)
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncFile makes a file's bytes and its size durable; times may lag behind.
+// syncFile makes a file's content and size durable, but not necessarily its timestamps.
 func syncFile(f *os.File) error {
 	for {
 		err := unix.Fdatasync(int(f.Fd()))

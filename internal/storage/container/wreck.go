@@ -12,61 +12,61 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
-// Wreck is a damaged file, read for what is left of it. Nothing of it changes,
-// and no writer gets the file meanwhile. All methods but Close may be called
-// concurrently.
+// Wreck is a damaged database file that is opened to salvage its content. The file is not changed, and writers are
+// locked out meanwhile. All methods except Close may be called concurrently.
 type Wreck struct {
 	pageImage
-	logFile *os.File // nil when it adds nothing
-	doubt   error
-	whole   bool // the superblock was found
-	known   bool // or at least its magic
+	walFile *os.File // nil unless a WAL belongs to the file
+	// doubt explains why the latest commits may be missing, or is nil.
+	doubt         error
+	hasSuperblock bool // a copy of the superblock was found
+	isRecognized  bool // a superblock, or at least its magic, was found
 }
 
-// OpenWreck opens what is left of a file. The error wraps ErrNotDatabase for a
-// file that has no trace of one, is a *LockedError while somebody has the file
-// open, or is of package fs.
+// OpenWreck opens a damaged file for salvage. The error wraps ErrNotDatabase for a file that has no trace of a
+// database, is a *LockedError while somebody has the file open, or is an error of package fs.
 func OpenWreck(path string, with *seal.Credentials) (*Wreck, error) {
 	return openWreck(path, with, true)
 }
 
-// ReadWreck is [OpenWreck] for a caller that will not replace the file. It may be a bystander, and
-// then must ask [Wreck.Overtaken] after its last read.
+// ReadWreck is like [OpenWreck], for a caller that will not replace the file. On a network share it may read
+// without the lock file, so the caller must call [Wreck.Overtaken] after its last read.
 func ReadWreck(path string, with *seal.Credentials) (*Wreck, error) {
 	return openWreck(path, with, false)
 }
 
 // Overtaken returns an error that wraps ErrLocked if another machine has written the file since it was opened.
-func (w *Wreck) Overtaken() error { return w.c.disk.claim.overtaken() }
+func (w *Wreck) Overtaken() error { return w.c.disk.lockFile.checkNoForeignWrite() }
 
 func openWreck(path string, with *seal.Credentials, replaces bool) (*Wreck, error) {
 	w, err := lockWreck(path, replaces)
 	if err != nil {
 		return nil, err
 	}
-	err = w.survey(with)
+	err = w.findSuperblockAndWAL(with)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", path, err), w.Close())
 	}
 	return w, nil
 }
 
-// lockWreck opens a file and keeps writers out. It reads nothing.
+// lockWreck opens a file and locks writers out. It reads nothing. replaces means that the caller may replace the
+// file.
 func lockWreck(path string, replaces bool) (_ *Wreck, err error) {
-	resolved, err := resolve(path)
+	resolved, err := resolvePath(path)
 	if err != nil {
 		return nil, err
 	}
-	// Whoever could replace the file needs the claim as a writer does.
-	claim, err := takeClaim(resolved, Options{ReadOnly: !replaces || !writableDir(filepath.Dir(resolved))})
+	// A caller that could replace the file must acquire the lock file as a writer does.
+	lock, err := acquireLockFile(resolved, Options{ReadOnly: !replaces || !isWritableDir(filepath.Dir(resolved))})
 	if err != nil {
-		return nil, &atOnceError{err}
+		return nil, &noWaitError{err}
 	}
 	f, _, err := openFile(resolved, true)
 	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", path, errors.Join(err, claim.release()))
+		return nil, fmt.Errorf("open %s: %w", path, errors.Join(err, lock.release()))
 	}
-	w := &Wreck{pageImage: pageImage{c: &Container{path: resolved, readOnly: true, disk: &disk{file: f, forgiving: true, claim: claim}}}}
+	w := &Wreck{pageImage: pageImage{c: &Container{path: resolved, readOnly: true, disk: &disk{file: f, zeroesBadSectors: true, lockFile: lock}}}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, w.Close())
@@ -75,18 +75,19 @@ func lockWreck(path string, replaces bool) (_ *Wreck, err error) {
 	if w.c.locks, err = openLocks(resolved); err != nil {
 		return nil, err
 	}
-	for _, at := range []int64{presentByte, pinByte} {
+	for _, at := range []int64{presenceByte, writerExclusionByte} {
 		if err := w.c.locks.Set(at, false); err != nil {
-			return nil, &atOnceError{w.c.lockError(err)}
+			return nil, &noWaitError{w.c.lockError(err)}
 		}
 	}
 	return w, nil
 }
 
-// survey looks for the superblock, in the slots and in trailers, and for the log.
-func (w *Wreck) survey(with *seal.Credentials) error {
+// findSuperblockAndWAL looks for an intact superblock, first in the two slots and then in trailers. If it finds
+// one, it unlocks the file's key and reads the WAL.
+func (w *Wreck) findSuperblockAndWAL(with *seal.Credentials) error {
 	s, _, _, err := readSuperblock(w.c.disk.readAt, nil)
-	w.known = !errors.Is(err, ErrNotDatabase)
+	w.isRecognized = !errors.Is(err, ErrNotDatabase)
 	if err != nil {
 		if errors.Is(err, ErrNewer) {
 			return err
@@ -99,19 +100,19 @@ func (w *Wreck) survey(with *seal.Credentials) error {
 		w.doubt = errors.New("no copy of the superblock is left: names are lost")
 		return nil
 	}
-	w.whole, w.known = true, true
+	w.hasSuperblock, w.isRecognized = true, true
 	w.c.super, w.c.identity = *s, s.identity
-	if err := w.c.unlock(with, nil); err != nil {
+	if err := w.c.unlockKey(with, nil); err != nil {
 		return err
 	}
-	w.c.sums, w.c.reserved = newPageSums(s.identity, w.c.keys), s.reservedBytes()
-	w.c.pages.Store(&s.extents)
-	w.c.trailerNote.Store(s.noteOffset())
-	return w.readLog()
+	w.c.pageSums, w.c.reservedBytes = newPageSums(s.identity, w.c.keys), s.reservedBytes()
+	w.c.pageExtents.Store(&s.extents)
+	w.c.trailerControlOff.Store(s.trailerControlOffset())
+	return w.readWAL()
 }
 
-// searchTrailer looks at every page for a copy of the superblock that is at its own
-// recorded offset.
+// searchTrailer scans every page of the file for a trailer: a copy of the superblock whose trailer offset is its
+// own position. It returns the newest, or nil if there is none.
 func (w *Wreck) searchTrailer() (newest *superblock, err error) {
 	const window = 1 << 20
 	buf := make([]byte, window)
@@ -121,7 +122,7 @@ func (w *Wreck) searchTrailer() (newest *superblock, err error) {
 			return nil, err
 		}
 		for i := 0; i+PageSize <= n; i += PageSize {
-			s, err := decodeSlot(buf[i : i+PageSize])
+			s, err := decodeSuperblock(buf[i : i+PageSize])
 			if err == nil && s.trailer == from+int64(i) && (newest == nil || s.generation > newest.generation) {
 				newest = s
 			}
@@ -132,43 +133,43 @@ func (w *Wreck) searchTrailer() (newest *superblock, err error) {
 	}
 }
 
-// readLog finds the pages that the file's own log has, up to its last whole
-// commit.
-func (w *Wreck) readLog() error {
-	if err := w.c.examine(true); err != nil {
+// readWAL indexes the pages in the file's own WAL, up to the last complete commit.
+func (w *Wreck) readWAL() error {
+	if err := w.c.examineWAL(true); err != nil {
 		w.doubt = err
 		return nil
 	}
-	w.doubt = w.c.side.accepted
-	if w.c.side.fate != logOurs {
+	w.doubt = w.c.aux.acceptedErr
+	if w.c.aux.walStatus != walOurs {
 		return nil
 	}
-	f, err := system.Open(w.c.logPath())
+	f, err := system.Open(w.c.walPath())
 	if err != nil {
 		return err
 	}
-	w.logFile, w.pageImage = f, w.c.newPageImage(f)
-	w.frames, err = w.newestFrames(0, w.c.log0.log.frames)
+	w.walFile, w.pageImage = f, w.c.newPageImage(f)
+	w.frames, err = w.newestFrames(0, w.c.control.wal.frames)
 	return err
 }
 
-// Recognized reports whether the file is known to be a database, and does not merely
-// have records of one in it, as an archive may.
-func (w *Wreck) Recognized() bool { return w.known }
+// Recognized reports whether the file is known to be a database. It is false for a file that merely contains chunk
+// records, as an archive of a database may.
+func (w *Wreck) Recognized() bool { return w.isRecognized }
 
 // Path returns the absolute path of the file, without symbolic links.
 func (w *Wreck) Path() string { return w.c.path }
 
-// Doubt says why the latest commits may not be there, nil when all are.
+// Doubt returns the reason why the latest commits may be missing, or nil if all commits are there.
 func (w *Wreck) Doubt() error { return w.doubt }
 
-// ReservedBytes returns how many bytes at the end of each page are not SQLite's.
-func (w *Wreck) ReservedBytes() int { return w.c.reserved }
+// ReservedBytes returns the number of bytes at the end of each page that hold the checksum or the encryption
+// overhead.
+func (w *Wreck) ReservedBytes() int { return w.c.reservedBytes }
 
-// Sealing returns the key and the slots of an encrypted file, nil for a plain one.
+// Sealing returns the key and the key slots of an encrypted file, or nil for an unencrypted file.
 func (w *Wreck) Sealing() *Sealing { return w.c.Sealing() }
 
-// Keys returns what the file is encrypted with, nil for a plain one.
+// Keys returns the ciphers derived from the file's key, or nil for an unencrypted file.
 func (w *Wreck) Keys() *seal.Keys { return w.c.keys }
 
 // Size returns the file's size in bytes.
@@ -182,7 +183,7 @@ func (w *Wreck) ReadPieces(off int64, pieces ...[]byte) error {
 	return ReadEach(w, off, pieces)
 }
 
-// Take returns ErrReadOnly, as everything does that would change the file.
+// Take implements heap.File. It returns ErrReadOnly, since a Wreck is never changed.
 func (w *Wreck) Take(int64) (int64, error) { return 0, ErrReadOnly }
 
 // Tail returns the end of the file.
@@ -194,76 +195,78 @@ func (w *Wreck) Tail() int64 {
 	return size
 }
 
-// SetTail returns ErrReadOnly.
+// SetTail implements heap.File. It returns ErrReadOnly.
 func (w *Wreck) SetTail(int64) error { return ErrReadOnly }
 
-// GiveBack gives back nothing.
+// GiveBack implements heap.File. It truncates nothing, and returns end.
 func (w *Wreck) GiveBack(_, end int64, _ bool) (int64, error) { return end, nil }
 
-// CheckEnd returns ErrReadOnly.
+// CheckEnd implements heap.File. It returns ErrReadOnly.
 func (w *Wreck) CheckEnd(int64) error { return ErrReadOnly }
 
-// Reserved returns nothing: the entire file may be scanned.
+// Reserved implements heap.File. It returns no ranges, so that the entire file is scanned for chunk records.
 func (w *Wreck) Reserved() []Extent { return nil }
 
-// WriteAt returns ErrReadOnly.
+// WriteAt implements heap.File. It returns ErrReadOnly.
 func (w *Wreck) WriteAt(int64, ...[]byte) error { return ErrReadOnly }
 
-// Rewrite returns ErrReadOnly.
+// Rewrite implements heap.File. It returns ErrReadOnly.
 func (w *Wreck) Rewrite(int64, []byte) error { return ErrReadOnly }
 
-// Sync returns ErrReadOnly.
+// Sync implements heap.File. It returns ErrReadOnly.
 func (w *Wreck) Sync() error { return ErrReadOnly }
 
 // Close releases the file.
 func (w *Wreck) Close() error {
 	err := w.c.disk.file.Close()
-	if w.logFile != nil {
-		err = errors.Join(err, w.logFile.Close())
+	if w.walFile != nil {
+		err = errors.Join(err, w.walFile.Close())
 	}
 	if w.c.locks != nil {
 		err = errors.Join(err, w.c.locks.Close())
 	}
-	return errors.Join(err, w.c.disk.claim.release())
+	return errors.Join(err, w.c.disk.lockFile.release())
 }
 
-// Punch implements heap.File. It fails.
+// Punch implements heap.File. It returns ErrReadOnly.
 func (w *Wreck) Punch(int64, int64) (bool, error) { return false, ErrReadOnly }
 
-// Erase implements heap.File. It fails.
+// Erase implements heap.File. It returns ErrReadOnly.
 func (w *Wreck) Erase(int64, int64) (bool, error) { return false, ErrReadOnly }
 
-// Dense reports whether the file's records may be dense.
-func (w *Wreck) Dense() bool { return !w.whole || w.c.Dense() }
+// Dense reports whether the file's chunk records may use the dense layout. It is true if no superblock was found.
+func (w *Wreck) Dense() bool { return !w.hasSuperblock || w.c.Dense() }
 
-// CheckAside returns an error that wraps fs.ErrExist when CloseOver could not keep the
-// wreck at aside. What a killed CloseOver left there is no obstacle.
+// CheckAside returns an error that wraps fs.ErrExist if CloseOver could not preserve the damaged file at the path
+// aside, because that path or its auxiliary names are taken. A link to the damaged file that an interrupted
+// CloseOver left there is accepted.
 func (w *Wreck) CheckAside(aside string) error {
 	if w.c.isAt(aside) {
 		return nil
 	}
-	for _, path := range []string{aside, aside + w.c.side.names.log(), aside + w.c.side.names.memory()} {
-		if isThere(path) {
+	for _, path := range []string{aside, aside + w.c.aux.names.walSuffix(), aside + w.c.aux.names.shmSuffix()} {
+		if pathExists(path) {
 			return &fs.PathError{Op: "keep the damaged file", Path: path, Err: fs.ErrExist}
 		}
 	}
 	return nil
 }
 
-// CloseOver closes a draft that is complete, and puts it in the place of a wreck in the same
-// directory, with its owner and permissions. The wreck and its log are kept at aside.
+// CloseOver closes a completed temporary file (see [Options.Draft]), and renames it over the damaged file w, which
+// is in the same directory. The new file gets w's owner and permissions. The damaged file and its WAL are preserved
+// at the path aside.
 //
-// The name leads to one of the two at every moment, and both stay locked against writers
-// until the side files are in order.
+// At every moment the path names one of the two files. Both stay locked against writers until the old auxiliary
+// files are removed.
 func (c *Container) CloseOver(w *Wreck, aside string) error {
-	return c.closeDraft(func() error {
-		if err := c.takeAccess(w.c.path); err != nil {
+	return c.closeTemporary(func() error {
+		if err := c.copyAccessFrom(w.c.path); err != nil {
 			return err
 		}
 		if err := c.disk.sync(SyncNew); err != nil {
 			return err
 		}
-		if err := w.keepAt(aside, c.hook); err != nil {
+		if err := w.preserveAt(aside, c.hook); err != nil {
 			return err
 		}
 		err := c.hook.run(Op{Kind: OpCreate}, func() error {
@@ -278,16 +281,17 @@ func (c *Container) CloseOver(w *Wreck, aside string) error {
 		if err := syncDir(c.dir(), c.hook); err != nil {
 			return err
 		}
-		// What a kill leaves of these is foreign to the new file, which sets it aside.
+		// Remove the old auxiliary files. If a crash prevents that, the next writer finds the WAL foreign to the
+		// new file and sets it aside.
 		err = c.hook.run(Op{Kind: OpRemove, WAL: true}, func() error {
-			return errors.Join(removeSide(w.c.logPath(), looksLikeLog), removeSide(w.c.memoryPath(), looksLikeMemory))
+			return errors.Join(removeAuxFile(w.c.walPath(), looksLikeWAL), removeAuxFile(w.c.shmPath(), looksLikeSHM))
 		})
-		return errors.Join(err, c.endDraft())
+		return errors.Join(err, c.clearTemporaryFlag())
 	})
 }
 
-// keepAt gives the wreck and its log a second name each, durably.
-func (w *Wreck) keepAt(aside string, hook Hook) error {
+// preserveAt durably links or copies the damaged file and its WAL to the path aside.
+func (w *Wreck) preserveAt(aside string, hook Hook) error {
 	if err := w.CheckAside(aside); err != nil {
 		return err
 	}
@@ -296,12 +300,12 @@ func (w *Wreck) keepAt(aside string, hook Hook) error {
 			return err
 		}
 	}
-	log := aside + w.c.side.names.log()
+	log := aside + w.c.aux.names.walSuffix()
 	err := hook.run(Op{Kind: OpCreate, WAL: true}, func() error {
-		if err := removeSide(log, looksLikeLog); err != nil || !isThere(w.c.logPath()) {
+		if err := removeAuxFile(log, looksLikeWAL); err != nil || !pathExists(w.c.walPath()) {
 			return err
 		}
-		return linkOrCopy(w.c.logPath(), log)
+		return linkOrCopy(w.c.walPath(), log)
 	})
 	if err != nil {
 		return err
@@ -309,30 +313,32 @@ func (w *Wreck) keepAt(aside string, hook Hook) error {
 	return syncDir(w.c.dir(), hook)
 }
 
-// linkOrCopy makes a hard link, or a copy where the file system has none.
+// linkOrCopy creates a hard link, or a copy if the file system does not support hard links.
 func linkOrCopy(from, to string) error {
 	err := os.Link(from, to)
 	if err == nil || errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if err = copyNew(from, to); err != nil && !errors.Is(err, fs.ErrExist) {
-		return errors.Join(fmt.Errorf("copy %s, as it cannot be linked: %w", from, err), removeAny(to))
+	if err = copyToNewFile(from, to); err != nil && !errors.Is(err, fs.ErrExist) {
+		return errors.Join(fmt.Errorf("copy %s, as it cannot be linked: %w", from, err), removeIfExists(to))
 	}
 	return err
 }
 
-// removeSide removes a side file, but no unrelated file of its name.
-func removeSide(path string, ours func([]byte) bool) error {
+// removeAuxFile removes the auxiliary file at path, unless ours shows from the file's first bytes that it is an
+// unrelated file.
+func removeAuxFile(path string, ours func([]byte) bool) error {
 	if free, err := nameIsFree(path, ours); err != nil || !free {
 		return err
 	}
-	return removeAny(path)
+	return removeIfExists(path)
 }
 
-// takeAccess gives the file the owner, permissions and access list of the one that it will
-// replace, so that a repair by root does not lock a service out.
-func (c *Container) takeAccess(old string) error {
-	root, err := os.OpenRoot(filepath.Dir(old)) // no link may lead the new owner elsewhere
+// copyAccessFrom gives the open file the owner, permissions and access control list of the file at old, which it
+// will replace. That way a repair by root does not lock a service out.
+func (c *Container) copyAccessFrom(old string) error {
+	// Confines symbolic links, so that the new owner cannot come from a file elsewhere.
+	root, err := os.OpenRoot(filepath.Dir(old))
 	if err != nil {
 		return err
 	}
@@ -344,24 +350,24 @@ func (c *Container) takeAccess(old string) error {
 	}
 	mode, err := newfile.TakeOver(c.disk.file, root, name, info)
 	if err == nil {
-		_ = c.disk.file.Chmod(mode) // some file systems refuse; the file then stays private
+		_ = c.disk.file.Chmod(mode) // some file systems refuse chmod; the file then stays private
 		err = c.disk.file.Sync()
 	}
 	return err
 }
 
-// Supersede is CloseOver for a database that is closed already: it takes the place of an old one
-// on the same file system. Neither need be damaged; opened as wrecks, they have no writer.
+// Supersede renames the closed database w over the database old, on the same file system, and preserves old at the
+// path aside, as CloseOver does. Neither file need be damaged: opening them as Wrecks just locks writers out.
 func (w *Wreck) Supersede(old *Wreck, aside string) error {
 	file, _, err := openFile(w.c.path, false)
 	if err != nil {
 		return err
 	}
 	writable := &Container{disk: &disk{file: file}}
-	if err := errors.Join(writable.takeAccess(old.c.path), file.Close()); err != nil {
+	if err := errors.Join(writable.copyAccessFrom(old.c.path), file.Close()); err != nil {
 		return err
 	}
-	if err := old.keepAt(aside, nil); err != nil {
+	if err := old.preserveAt(aside, nil); err != nil {
 		return err
 	}
 	if err := old.c.CheckAtPath(); err != nil {
@@ -373,10 +379,11 @@ func (w *Wreck) Supersede(old *Wreck, aside string) error {
 	if err := syncDir(old.c.dir(), nil); err != nil {
 		return err
 	}
-	return errors.Join(removeSide(old.c.logPath(), looksLikeLog), removeSide(old.c.memoryPath(), looksLikeMemory))
+	return errors.Join(removeAuxFile(old.c.walPath(), looksLikeWAL), removeAuxFile(old.c.shmPath(), looksLikeSHM))
 }
 
-// HasReaders reports whether others have the wreck open. They keep it when another file takes its place.
+// HasReaders reports whether other Containers have the damaged file open. They keep reading the damaged file after
+// another file replaces it.
 func (w *Wreck) HasReaders() bool {
-	return errors.Is(w.c.locks.free(presentByte, 1), errLockTaken)
+	return errors.Is(w.c.locks.checkUnlocked(presenceByte, 1), errLockTaken)
 }
