@@ -246,7 +246,7 @@ func (c *Container) proofByte(challenge []byte) int64 {
 	return proofLockBase + int64(binary.BigEndian.Uint64(mac.Sum(nil))%uint64(lockRangeSize))
 }
 
-// lockExclusive locks the byte at exclusively, without waiting, until release is called.
+// lockExclusive takes an exclusive lock on one byte, without waiting, until release is called.
 func (l *locks) lockExclusive(at int64) (release func(), err error) {
 	if err := l.Set(at, true); err != nil {
 		return nil, err

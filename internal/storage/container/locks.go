@@ -64,7 +64,7 @@ func openLocks(path string) (*locks, error) {
 	return newLocks(f), nil
 }
 
-// acquire locks the byte at, retrying while somebody else holds it. It returns errLockTaken if the timeout expires,
+// acquire locks one byte, retrying while somebody else holds it. It returns errLockTaken if the timeout expires,
 // or if giveUp (which may be nil) returns true.
 func (l *locks) acquire(at int64, exclusive bool, timeout time.Duration, giveUp func() bool) error {
 	return retryWhileLocked(timeout, giveUp, func() error { return l.Set(at, exclusive) })
@@ -90,13 +90,13 @@ func retryWhileLocked(timeout time.Duration, giveUp func() bool, try func() erro
 	}
 }
 
-// isHeldExclusively reports whether another descriptor holds an exclusive lock on the byte at.
+// isHeldExclusively reports whether another descriptor holds an exclusive lock on the given byte.
 func (l *locks) isHeldExclusively(at int64) (bool, error) {
 	_, found, err := l.Conflict(system.Range{First: at, Last: at}, false)
 	return found, err
 }
 
-// checkUnlocked returns errLockTaken if another descriptor holds a lock of any kind on the n bytes starting at at.
+// checkUnlocked returns errLockTaken if another descriptor holds a lock of any kind on the n bytes from offset at.
 func (l *locks) checkUnlocked(at, n int64) error {
 	if n <= 0 {
 		return nil
