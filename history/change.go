@@ -174,18 +174,18 @@ func actions(t *stardust.Transaction, previous int64) []Change {
 			changes = append(changes, Change{Action: Patched, Record: stardust.Record{Entity: fact.Entity, Parent: unknownParent}})
 		}
 		c := &changes[at]
-		placed := fact.Attribute == attributeParent || fact.Attribute == attributeName
+		isPathFact := fact.Attribute == attributeParent || fact.Attribute == attributeName
 		switch {
-		case c.Action == Removed, placed && fact.Retracted:
+		case c.Action == Removed, isPathFact && fact.Retracted:
 			c.Action = Removed
-		case placed && fact.Entity > previous:
+		case isPathFact && fact.Entity > previous:
 			c.Action = Created
 			if parent, ok := fact.Value.(int64); ok {
 				c.Record.Parent = parent
 			} else {
 				c.Record.Name, _ = fact.Value.(string)
 			}
-		case placed:
+		case isPathFact:
 			c.Action = Moved
 		case fact.Attribute == attributeDigest && c.Action == Patched:
 			c.Action = Changed
@@ -198,7 +198,7 @@ func actions(t *stardust.Transaction, previous int64) []Change {
 // A new node's facts say where it is, so it is read only if its record is wanted.
 func (c *Change) locate(before, after *view, wanted bool) (seen bool, err error) {
 	if c.Action == Created && after.exact && c.Record.Parent != unknownParent && c.Record.Name != "" {
-		if node, err := after.place(c.Record); node == nil || !wanted {
+		if node, err := after.locateByParent(c.Record); node == nil || !wanted {
 			return node != nil, err
 		}
 	}

@@ -95,8 +95,8 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 		if to == "" && (top.Kind == stardust.KindFile || !o.Merge) {
 			return new(CopyReport), &stardust.Error{Status: stardust.StatusInvalidArgument, Message: "a " + string(top.Kind) + " cannot take the place of the root directory"}
 		}
-		jobs[i] = copyJob{to: to, inPlace: to == absolute(pair.From), originals: walkOriginals(source, top.Entity)}
-		if o.Exact && o.Merge && jobs[i].inPlace {
+		jobs[i] = copyJob{to: to, isAtSourcePath: to == absolute(pair.From), originals: walkOriginals(source, top.Entity)}
+		if o.Exact && o.Merge && jobs[i].isAtSourcePath {
 			jobs[i].differences = db.Tree().WithContext(ctx).Compare(source, to)
 			exact = append(exact, to)
 		}
@@ -112,8 +112,8 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 
 // copyJob is one file or directory to copy.
 type copyJob struct {
-	to      string // absolute
-	inPlace bool   // the copy goes where the source was, and so keeps its hard links
+	to             string // absolute
+	isAtSourcePath bool   // the copy goes where the source was, and so keeps its hard links
 	// originals yields the node and its contents, in the order of [stardust.Tree.Walk].
 	originals iter.Seq2[original, error]
 	// differences compares the source with the present, for an exact copy.
@@ -257,7 +257,7 @@ func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Re
 	if isTop && !c.options.Merge {
 		c.add(func(b *stardust.Batch) error { return b.RequireFree(at) })
 	}
-	if err := c.addCopy(node, at, job.inPlace, stardust.PutOptions{New: !c.options.Merge}); err != nil {
+	if err := c.addCopy(node, at, job.isAtSourcePath, stardust.PutOptions{New: !c.options.Merge}); err != nil {
 		return err
 	}
 	if isNew {

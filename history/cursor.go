@@ -12,7 +12,7 @@ import (
 //
 // It has the form of a revision that no database reaches, so that it fits wherever one does, also in JavaScript.
 const (
-	cursorMark   = 1 << 52
+	cursorFlag   = 1 << 52
 	revisionBits = 32
 	revisionMask = 1<<revisionBits - 1
 )
@@ -25,7 +25,7 @@ func Cursor(db *stardust.DB, revision int64) (int64, error) {
 	}
 	for t, err := range db.Transactions(revision) {
 		sum := int64(crc32.ChecksumIEEE(fmt.Append(nil, t.Time.UnixNano())))
-		return cursorMark | sum<<revisionBits&(cursorMark-1) | revision, err
+		return cursorFlag | sum<<revisionBits&(cursorFlag-1) | revision, err
 	}
 	return revision, nil
 }
@@ -33,7 +33,7 @@ func Cursor(db *stardust.DB, revision int64) (int64, error) {
 // RevisionOf returns the revision of a cursor, and any other number as it is. It returns StatusNotFound with
 // [stardust.CodeForgotten] if the database lacks the cursor's commit. It is safe for concurrent use.
 func RevisionOf(db *stardust.DB, cursor int64) (int64, error) {
-	if cursor&^(cursorMark-1) != cursorMark {
+	if cursor&^(cursorFlag-1) != cursorFlag {
 		return cursor, nil
 	}
 	revision := cursor & revisionMask

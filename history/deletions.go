@@ -104,11 +104,11 @@ func DeletionOf(db *stardust.DB, tree stardust.Tree, path string) (Deletion, err
 	defer unpin()
 	return atOnce(context.Background(), db, func() (Deletion, error) {
 		f := lostFinder{tree}
-		place, err := f.slotAt(path)
+		at, err := f.slotAt(path)
 		if err != nil {
 			return Deletion{}, err
 		}
-		r, err := Scope{}.removalAt(context.Background(), db, f, place)
+		r, err := Scope{}.removalAt(context.Background(), db, f, at)
 		if err != nil {
 			return Deletion{}, err
 		}
@@ -148,19 +148,19 @@ func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope 
 	var jobs []copyJob
 	var present int64
 	for _, path := range slices.Compact(sorted) {
-		place, err := f.slotAt(path)
+		at, err := f.slotAt(path)
 		if err != nil {
 			return new(CopyReport), err
 		}
-		if path == "" || place.taken() {
+		if path == "" || at.taken() {
 			present++
 			continue
 		}
-		r, err := scope.removalAt(ctx, db, f, place)
+		r, err := scope.removalAt(ctx, db, f, at)
 		if err != nil {
 			return new(CopyReport), err
 		}
-		jobs = append(jobs, copyJob{to: path, inPlace: r.Path == r.From, originals: scope.originals(ctx, db, r)})
+		jobs = append(jobs, copyJob{to: path, isAtSourcePath: r.Path == r.From, originals: scope.originals(ctx, db, r)})
 	}
 	report, err := runCopies(ctx, db, jobs, CopyOptions{Merge: true, Parents: true})
 	report.Unchanged += present
@@ -168,9 +168,9 @@ func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope 
 }
 
 // removalAt is [Scope.removalOf] for a slot. It returns StatusNotFound instead of nil.
-func (s Scope) removalAt(ctx context.Context, db *stardust.DB, f lostFinder, place slot) (*removal, error) {
-	if place.last.Removed {
-		node, err := f.lostAt(place)
+func (s Scope) removalAt(ctx context.Context, db *stardust.DB, f lostFinder, at slot) (*removal, error) {
+	if at.last.Removed {
+		node, err := f.lostAt(at)
 		if err != nil {
 			return nil, err
 		}
@@ -179,6 +179,6 @@ func (s Scope) removalAt(ctx context.Context, db *stardust.DB, f lostFinder, pla
 			return r, err
 		}
 	}
-	path, _ := s.beneath(place.path)
+	path, _ := s.beneath(at.path)
 	return nil, &stardust.Error{Status: stardust.StatusNotFound, Message: fmt.Sprintf("%q is not among the deleted files and directories", path)}
 }

@@ -94,8 +94,8 @@ func (c *comparison) differingAttributes(old, now int64) ([]string, error) {
 		return nil, err
 	}
 	differing := make(map[string]bool)
-	for _, side := range []map[string]json.RawMessage{was, is} {
-		for name := range side {
+	for _, operand := range []map[string]json.RawMessage{was, is} {
+		for name := range operand {
 			if !bytes.Equal(was[name], is[name]) {
 				differing[name] = true
 			}
@@ -137,12 +137,12 @@ func (c *comparison) pairMoves() ([]Difference, error) {
 	for i := range c.removed {
 		removed[c.removed[i].Record.Entity] = &c.removed[i]
 	}
-	var placed []Difference
+	var pathChanges []Difference
 	for i := range c.added {
 		now := &c.added[i]
 		old, moved := removed[now.Record.Entity]
 		if !moved {
-			placed = append(placed, Difference{Action: Created, After: now})
+			pathChanges = append(pathChanges, Difference{Action: Created, After: now})
 			continue
 		}
 		delete(removed, now.Record.Entity)
@@ -150,13 +150,13 @@ func (c *comparison) pairMoves() ([]Difference, error) {
 			return nil, err
 		}
 		if old.Record.Parent != now.Record.Parent || old.Record.Name != now.Record.Name {
-			placed = append(placed, Difference{Action: Moved, Before: old, After: now})
+			pathChanges = append(pathChanges, Difference{Action: Moved, Before: old, After: now})
 		}
 	}
 	for _, old := range removed {
-		placed = append(placed, Difference{Action: Removed, Before: old})
+		pathChanges = append(pathChanges, Difference{Action: Removed, Before: old})
 	}
-	all := append(c.changed, placed...)
+	all := append(c.changed, pathChanges...)
 	slices.SortStableFunc(all, func(a, b Difference) int { return treepath.Compare(a.Path(), b.Path()) })
 	return all, nil
 }

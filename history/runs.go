@@ -75,11 +75,11 @@ func (o *LogOptions) joins(before, run *stardust.Run) bool {
 // add adds the changes of one of the entry's transactions.
 func (e *Entry) add(ctx context.Context, db *stardust.DB, t *stardust.Transaction, o ChangesOptions) error {
 	limit := o.Limit
-	room := limit - len(e.Changes.List)
+	remaining := limit - len(e.Changes.List)
 	if limit != 0 {
-		room = max(room, 1)
+		remaining = max(remaining, 1)
 	}
-	more, err := ChangesOf(ctx, db, t, &ChangesOptions{Scope: o.Scope, Limit: max(room, 0)})
+	more, err := ChangesOf(ctx, db, t, &ChangesOptions{Scope: o.Scope, Limit: max(remaining, 0)})
 	if err != nil {
 		return err
 	}

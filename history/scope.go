@@ -72,7 +72,7 @@ func (v *view) find(entity int64) (*located, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v.place(record)
+	return v.locateByParent(record)
 }
 
 // top returns the scope's own node, or nil.
@@ -84,8 +84,8 @@ func (v *view) top() (*stardust.Record, error) {
 	return &record, err
 }
 
-// place finds a node by its parent and name; nil if that is not in the scope.
-func (v *view) place(record stardust.Record) (*located, error) {
+// locateByParent finds a node by its parent and name; nil if that is not in the scope.
+func (v *view) locateByParent(record stardust.Record) (*located, error) {
 	if !v.visible {
 		return nil, nil
 	}

@@ -113,9 +113,9 @@ func joinRun(db *stardust.DB, run []int64) (joined stardust.Transaction, ofOther
 		if err != nil {
 			return joined, nil, err
 		}
-		mark := t.Run()
+		runInfo := t.Run()
 		_, isOwn := slices.BinarySearch(run, t.ID)
-		if isOwn && mark != nil && mark.Commits > int64(len(run)) {
+		if isOwn && runInfo != nil && runInfo.Commits > int64(len(run)) {
 			return joined, nil, &stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Message: "a part of the run is forgotten"}
 		}
 		if isOwn {

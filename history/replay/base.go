@@ -13,10 +13,10 @@ import (
 // findBase finds the tree of the common revision. No other tree will do: each difference from it
 // would pass for a change of the source, and undo what the target did.
 func (r *replayer) findBase(ctx context.Context) (err error) {
-	if r.sourcePurged, err = hasNoted(r.from, r.common, attributePurge); err != nil {
+	if r.sourcePurged, err = hasAnnotationSince(r.from, r.common, attributePurge); err != nil {
 		return err
 	}
-	if r.targetPurged, err = hasNoted(r.to, r.common, attributePurge); err != nil {
+	if r.targetPurged, err = hasAnnotationSince(r.to, r.common, attributePurge); err != nil {
 		return err
 	}
 	theirs, err := r.to.Snapshot()

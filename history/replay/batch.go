@@ -16,8 +16,8 @@ import (
 //
 // A batch that clashes changes no node of the target. What it wrote is kept in conflict copies.
 
-// noteOf returns the value that a commit gave an attribute of the root, or nil.
-func noteOf(t *stardust.Transaction, attribute string) *stardust.Document {
+// annotationOf returns the value that a commit gave an attribute of the root, or nil.
+func annotationOf(t *stardust.Transaction, attribute string) *stardust.Document {
 	for _, f := range t.Facts {
 		value, ok := f.Value.(*stardust.Document)
 		if ok && f.Entity == 0 && f.Attribute == attribute {
@@ -101,10 +101,10 @@ func (s *step) setAside(context.Context) error {
 }
 
 func (s *step) copyAside(c *change) error {
-	if c == nil || c.placed || c.leftOut != "" {
+	if c == nil || c.positioned || c.leftOut != "" {
 		return nil
 	}
-	c.placed = true
+	c.positioned = true
 	if c.before != nil && !c.rewritten() {
 		c.dropped = true
 		return nil

@@ -16,7 +16,7 @@ func asideName(name string, longest int) string {
 	return strings.ToValidUTF8(name[:min(len(name), longest-len(suffix))], "") + suffix
 }
 
-// moved reports whether the source gave a node a place that it did not have.
+// moved reports whether the source created a node, or gave it another parent or name.
 func (c *change) moved() bool {
 	return c.before == nil || c.before.Parent != c.after.Parent || c.before.Name != c.after.Name
 }
@@ -34,8 +34,8 @@ func (c *change) contested() bool {
 	return c.theirs.made || c.theirs.rewritten || c.before == nil || c.now.Digest != c.before.Digest
 }
 
-// park moves the nodes that will get a new place to the root. Then their names are free, and they are in no
-// directory that goes or moves. A batch commits only the difference that it makes, so nobody sees them there.
+// park moves the nodes that will get a new slot to the root. Then their names are free, and they are in no
+// directory that is removed or moved. A batch commits only the difference that it makes, so nobody sees them there.
 func (s *step) park(context.Context) error {
 	for _, c := range s.changes {
 		if c.now == nil || c.after == nil || c.leftOut != "" || !c.moved() || c.contested() || c.theirs.made || c.theirs.moved {
@@ -63,23 +63,23 @@ func (s *step) willHave(entity int64) (bool, error) {
 	return directory != nil, err
 }
 
-// move places the nodes that the target has.
+// move positions the nodes that the target has.
 func (s *step) move(context.Context) error {
 	for _, c := range s.changes {
 		if c.now == nil {
 			continue
 		}
-		if err := s.place(c); err != nil {
+		if err := s.position(c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// create places the others.
+// create positions the remaining nodes, which the target lacks.
 func (s *step) create(context.Context) error {
 	for _, c := range s.changes {
-		if err := s.place(c); err != nil {
+		if err := s.position(c); err != nil {
 			return err
 		}
 		if err := s.commitPart(); err != nil {
@@ -89,12 +89,12 @@ func (s *step) create(context.Context) error {
 	return nil
 }
 
-// place gives a node its name and directory in the target, once.
-func (s *step) place(c *change) error {
-	if c == nil || c.placed || c.after == nil || c.leftOut != "" {
+// position gives a node its name and directory in the target, once.
+func (s *step) position(c *change) error {
+	if c == nil || c.positioned || c.after == nil || c.leftOut != "" {
 		return nil
 	}
-	c.placed = true
+	c.positioned = true
 	switch {
 	case c.now == nil && c.before != nil && c.after.Kind != stardust.KindFile:
 		c.conflict = c.moved() // the target has removed all that was in it
@@ -114,7 +114,7 @@ func (s *step) place(c *change) error {
 func (s *step) destination(c *change) (to slot, gone bool, occupant *stardust.Record, err error) {
 	to.name = c.after.Name
 	if entity := c.after.Parent; entity != 0 {
-		if err := s.place(s.bySource[entity]); err != nil {
+		if err := s.position(s.bySource[entity]); err != nil {
 			return to, false, nil, err
 		}
 		directory, err := s.counterpart(entity)
@@ -183,7 +183,7 @@ func (s *step) relocate(c *change) error {
 	return err
 }
 
-// stay leaves a node that cannot move where it was. If that place is gone or taken, it stays in the root.
+// stay leaves a node that cannot move where it was. If that slot is gone or taken, the node stays in the root.
 func (s *step) stay(c *change) error {
 	c.conflict = true
 	if c.parked == nil {

@@ -14,7 +14,7 @@ const attributePolicy = "stardust/retention"
 
 // policy repeats the source's changes of retention policies, for each path whose policy the target has left alone.
 func (r *replayer) policy(ctx context.Context) error {
-	if changed, err := hasNoted(r.from, r.common, attributePolicy); err != nil || !changed {
+	if changed, err := hasAnnotationSince(r.from, r.common, attributePolicy); err != nil || !changed {
 		return err
 	}
 	base, errBase := byPath(r.basePolicies())

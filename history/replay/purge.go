@@ -15,8 +15,8 @@ import (
 // attributePurge is the root's attribute that the commit of a purge writes. No forget takes the last.
 const attributePurge = "stardust/purge"
 
-// hasNoted reports whether a commit after a revision wrote an attribute of the root.
-func hasNoted(db *stardust.DB, since int64, attribute string) (bool, error) {
+// hasAnnotationSince reports whether a commit after a revision wrote an attribute of the root.
+func hasAnnotationSince(db *stardust.DB, since int64, attribute string) (bool, error) {
 	for t, err := range db.Transactions(since + 1) {
 		if err != nil {
 			return false, err

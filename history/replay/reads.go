@@ -8,9 +8,9 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
-// noteReads remembers what a commit has read, if it is a batch, for the step that it is part of.
-func (r *replayer) noteReads(t *stardust.Transaction) error {
-	nodes, rest := noteOf(t, readset.NodesAnnotation), noteOf(t, readset.Annotation)
+// recordReads remembers what a commit has read, if it is a batch, for the step that it is part of.
+func (r *replayer) recordReads(t *stardust.Transaction) error {
+	nodes, rest := annotationOf(t, readset.NodesAnnotation), annotationOf(t, readset.Annotation)
 	if nodes == nil && rest == nil {
 		return nil
 	}
@@ -20,7 +20,7 @@ func (r *replayer) noteReads(t *stardust.Transaction) error {
 		err = nodes.Decode(&set.Nodes)
 	}
 	if rest != nil {
-		// Between two kept revisions, a forget leaves only the last note of each kind.
+		// Between two kept revisions, a forget leaves only the last annotation of each kind.
 		hidesOthers, failed := r.followsForgotten(t)
 		err = cmp.Or(err, failed, rest.Decode(&set))
 		set.Everything = set.Everything || hidesOthers || nodes == nil

@@ -248,13 +248,13 @@ func (r *replayer) run(ctx context.Context, first int64, last *stardust.Transact
 
 // one replays a commit. What forgotten ones did to the tree is part of the next that is kept.
 func (r *replayer) one(ctx context.Context, t *stardust.Transaction) error {
-	err := r.noteReads(t)
+	err := r.recordReads(t)
 	if err == nil && !t.Forgotten {
 		err = r.tree(ctx, t)
 		r.report.Commits++
 	}
 	if err == nil {
-		err = r.notes(ctx, t)
+		err = r.replayAnnotations(ctx, t)
 	}
 	if err != nil {
 		return fmt.Errorf("replay revision %d: %w", t.ID, err)
@@ -271,8 +271,8 @@ func (r *replayer) reached(revision int64) error {
 	return err
 }
 
-// notes replays what a commit did beside the tree.
-func (r *replayer) notes(ctx context.Context, t *stardust.Transaction) error {
+// replayAnnotations replays what a commit did beside the tree.
+func (r *replayer) replayAnnotations(ctx context.Context, t *stardust.Transaction) error {
 	if err := r.rootMetadata(ctx, t); err != nil {
 		return err
 	}

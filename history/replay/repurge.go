@@ -74,13 +74,13 @@ func (p *repurge) makePlan(ctx context.Context) error {
 		return err
 	}
 	p.selection = p.matching.Selection()
-	p.selection.Unspared, p.selection.Expired = make(map[catalog.VersionID]bool), true
+	p.selection.NotExempt, p.selection.Expired = make(map[catalog.VersionID]bool), true
 	for _, entity := range slices.Sorted(maps.Keys(entities)) { // the common ones first
 		if err := cmp.Or(ctx.Err(), p.judge(entity)); err != nil {
 			return err
 		}
 	}
-	if err := cmp.Or(p.addFiles(ctx), p.spareExpired(ctx)); err != nil {
+	if err := cmp.Or(p.addFiles(ctx), p.exemptExpired(ctx)); err != nil {
 		return err
 	}
 	p.plan, err = p.to.Replica().FindPurge(ctx, p.selection)
@@ -126,15 +126,15 @@ func (p *repurge) addMovedOut(file purgedNode, imports tree.Imports) error {
 	if first > 0 {
 		p.selection.Exempt = append(p.selection.Exempt, file.versions[0].Entity)
 		for _, v := range file.versions[first:] {
-			p.selection.Unspared[idOf(v)] = true
+			p.selection.NotExempt[idOf(v)] = true
 		}
 	}
 	return nil
 }
 
-// spareExpired leaves what the source has only let expire, unless the same purge would take it if it were asked
+// exemptExpired leaves what the source has only let expire, unless the same purge would take it if it were asked
 // of the target. The source could not see that such a version shares a former name with what it purged.
-func (p *repurge) spareExpired(ctx context.Context) error {
+func (p *repurge) exemptExpired(ctx context.Context) error {
 	if len(p.expired) == 0 {
 		return nil
 	}
@@ -148,7 +148,7 @@ func (p *repurge) spareExpired(ctx context.Context) error {
 		}
 		p.selection.Exempt = append(p.selection.Exempt, entity)
 		for _, v := range versions {
-			p.selection.Unspared[idOf(v)] = asked.Cut[idOf(v)]
+			p.selection.NotExempt[idOf(v)] = asked.Cut[idOf(v)]
 		}
 	}
 	return nil
@@ -205,7 +205,7 @@ func (p *repurge) judge(entity int64) error {
 		if v.Kind != stardust.KindFile || kept[v.Revision] || followsBase {
 			continue
 		}
-		p.selection.Unspared[idOf(v)] = true
+		p.selection.NotExempt[idOf(v)] = true
 		purged, err := p.sourceKeeps(v.Revision, v.Until)
 		if err != nil {
 			return err

@@ -15,11 +15,11 @@ const attributeRoot = "stardust/root"
 
 // rootMetadata merges a commit's change of the root's owner, permissions and time into the target's.
 func (r *replayer) rootMetadata(ctx context.Context, t *stardust.Transaction) error {
-	note := noteOf(t, attributeRoot)
-	if note == nil {
+	annotation := annotationOf(t, attributeRoot)
+	if annotation == nil {
 		return nil
 	}
-	after, errOurs := note.JSON()
+	after, errOurs := annotation.JSON()
 	now, errTheirs := r.to.Replica().RootMetadata(ctx, math.MaxInt64)
 	if err := cmp.Or(errOurs, errTheirs); err != nil {
 		return err

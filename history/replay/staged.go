@@ -128,8 +128,8 @@ func (t *staged) path(at slot) (string, error) {
 
 func slotOf(r *stardust.Record) slot { return slot{r.Parent, r.Name} }
 
-// place notes where a node is from now on.
-func (t *staged) place(r stardust.Record, at slot) *stardust.Record {
+// setSlot records a node's new parent and name.
+func (t *staged) setSlot(r stardust.Record, at slot) *stardust.Record {
 	r.Parent, r.Name = at.parent, at.name
 	t.nodes[r.Entity], t.names[at] = &r, &r
 	return &r
@@ -149,7 +149,7 @@ func (t *staged) create(like stardust.Record, at slot, attributes *stardust.Docu
 		// Without New, which a later replay would take for a condition of the batch.
 		err = t.edit().Mkdir(path, &stardust.MkdirOptions{Attributes: attributes})
 	}
-	return t.place(like, at), err
+	return t.setSlot(like, at), err
 }
 
 // errIntoItself is the error of a move that changes nothing, since it would make a cycle.
@@ -167,7 +167,7 @@ func (t *staged) move(r *stardust.Record, to slot) (*stardust.Record, error) {
 	}
 	delete(t.names, slotOf(r))
 	t.waiting[r.Entity] = t.edits // it gets a new entity if it is in a ring of names
-	return t.place(*r, to), t.edit().Rename(old, next, &stardust.RenameOptions{New: true})
+	return t.setSlot(*r, to), t.edit().Rename(old, next, &stardust.RenameOptions{New: true})
 }
 
 // remove removes nodes. With a directory, all that is in it must be among them.

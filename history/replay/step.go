@@ -19,10 +19,10 @@ type change struct {
 	now           *stardust.Record // in the target
 	theirs        theirChange      // what the target itself did to that
 
-	placed   bool  // its name and directory are settled, or being settled
-	made     bool  // it was created with its content and attributes
-	parked   *slot // where it was, while it waits in the root
-	conflict bool
+	positioned bool  // its name and directory are decided, or being decided
+	made       bool  // it was created with its content and attributes
+	parked     *slot // where it was, while it waits in the root
+	conflict   bool
 	// leftOut is why the node is not brought to the target, or empty.
 	leftOut string
 	// dropped says that some of the change was left out for a change of the target.
@@ -94,10 +94,10 @@ func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*step,
 		return nil, err
 	}
 	s.joinSwapped()
-	notes := r.imports.Annotations(t.ID)
+	annotations := r.imports.Annotations(t.ID)
 	changesDirectory := func(c *change) bool { return c.before != nil && c.after != nil && c.before.Parent != c.after.Parent }
-	if len(notes) > 0 && slices.ContainsFunc(s.changes, changesDirectory) { // a later purge asks whether a move was inferred
-		s.target.Tree = s.target.WithContext(readset.Carry(commit.WithAnnotations(ctx, notes), carried))
+	if len(annotations) > 0 && slices.ContainsFunc(s.changes, changesDirectory) { // a later purge asks whether a move was inferred
+		s.target.Tree = s.target.WithContext(readset.Carry(commit.WithAnnotations(ctx, annotations), carried))
 	}
 	return s, nil
 }

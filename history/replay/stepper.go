@@ -44,7 +44,7 @@ func (s *Stepper) Step(ctx context.Context, since int64, last *stardust.Transact
 	r.applied, r.adjust, r.reads, r.report = since, adjust, nil, new(Report)
 	for t, err := range r.from.Transactions(since + 1) {
 		if err == nil {
-			err = r.noteReads(&t)
+			err = r.recordReads(&t)
 		}
 		if err != nil {
 			return nil, err
@@ -79,16 +79,16 @@ func (s *step) adjusted(c *change) (contested bool, err error) {
 
 // findByPath returns the counterpart of a node that may have come to the target in another way, or nil.
 func (s *step) findByPath(entity int64) (*stardust.Record, error) {
-	side := s.before
-	ours, err := orNil(side.Get(entity))
+	source := s.before
+	ours, err := orNil(source.Get(entity))
 	if ours == nil && err == nil && s.skipped[entity] {
-		side = s.after
-		ours, err = orNil(side.Get(entity))
+		source = s.after
+		ours, err = orNil(source.Get(entity))
 	}
 	if ours == nil {
 		return nil, err
 	}
-	at, errPath := pathOf(side, entity)
+	at, errPath := pathOf(source, entity)
 	theirs, err := orNil(s.target.Resolve(at))
 	if errors.Is(err, stardust.StatusInvalidArgument) { // it lies beneath a file
 		err = nil

@@ -69,7 +69,7 @@ func (r *replayer) findTheirSwaps(ctx context.Context) error {
 		}
 		edits := slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool { return f.Entity != 0 })
 		r.targetEdited = r.targetEdited || t.Forgotten || edits
-		if t.Forgotten || noteOf(&t, readset.NodesAnnotation) == nil {
+		if t.Forgotten || annotationOf(&t, readset.NodesAnnotation) == nil {
 			continue
 		}
 		changes, err := changesOf(r.to, &t)

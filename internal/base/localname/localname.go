@@ -14,11 +14,12 @@ import (
 	"unicode/utf8"
 )
 
-const mark = "\ufdd0"
+// escapePrefix precedes the two hexadecimal digits of an escaped byte.
+const escapePrefix = "\ufdd0"
 
 // Escape returns the tree's path for a local, slash-separated one.
 func Escape(path string) string {
-	if utf8.ValidString(path) && !strings.Contains(path, mark) {
+	if utf8.ValidString(path) && !strings.Contains(path, escapePrefix) {
 		return path
 	}
 	return eachName(path, func(name string) string {
@@ -31,7 +32,7 @@ func Escape(path string) string {
 
 // Unescape returns the local path for one of the tree. It undoes [Escape].
 func Unescape(path string) string {
-	if !strings.Contains(path, mark) {
+	if !strings.Contains(path, escapePrefix) {
 		return path
 	}
 	return eachName(path, func(name string) string {
@@ -100,9 +101,9 @@ func encode(name string) string {
 	var b strings.Builder
 	for name != "" {
 		r, size := utf8.DecodeRuneInString(name)
-		if r == utf8.RuneError && size == 1 || name[:size] == mark {
+		if r == utf8.RuneError && size == 1 || name[:size] == escapePrefix {
 			for i := range size {
-				fmt.Fprintf(&b, "%s%02X", mark, name[i])
+				fmt.Fprintf(&b, "%s%02X", escapePrefix, name[i])
 			}
 		} else {
 			b.WriteString(name[:size])
@@ -115,7 +116,7 @@ func encode(name string) string {
 // decode returns the other name that encode turns into this one, if there is one. So no
 // escape can stand for a slash or a dot.
 func decode(name string) (string, bool) {
-	parts := strings.Split(name, mark)
+	parts := strings.Split(name, escapePrefix)
 	local := []byte(parts[0])
 	for _, part := range parts[1:] {
 		value, err := hex.DecodeString(part[:min(2, len(part))])

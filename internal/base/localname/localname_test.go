@@ -8,10 +8,10 @@ import (
 
 func TestOnlyWhatIsNotUTF8OrSpellsItsEscapeChanges(t *testing.T) {
 	for local, want := range map[string]string{
-		"café/%E9": "café/%E9", "\ufffd": "\ufffd", mark: mark, mark + "2F": mark + "2F", mark + "e9": mark + "e9",
-		mark + "C3" + mark + "A9": mark + "C3" + mark + "A9",
-		"a/caf\xe9/é":             "a/caf" + mark + "E9/é",
-		mark + "E9":               mark + "EF" + mark + "B7" + mark + "90E9",
+		"café/%E9": "café/%E9", "\ufffd": "\ufffd", escapePrefix: escapePrefix, escapePrefix + "2F": escapePrefix + "2F", escapePrefix + "e9": escapePrefix + "e9",
+		escapePrefix + "C3" + escapePrefix + "A9": escapePrefix + "C3" + escapePrefix + "A9",
+		"a/caf\xe9/é":       "a/caf" + escapePrefix + "E9/é",
+		escapePrefix + "E9": escapePrefix + "EF" + escapePrefix + "B7" + escapePrefix + "90E9",
 	} {
 		if got := Escape(local); got != want || Unescape(got) != local {
 			t.Errorf("%q is stored as %q, want %q, and comes back as %q", local, got, want, Unescape(got))
@@ -20,7 +20,7 @@ func TestOnlyWhatIsNotUTF8OrSpellsItsEscapeChanges(t *testing.T) {
 }
 
 func FuzzNamesComeBack(f *testing.F) {
-	for _, seed := range []string{"", "a/\xff", mark + "FF", mark + "\xff", mark + "2E" + mark + "2E", Escape(Escape("\xef\xb7"))} {
+	for _, seed := range []string{"", "a/\xff", escapePrefix + "FF", escapePrefix + "\xff", escapePrefix + "2E" + escapePrefix + "2E", Escape(Escape("\xef\xb7"))} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, path string) {

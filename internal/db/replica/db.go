@@ -32,7 +32,7 @@ type Parts struct {
 	Path   string
 	// CheckAtPath fails when the open file is no longer the one at its path.
 	CheckAtPath func() error
-	// Pushes is the file's list of the places that it was pushed to.
+	// Pushes is the file's list of the remotes that it was pushed to.
 	Pushes PushList
 	// Consistent says that this process's reads catch up first.
 	Consistent *atomic.Bool
@@ -62,17 +62,17 @@ func New(parts Parts) *DB { return &DB{parts: parts} }
 // CheckAtPath fails when the open file was moved, removed or replaced.
 func (d *DB) CheckAtPath() error { return d.parts.CheckAtPath() }
 
-// PushList lists the places that a file was pushed to, outside of its tables.
+// PushList lists the remotes that a file was pushed to. The list is stored outside of the file's tables.
 type PushList interface {
 	Pushes() ([]string, error)
-	AddPush(place string) error
-	SetPushes(places []string) error
+	AddPush(remote string) error
+	SetPushes(remotes []string) error
 	Bookmarks() ([]Bookmark, error)
 	SetBookmarks(bookmarks ...Bookmark) error
-	RemoveRemote(name string, place uint64) error
+	RemoveRemote(name string, remoteID uint64) error
 }
 
-// Pushes returns the file's list of places.
+// Pushes returns the file's list of remotes.
 func (d *DB) Pushes() PushList { return d.parts.Pushes }
 
 // Within returns the rows, for reading, as a transaction under way sees them.
@@ -309,8 +309,8 @@ func (d *DB) CheckTables(ctx context.Context, problem func(error)) error {
 // RootMetadata returns the root's encoded file metadata at a revision, or nil.
 func (d *DB) RootMetadata(ctx context.Context, revision int64) (value []byte, err error) {
 	err = d.read(ctx, func(v *catalog.View) error {
-		note, err := v.At(revision).Annotation(attributes.NameRoot)
-		value = note.Value
+		annotation, err := v.At(revision).Annotation(attributes.NameRoot)
+		value = annotation.Value
 		return err
 	})
 	return value, err

@@ -31,9 +31,9 @@ type Draft struct {
 	records map[int64]heap.Location // by the chunk's row
 	applied bool
 
-	partial bool                    // chunks may be missing
-	places  []catalog.PackLocations // where they are
-	locate  Locator                 // or nil
+	partial   bool                    // chunks may be missing
+	locations []catalog.PackLocations // where they are
+	locate    Locator                 // or nil
 }
 
 // NewDraft returns an empty Draft. The caller closes it.
@@ -71,9 +71,9 @@ func (t *Draft) Add(ctx context.Context, c Chunk, data []byte) error {
 // Leave records the locations of chunks that are not added because the file is partial.
 // Multi-chunk payloads are then not verified against their digests; only their chunks
 // are, when they are read.
-func (t *Draft) Leave(places []PackLocations) {
+func (t *Draft) Leave(locations []PackLocations) {
 	t.partial = true
-	t.places = append(t.places, places...)
+	t.locations = append(t.locations, locations...)
 }
 
 // LeaveAll is Leave for a caller that knows where all chunks are, the file's earlier ones too.
@@ -132,8 +132,8 @@ func (t *Draft) replay(ctx context.Context, p *commit.Plan, to Position, rows *P
 	if err != nil {
 		return err
 	}
-	for i := range t.places {
-		if err := tx.PutLocations(&t.places[i]); err != nil {
+	for i := range t.locations {
+		if err := tx.PutLocations(&t.locations[i]); err != nil {
 			return err
 		}
 	}

@@ -27,7 +27,7 @@ const (
 type Keeper struct {
 	db      *DB
 	problem func(error)
-	room    *room // nil when all that was read is kept
+	evictor *evictor // nil when all that was read is kept
 
 	// adding is shared while a chunk is on its way into landed. So a Flush after a purge sees all that the purge took.
 	adding sync.RWMutex
@@ -61,7 +61,7 @@ func (d *DB) NewKeeper(confirm Confirm, problem func(error)) *Keeper {
 	k := &Keeper{db: d, problem: problem, landed: make(map[int64]landed), came: make(chan struct{}, 1), full: make(chan struct{}, 1), stop: make(chan struct{})}
 	k.turn = semaphore.NewWeighted(1)
 	if confirm != nil {
-		k.room = &room{db: d, confirm: confirm, turn: semaphore.NewWeighted(1), used: make(map[int64]struct{})}
+		k.evictor = &evictor{db: d, confirm: confirm, turn: semaphore.NewWeighted(1), used: make(map[int64]struct{})}
 	}
 	k.unregister = d.parts.Payloads.AddFlusher(k)
 	k.work.Go(k.run)
@@ -156,20 +156,20 @@ func (k *Keeper) run() {
 		case <-timer.C:
 		}
 		timer.Stop()
-		k.settle()
+		k.flushAndTrim()
 	}
 }
 
-// Wake makes room soon: something was written to the file.
+// Wake schedules a background flush and eviction. Call it after a write to the file.
 func (k *Keeper) Wake() { signal(k.came) }
 
-// WakeIfFull reports whether the content leaves too little of the disk free. It then makes room at once,
+// WakeIfFull reports whether the content leaves too little of the disk free. If so, it starts an eviction at once,
 // in the background. k may be nil.
 func (k *Keeper) WakeIfFull() bool {
-	if k == nil || k.room == nil {
+	if k == nil || k.evictor == nil {
 		return false
 	}
-	_, exceeded := k.room.diskBound()
+	_, exceeded := k.evictor.diskBound()
 	if exceeded {
 		signal(k.came)
 		signal(k.full)
@@ -180,12 +180,12 @@ func (k *Keeper) WakeIfFull() bool {
 // MakeWay evicts content from a disk that is nearly full, or waits for the eviction that is under way. The
 // commit queue must not call it. k may be nil.
 func (k *Keeper) MakeWay() {
-	if k == nil || k.room == nil {
+	if k == nil || k.evictor == nil {
 		return
 	}
-	most, _ := k.room.diskBound()
+	most, _ := k.evictor.diskBound()
 	if most != math.MaxInt64 {
-		k.settle()
+		k.flushAndTrim()
 	}
 }
 
@@ -196,9 +196,9 @@ func signal(c chan struct{}) {
 	}
 }
 
-// settle keeps what has landed and makes room. What fails is tried again, or fetched
-// again.
-func (k *Keeper) settle() {
+// flushAndTrim records the fetched chunks in the tables, then evicts content that exceeds the limit. After a
+// failure, a chunk is recorded by a later call, or fetched again.
+func (k *Keeper) flushAndTrim() {
 	err := k.Flush(context.Background())
 	if err != nil && k.Trim(context.Background()) == nil { // the disk may be full
 		err = k.Flush(context.Background())
@@ -214,16 +214,16 @@ func (k *Keeper) settle() {
 // Trim evicts chunks that were not read recently and that the bucket has, when the
 // file's content exceeds its limit.
 func (k *Keeper) Trim(ctx context.Context) error {
-	if k == nil || k.room == nil {
+	if k == nil || k.evictor == nil {
 		return nil
 	}
-	return k.room.trim(ctx, 0)
+	return k.evictor.trim(ctx, 0)
 }
 
 // Used says that a chunk in the file was read.
 func (k *Keeper) Used(row int64) {
-	if k != nil && k.room != nil {
-		k.room.touch(row)
+	if k != nil && k.evictor != nil {
+		k.evictor.touch(row)
 	}
 }
 
@@ -247,9 +247,9 @@ func (k *Keeper) Flush(ctx context.Context) error {
 	if len(all) == 0 {
 		return nil
 	}
-	var spare []heap.Location
+	var unused []heap.Location
 	err := k.db.aside(ctx, true, func(tx *catalog.Tx) error {
-		spare = spare[:0]
+		unused = unused[:0]
 		for i := range all {
 			one := &all[i]
 			now, found, err := tx.FindChunk(one.chunk.ID)
@@ -259,7 +259,7 @@ func (k *Keeper) Flush(ctx context.Context) error {
 			case found && now.Offset == one.chunk.Offset:
 				err = tx.MoveChunk(now.ID, one.location.Offset, one.location.Stored)
 			default:
-				spare = append(spare, one.location) // an upload came first, or the chunk was forgotten
+				unused = append(unused, one.location) // an upload came first, or the chunk was forgotten
 			}
 			if err != nil {
 				return err
@@ -277,24 +277,25 @@ func (k *Keeper) Flush(ctx context.Context) error {
 			delete(k.landed, all[i].chunk.ID)
 			k.bytes -= all[i].location.Stored
 		}
-		if k.room != nil {
-			k.room.fetched.Add(all[i].location.Stored)
+		if k.evictor != nil {
+			k.evictor.fetched.Add(all[i].location.Stored)
 		}
 	}
 	// They may be of a purged file.
-	for _, location := range spare {
+	for _, location := range unused {
 		err = errors.Join(err, k.db.parts.Heap.Erase(location))
 	}
 	return err
 }
 
-// Close keeps what has landed, makes room, and ends the background work.
+// Close ends the background work, records the fetched chunks in the tables, and evicts content that exceeds the
+// limit.
 func (k *Keeper) Close() {
 	if k == nil {
 		return
 	}
 	close(k.stop)
 	k.work.Wait()
-	k.settle()
+	k.flushAndTrim()
 	k.unregister()
 }

@@ -98,11 +98,11 @@ func (d *DB) LastLocated(ctx context.Context) (chunk int64, err error) {
 	return chunk, err
 }
 
-// PutLocations notes where chunks of a partial file lie.
-func (d *DB) PutLocations(ctx context.Context, places []PackLocations) error {
+// PutLocations records where the chunks of a partial file lie.
+func (d *DB) PutLocations(ctx context.Context, locations []PackLocations) error {
 	return d.aside(ctx, false, func(tx *catalog.Tx) error {
-		for i := range places {
-			if err := tx.PutLocations(&places[i]); err != nil {
+		for i := range locations {
+			if err := tx.PutLocations(&locations[i]); err != nil {
 				return err
 			}
 		}
@@ -113,7 +113,7 @@ func (d *DB) PutLocations(ctx context.Context, places []PackLocations) error {
 // Locator returns where a bucket has a chunk, and whether it has it.
 type Locator = func(*catalog.Chunk) (catalog.Location, bool)
 
-// Relocate notes where the chunks of a partial file lie now.
+// Relocate records where the chunks of a partial file lie now.
 func (d *DB) Relocate(ctx context.Context, locate Locator) error {
 	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.Relocate(locate) })
 }
@@ -163,7 +163,8 @@ func (d *DB) Whereabouts(ctx context.Context, chunks []ChunkRef) (all []Whereabo
 	return all, err
 }
 
-// Locate sets the Places of chunks of a partial file, whose rows the caller has. It is fastest if they ascend.
+// Locate sets the Locations of chunks of a partial file, whose rows the caller has. It is fastest if the rows
+// ascend.
 func (d *DB) Locate(ctx context.Context, chunks []Whereabouts) error {
 	return d.read(ctx, func(v *catalog.View) (err error) {
 		var known *PackLocations

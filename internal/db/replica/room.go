@@ -34,9 +34,9 @@ type Confirm func(ctx context.Context, w Whereabouts) error
 // ErrNotThere is wrapped by the error of a Confirm whose pack is gone.
 var ErrNotThere = errors.New("content stays in the file, since the bucket no longer has it")
 
-// room keeps a file's content within a bound. Chunks are evicted round-robin in row
+// evictor keeps a file's content within a bound. Chunks are evicted round-robin in row
 // order; those read since the last pass get a second chance.
-type room struct {
+type evictor struct {
 	db      *DB
 	confirm Confirm
 
@@ -47,21 +47,21 @@ type room struct {
 	// That eviction could not see those chunks, so another is worth trying even if the file has not grown.
 	fetched atomic.Int64
 
-	turn *semaphore.Weighted // held while room is made; guards what follows
+	turn *semaphore.Weighted // held during an eviction; guards the fields below
 	most int64               // bytes that the content may take
 	hand int64               // the last row that was looked at
 	left int64               // bytes that could not leave the last time
 	at   Position            // the file's then: a later commit may have put them into the bucket
 }
 
-func (r *room) touch(row int64) {
+func (r *evictor) touch(row int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.used[row] = struct{}{}
 }
 
-// spare clears a chunk's recently-read mark, and reports whether it had one.
-func (r *room) spare(row int64) bool {
+// clearRecentlyRead clears a chunk's recently-read flag, and reports whether the flag was set.
+func (r *evictor) clearRecentlyRead(row int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, used := r.used[row]
@@ -72,9 +72,9 @@ func (r *room) spare(row int64) bool {
 // diskReserve is how many bytes of the disk the content leaves free. Of a small disk it takes at most half.
 const diskReserve = 256 << 20
 
-// diskBound returns how many bytes of content the disk has room for, and whether it has more than that.
-// The bound is math.MaxInt64 while the reserve is free.
-func (r *room) diskBound() (most int64, exceeded bool) {
+// diskBound returns how many bytes of content fit on the disk, and whether the content exceeds that bound. The
+// bound is math.MaxInt64 while the reserve is free.
+func (r *evictor) diskBound() (most int64, exceeded bool) {
 	free, known := system.FreeSpace(filepath.Dir(r.db.Path()))
 	if !known || free >= diskReserve {
 		return math.MaxInt64, false
@@ -86,7 +86,7 @@ func (r *room) diskBound() (most int64, exceeded bool) {
 }
 
 // bound returns how many bytes the content may take, or math.MaxInt64.
-func (r *room) bound(ctx context.Context) (int64, error) {
+func (r *evictor) bound(ctx context.Context) (int64, error) {
 	keep, partial, err := r.db.Keep(ctx) // a pull may have changed it
 	if err != nil || !partial {
 		return math.MaxInt64, err
@@ -100,7 +100,7 @@ func (r *room) bound(ctx context.Context) (int64, error) {
 }
 
 // trim evicts until the content is within its bound, and ahead more bytes would be too.
-func (r *room) trim(ctx context.Context, ahead int64) error {
+func (r *evictor) trim(ctx context.Context, ahead int64) error {
 	if err := r.turn.Acquire(ctx, 1); err != nil {
 		return err
 	}
@@ -155,10 +155,10 @@ func (r *room) trim(ctx context.Context, ahead int64) error {
 	return lacking
 }
 
-// confirmed returns the victims that the bucket has, and why the others stay. It may have been
-// emptied or restored from an older copy, and then the file has the only one. Lost runs of
-// places are noted by their first chunks.
-func (r *room) confirmed(ctx context.Context, victims []Whereabouts, lost map[int64]bool) ([]Whereabouts, error) {
+// confirmed returns the victims that the bucket has, and an error that says why the others cannot be evicted. The
+// bucket may have been emptied or restored from an older copy, and then the file has a chunk's only copy. Each
+// unconfirmed PackLocations is recorded in lost, by its first chunk.
+func (r *evictor) confirmed(ctx context.Context, victims []Whereabouts, lost map[int64]bool) ([]Whereabouts, error) {
 	answers := make(map[*PackLocations]*error)
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(confirmedTogether)
@@ -188,14 +188,14 @@ func (r *room) confirmed(ctx context.Context, victims []Whereabouts, lost map[in
 }
 
 // choose returns evictable chunks totaling about the given number of bytes, and how many are missing.
-func (r *room) choose(ctx context.Context, bytes int64, lost map[int64]bool) (victims []Whereabouts, missing int64, err error) {
+func (r *evictor) choose(ctx context.Context, bytes int64, lost map[int64]bool) (victims []Whereabouts, missing int64, err error) {
 	chosen := make(map[int64]bool)
 	err = r.db.read(ctx, func(v *catalog.View) error {
 		known := new(PackLocations)
-		// Scan from the hand to the end, then twice from the start, since recently read
-		// chunks survive the first pass. The last spares none, however often they are read.
+		// Scan from the hand to the end, then twice from the start, since recently read chunks survive the first
+		// pass. The last pass exempts no chunk, however often it is read.
 		for pass, after := range []int64{r.hand, 0, 0} {
-			spared := func(row int64) bool { return r.spare(row) && pass < 2 }
+			getsSecondChance := func(row int64) bool { return r.clearRecentlyRead(row) && pass < 2 }
 			var inner error
 			err := v.LocalChunks(after, func(c *catalog.Chunk) bool {
 				if !has(known, c.ID) {
@@ -207,7 +207,7 @@ func (r *room) choose(ctx context.Context, bytes int64, lost map[int64]bool) (vi
 					known = new(PackLocations)
 					return true // only the file has it
 				}
-				if !chosen[c.ID] && !lost[known.Chunks[0].Chunk] && !spared(c.ID) {
+				if !chosen[c.ID] && !lost[known.Chunks[0].Chunk] && !getsSecondChance(c.ID) {
 					chosen[c.ID] = true
 					victims = append(victims, Whereabouts{*c, known})
 					bytes -= c.Stored
@@ -228,7 +228,7 @@ func (r *room) choose(ctx context.Context, bytes int64, lost map[int64]bool) (vi
 }
 
 // evict takes chunks out of the file. Their space may be used only once that is durable.
-func (r *room) evict(ctx context.Context, victims []Whereabouts) error {
+func (r *evictor) evict(ctx context.Context, victims []Whereabouts) error {
 	var gone []heap.Location
 	evict := func(tx *catalog.Tx) error {
 		gone = gone[:0]

@@ -19,7 +19,7 @@ const (
 // also while uploads are under way; see [payload.Spill]. It does nothing if the Keeper evicts
 // nothing, and is called at most once.
 func (k *Keeper) BoundWrites(limit int64) {
-	if k == nil || k.room == nil || limit <= 0 {
+	if k == nil || k.evictor == nil || limit <= 0 {
 		return
 	}
 	step := min(max(limit/2, leastStep), mostStep)
@@ -30,7 +30,7 @@ func (k *Keeper) BoundWrites(limit int64) {
 			return err
 		},
 		Evict: func(ctx context.Context) {
-			if err := k.room.trim(ctx, step); err != nil && ctx.Err() == nil {
+			if err := k.evictor.trim(ctx, step); err != nil && ctx.Err() == nil {
 				k.problem(fmt.Errorf("make room in the file: %w", err))
 			}
 		},

@@ -11,39 +11,40 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Request takes the members of an object one by one and remembers the first
-// thing that was wrong with them, by its place. Members are taken by name;
-// End reports those that nobody took.
+// Request takes the members of an object one by one and remembers the first error, with its position in the
+// request. Members are taken by name; End reports the members that nobody took.
 type Request struct {
-	place string
-	value dust.Value
-	taken []string
+	position string
+	value    dust.Value
+	taken    []string
 	// missing is the first required member that is not there. An unknown member,
 	// which may be a misspelling of it, is named instead.
 	missing string
 	err     error
 }
 
-// New returns the request that an object is. Place says where it stands, such as
-// "nodes[3]"; it is empty at the top.
-func New(place string, object dust.Value) *Request { return &Request{place: place, value: object} }
+// New returns a Request that reads an object. position says where the object is within the whole request, such as
+// "nodes[3]"; it is empty at the top level.
+func New(position string, object dust.Value) *Request {
+	return &Request{position: position, value: object}
+}
 
 // Err returns the first thing that was wrong, as a [tree.RefusedError], or nil.
 func (r *Request) Err() error { return r.err }
 
-// Fail notes what is wrong, unless something is already.
+// Fail records an error, unless one is recorded already.
 func (r *Request) Fail(format string, args ...any) {
 	if r.err == nil {
 		r.err = tree.Refuse(tree.Invalid, "%s", r.name(fmt.Sprintf(format, args...)))
 	}
 }
 
-// name prefixes a message about a member with the object's place.
+// name prefixes a message about a member with the object's position.
 func (r *Request) name(s string) string {
-	if r.place == "" {
+	if r.position == "" {
 		return s
 	}
-	return r.place + "." + s
+	return r.position + "." + s
 }
 
 // Adopt takes over the error of a nested request.
@@ -71,7 +72,7 @@ func (r *Request) Object(name string) (*Request, bool) {
 		r.Fail("%s: %v, want an object", name, v.Kind())
 		return nil, false
 	}
-	return &Request{place: r.name(name), value: v}, true
+	return &Request{position: r.name(name), value: v}, true
 }
 
 // Integer takes a member that is an integer of 64 bits.

@@ -55,17 +55,17 @@ func (d *decider) count(policy Policy, runs []entry) {
 }
 
 func (d *decider) countSorted(policy Policy, runs []entry) {
-	hasRoom, keepsOldest := false, false
+	isBelowLimit, keepsOldest := false, false
 	for _, rule := range policy.counts() {
 		kept := rule.newest(runs, cmp.Or(d.Zone, time.UTC))
 		for _, run := range kept {
 			d.keep(run.index, rule.name)
 		}
-		hasRoom = hasRoom || len(kept) != rule.limit
+		isBelowLimit = isBelowLimit || len(kept) != rule.limit
 		keepsOldest = keepsOldest || len(kept) > 0 && kept[len(kept)-1] == runs[0]
 	}
 	// Or a young policy would drop the first backup as soon as its month has a second.
-	if len(runs) > 0 && hasRoom && !keepsOldest {
+	if len(runs) > 0 && isBelowLimit && !keepsOldest {
 		d.keep(runs[0].index, "oldest")
 	}
 }

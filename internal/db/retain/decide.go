@@ -128,7 +128,7 @@ func Decide(history History, request Request) (Decision, error) {
 		return Decision{}, err
 	}
 	d.keepScopes()
-	d.noteKeptAnyway()
+	d.findKeptAnyway()
 	jobs := d.findJobs()
 	series := d.findSeries(jobs)
 	d.keepSeries(series)
@@ -168,8 +168,9 @@ func newDecider(history History, request Request) *decider {
 	return d
 }
 
-// noteKeptAnyway is called before the series keep anything.
-func (d *decider) noteKeptAnyway() {
+// findKeptAnyway fills keptAnyway with the commits that are retained whatever the series' policies say. It is
+// called before the series keep anything.
+func (d *decider) findKeptAnyway() {
 	for i := range d.Commits {
 		d.keptAnyway[i] = d.stays(i) || i == len(d.Commits)-1
 	}

@@ -83,7 +83,7 @@ func (e *events) complete(entity int64, n *node) {
 	if row.File && n.since.content != n.revision && (known || n.since.content <= e.missing) {
 		n.file, n.digest = true, d // if unknown, the file is listed as lost
 	}
-	n.place, n.named = place{row.Parent, row.Name}, true
+	n.slot, n.named = slot{row.Parent, row.Name}, true
 	n.since.parent, n.since.name, n.since.content = n.revision, n.revision, n.revision
 }
 
@@ -103,7 +103,7 @@ func (e *events) confirm(nodes map[int64]*node) bool {
 		n := nodes[entity]
 		if n == nil || !slices.ContainsFunc(rows, func(row catalog.Node) bool {
 			p, known := e.found.Payloads[row.Payload]
-			return n.place == place{row.Parent, row.Name} && n.file == row.File && (!known || p.Digest == n.digest)
+			return n.slot == slot{row.Parent, row.Name} && n.file == row.File && (!known || p.Digest == n.digest)
 		}) {
 			return false
 		}

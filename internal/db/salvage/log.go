@@ -18,7 +18,7 @@ func PlanOfLog(ctx context.Context, log map[int64]*catalog.Transaction, gaps cat
 	if err != nil {
 		return nil, err
 	}
-	t.settle()
+	t.resolveSlots()
 	plan.Unsure = t.detached()
 	for _, entity := range plan.Unsure {
 		t.toLostAndFound(entity)

@@ -110,19 +110,19 @@ func (plan *Plan) replay(ctx context.Context, e *events, known []*catalog.Transa
 func (p *payloads) hints(known []*catalog.Transaction) {
 	type state struct{ entity, revision int64 }
 	rows := make(map[state]int64)
-	note := func(n *catalog.Node) {
+	recordPayload := func(n *catalog.Node) {
 		if _, ok := p.byID[n.Payload]; n.File && !ok {
 			rows[state{n.Entity, n.Revision}] = n.Payload
 		}
 	}
 	for _, nodes := range p.Nodes {
 		for i := range nodes {
-			note(&nodes[i])
+			recordPayload(&nodes[i])
 		}
 	}
 	for _, versions := range p.Versions {
 		for i := range versions {
-			note(&versions[i].Node)
+			recordPayload(&versions[i].Node)
 		}
 	}
 	for _, t := range known {
@@ -154,7 +154,7 @@ func (plan *Plan) listLost(t *tree) {
 // tidy moves uncertain nodes to the lost and found directory, and puts nameless
 // payloads there.
 func (plan *Plan) tidy(t *tree, e *events, p *payloads) {
-	t.settle()
+	t.resolveSlots()
 	plan.Unsure = t.detached()
 	for entity, n := range t.nodes {
 		if entity != t.attic && n.live && (e.unclear[entity] > n.revision || !e.surely(entity, n)) {
@@ -190,7 +190,7 @@ func (plan *Plan) finish(t *tree) {
 	for batch := range slices.Chunk(plan.Orphans, orphansTogether) {
 		for _, d := range batch {
 			t.say(next, catalog.Int64(next, catalog.AttributeParent, t.attic),
-				catalog.String(next, catalog.AttributeName, t.free(place{t.attic, d.String()}, next).name),
+				catalog.String(next, catalog.AttributeName, t.free(slot{t.attic, d.String()}, next).name),
 				catalog.Digest(next, catalog.AttributeDigest, d))
 			next++
 		}

@@ -8,9 +8,10 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// settle gives each changed node its place, or another one if that is impossible.
-func (t *tree) settle() {
-	for _, entity := range t.unsettled {
+// resolveSlots gives each changed node its slot, or moves a node to the lost and found directory if that is
+// impossible.
+func (t *tree) resolveSlots() {
+	for _, entity := range t.unresolved {
 		n := t.nodes[entity]
 		if n == nil || !n.live {
 			continue
@@ -21,16 +22,16 @@ func (t *tree) settle() {
 			}
 			t.directory(n.parent)
 		}
-		other, taken := t.children[n.place]
+		other, taken := t.children[n.slot]
 		if taken && other == t.attic {
 			t.toLostAndFound(entity)
 			continue
 		}
-		if t.children[n.place] = entity; taken && other != entity {
+		if t.children[n.slot] = entity; taken && other != entity {
 			t.toLostAndFound(other)
 		}
 	}
-	t.unsettled = t.unsettled[:0]
+	t.unresolved = t.unresolved[:0]
 }
 
 // above reports whether a node is the given directory or one of its ancestors.
@@ -54,29 +55,29 @@ func (t *tree) directory(entity int64) {
 		if len(t.facts[entity]) > 0 {
 			return // this very transaction removes it; tidy finds its children
 		}
-		t.makeDirectory(entity, place{t.lostAndFound(), "directory-" + strconv.FormatInt(entity, 10)})
+		t.makeDirectory(entity, slot{t.lostAndFound(), "directory-" + strconv.FormatInt(entity, 10)})
 	}
 }
 
-func (t *tree) makeDirectory(entity int64, at place) {
-	n := &node{place: t.free(at, entity), named: true, live: true, others: make(map[string][]byte)}
-	t.nodes[entity], t.children[n.place] = n, entity
+func (t *tree) makeDirectory(entity int64, at slot) {
+	n := &node{slot: t.free(at, entity), named: true, live: true, others: make(map[string][]byte)}
+	t.nodes[entity], t.children[n.slot] = n, entity
 	t.say(entity, n.facts(entity)...)
 }
 
-// free returns a place, with a number after its name if it is taken or just was.
-func (t *tree) free(at place, number int64) place {
+// free returns an unused slot: at itself, or at with a number after its name if at is taken or just was.
+func (t *tree) free(at slot, number int64) slot {
 	for stem := shorten(at.name); t.children[at] != 0 || t.held[at] != 0; number++ {
 		at.name = stem + "-" + strconv.FormatInt(number, 10)
 	}
 	return at
 }
 
-// lostAndFound returns the directory for nodes without a place, creating it if needed.
+// lostAndFound returns the directory for nodes without a slot, creating it if needed.
 func (t *tree) lostAndFound() int64 {
 	if !t.made {
 		t.made = true
-		t.makeDirectory(t.attic, place{catalog.Root, t.atticName})
+		t.makeDirectory(t.attic, slot{catalog.Root, t.atticName})
 	}
 	return t.attic
 }
@@ -84,12 +85,12 @@ func (t *tree) lostAndFound() int64 {
 // toLostAndFound moves a node there.
 func (t *tree) toLostAndFound(entity int64) {
 	n := t.nodes[entity]
-	if n.parent == t.attic && t.children[n.place] == entity {
+	if n.parent == t.attic && t.children[n.slot] == entity {
 		return
 	}
-	to := t.free(place{t.lostAndFound(), n.name}, entity)
-	t.vacate(entity, n.place)
-	n.place, t.children[to] = to, entity
+	to := t.free(slot{t.lostAndFound(), n.name}, entity)
+	t.vacate(entity, n.slot)
+	n.slot, t.children[to] = to, entity
 	n.since.parent, n.since.name = 0, 0
 	t.say(entity, catalog.Int64(entity, catalog.AttributeParent, to.parent), catalog.String(entity, catalog.AttributeName, to.name))
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// place is where a node is.
-type place struct {
+// slot is a node's position in the tree: its parent directory and its name.
+type slot struct {
 	parent int64
 	name   string
 }
 
 // node is a file or directory as the transactions so far leave it.
 type node struct {
-	place
+	slot
 	named    bool // its name is known
 	file     bool
 	digest   digest.Digest
@@ -37,12 +37,12 @@ type node struct {
 type tree struct {
 	events   *events
 	nodes    map[int64]*node
-	children map[place]int64 // of live nodes that are settled
-	// unsettled are the nodes that changed since the invariants were last enforced. Within a
+	children map[slot]int64 // the live nodes whose slots are resolved
+	// unresolved are the nodes that changed since the invariants were last enforced. Within a
 	// transaction, and among forgotten revisions, they need not hold.
-	unsettled []int64
-	whole     func(digest.Digest) bool
-	lastKept  int64 // the latest revision so far that was not forgotten
+	unresolved []int64
+	whole      func(digest.Digest) bool
+	lastKept   int64 // the latest revision so far that was not forgotten
 
 	attic     int64 // the lost and found directory, made when it is first needed
 	atticName string
@@ -51,14 +51,14 @@ type tree struct {
 	// facts are those of the transaction under way, for the entities in order.
 	facts map[int64][]catalog.Fact
 	order []int64
-	held  map[place]int64 // where these entities were before it
+	held  map[slot]int64 // where these entities were before it
 }
 
 func newTree(e *events, known []*catalog.Transaction, whole func(digest.Digest) bool) *tree {
 	const name = "lost+found"
 	t := &tree{
-		events: e, nodes: make(map[int64]*node), children: make(map[place]int64), whole: whole,
-		attic: e.last + 1, atticName: name, facts: make(map[int64][]catalog.Fact), held: make(map[place]int64),
+		events: e, nodes: make(map[int64]*node), children: make(map[slot]int64), whole: whole,
+		attic: e.last + 1, atticName: name, facts: make(map[int64][]catalog.Fact), held: make(map[slot]int64),
 	}
 	// Its name is one that nothing in the root may ever have had.
 	inRoot, named := make(map[int64]bool), make(map[string][]int64)
@@ -86,22 +86,22 @@ func (t *tree) say(entity int64, facts ...catalog.Fact) {
 	t.facts[entity] = append(t.facts[entity], facts...)
 }
 
-// said ends the transaction under way and returns its facts. A node leaves its place before
-// another takes it, as a clone needs.
+// said ends the transaction under way and returns its facts. A node leaves its slot before another node takes the
+// slot, as a clone needs.
 func (t *tree) said() (facts []catalog.Fact) {
 	var add func(entity int64)
 	add = func(entity int64) {
 		own, waiting := t.facts[entity]
 		delete(t.facts, entity)
-		if n := t.nodes[entity]; waiting && n != nil && t.held[n.place] != 0 {
-			add(t.held[n.place])
+		if n := t.nodes[entity]; waiting && n != nil && t.held[n.slot] != 0 {
+			add(t.held[n.slot])
 		}
 		facts = append(facts, own...)
 	}
 	for _, entity := range t.order {
 		add(entity)
 	}
-	t.order, t.held = t.order[:0], make(map[place]int64)
+	t.order, t.held = t.order[:0], make(map[slot]int64)
 	return facts
 }
 
@@ -126,7 +126,7 @@ func (t *tree) apply(tr *catalog.Transaction, forgotten bool) *catalog.Transacti
 		rest = rest[n:]
 	}
 	if !forgotten && !t.events.found.LogWhole {
-		t.settle()
+		t.resolveSlots()
 	}
 	if !forgotten {
 		t.lastKept = tr.ID
@@ -137,7 +137,7 @@ func (t *tree) apply(tr *catalog.Transaction, forgotten bool) *catalog.Transacti
 // change applies the facts of one entity and returns those to write.
 func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fact {
 	if entity == catalog.Root {
-		return facts // said of the database as a whole, which has no place
+		return facts // facts about the database as a whole, which has no slot
 	}
 	n := t.nodes[entity]
 	if n == nil {
@@ -170,7 +170,7 @@ func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fa
 		if !before.live {
 			return nil
 		}
-		t.vacate(entity, before.place)
+		t.vacate(entity, before.slot)
 		return facts
 	}
 	logged := *n
@@ -183,7 +183,7 @@ func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fa
 		if before.file && before.since.content <= t.lastKept {
 			n.lastWhole = &before
 		}
-		t.vacate(entity, before.place)
+		t.vacate(entity, before.slot)
 		lost := gone(entity, before.file)
 		for _, name := range slices.Sorted(maps.Keys(before.others)) {
 			lost = append(lost, catalog.Retract(entity, name))
@@ -195,10 +195,10 @@ func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fa
 	}
 	n.live = true
 	if before.live {
-		t.vacate(entity, before.place)
+		t.vacate(entity, before.slot)
 	}
-	t.unsettled = append(t.unsettled, entity)
-	if before.live && n.place == logged.place && n.digest == logged.digest {
+	t.unresolved = append(t.unresolved, entity)
+	if before.live && n.slot == logged.slot && n.digest == logged.digest {
 		return facts // as they are
 	}
 	return n.facts(entity)
@@ -213,12 +213,12 @@ func (t *tree) fallBack(entity int64) int64 {
 	}
 	n.digest, n.others, n.live = n.lastWhole.digest, n.lastWhole.others, true
 	t.say(entity, n.facts(entity)...)
-	t.unsettled = append(t.unsettled, entity)
+	t.unresolved = append(t.unresolved, entity)
 	return n.lastWhole.revision
 }
 
-// vacate frees a node's place.
-func (t *tree) vacate(entity int64, at place) {
+// vacate frees a node's slot.
+func (t *tree) vacate(entity int64, at slot) {
 	if len(t.facts[entity]) == 0 {
 		t.held[at] = entity
 	}

@@ -24,9 +24,9 @@ import (
 // whatever is at the prefix was made, moved or removed, and is in the log. Everything beneath such a
 // prefix is walked. If there is no such prefix, the node at the path has itself changed.
 const (
-	changeCost = 8   // about how many steps of a walk it takes to find the paths of one node
-	headStart  = 64  // steps before the log is read at all
-	placedOnce = 256 // nodes whose paths are found in one read
+	changeCost   = 8   // about how many steps of a walk it takes to find the paths of one node
+	headStart    = 64  // steps before the log is read at all
+	pathsPerRead = 256 // nodes whose paths are found in one read
 )
 
 // Operand is one of two revisions to compare.
@@ -129,11 +129,11 @@ func (c *comparison) walk(top Pair, log *changeLog) error {
 // visit compares the paths that changed nodes have in either revision.
 func (c *comparison) visit(changed map[int64]bool) error {
 	entities := slices.Sorted(maps.Keys(changed))
-	old, err := c.before.place(entities)
+	old, err := c.before.nodesByPath(entities)
 	if err != nil {
 		return err
 	}
-	now, err := c.after.place(entities)
+	now, err := c.after.nodesByPath(entities)
 	if err != nil {
 		return err
 	}
@@ -157,12 +157,12 @@ func (c *comparison) visit(changed map[int64]bool) error {
 	return nil
 }
 
-// place returns those of some nodes that the revision has beneath its top, by path.
-func (s *Operand) place(entities []int64) (map[string]*catalog.Node, error) {
+// nodesByPath returns, by path, the given entities' nodes that lie beneath Top in the operand's revision.
+func (s *Operand) nodesByPath(entities []int64) (map[string]*catalog.Node, error) {
 	nodes := make(map[string]*catalog.Node)
 	prefixes := prefixes{catalog.Root: {}}
 	prefixes[s.Top.Entity] = prefix{inside: true}
-	for some := range slices.Chunk(entities, placedOnce) {
+	for some := range slices.Chunk(entities, pathsPerRead) {
 		err := s.Read(func(v *catalog.View) error {
 			for _, entity := range some {
 				n, found, err := v.Node(entity)

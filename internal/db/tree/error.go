@@ -66,9 +66,9 @@ func ReasonOf(err error) Reason {
 
 // Within says in which part of a request a RefusedError arose, such as "nodes[3]".
 // Other errors stay as they are.
-func Within(place string, err error) error {
+func Within(position string, err error) error {
 	if r, ok := errors.AsType[*RefusedError](err); ok {
-		return &RefusedError{r.Reason, place + ": " + r.Message, r.Gone}
+		return &RefusedError{r.Reason, position + ": " + r.Message, r.Gone}
 	}
 	return err
 }

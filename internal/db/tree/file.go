@@ -10,8 +10,8 @@ func FileAttribute(v *catalog.View, entity int64) ([]byte, error) {
 	if entity != catalog.Root {
 		return v.Attribute(entity, attributes.NameFile)
 	}
-	note, err := v.Annotation(attributes.NameRoot)
-	return note.Value, err
+	annotation, err := v.Annotation(attributes.NameRoot)
+	return annotation.Value, err
 }
 
 // StoredFile returns an entity's stored file metadata, or the zero value if the attribute

@@ -89,7 +89,7 @@ func Path(v Nodes, entity int64) ([]string, error) {
 func Climb(v Nodes, directory int64, fn func(*catalog.Node) error) error {
 	// The node seen at the last power of two of steps (Brent): a cycle comes back to
 	// it.
-	var mark int64
+	var checkpoint int64
 	steps, limit := 0, 0
 	for at := directory; at != catalog.Root; steps++ {
 		n, found, err := v.Node(at)
@@ -100,11 +100,11 @@ func Climb(v Nodes, directory int64, fn func(*catalog.Node) error) error {
 			return Refuse(Missing, "entity %d: does not exist, but is named as a parent", at)
 		case n.File:
 			return corrupt("entity %d is named as a parent but is a file", at)
-		case at == mark && steps > 0:
+		case at == checkpoint && steps > 0:
 			return corrupt("entity %d is its own ancestor", at)
 		}
 		if steps == limit {
-			mark, limit, steps = at, 2*limit+1, 0
+			checkpoint, limit, steps = at, 2*limit+1, 0
 		}
 		if err := fn(&n); err != nil {
 			return err

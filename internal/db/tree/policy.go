@@ -12,11 +12,11 @@ import (
 // StoredRules returns the retention rules that the database stores, which may be empty. It refuses
 // rules that this release does not know, since they might keep more.
 func StoredRules(v *catalog.View) (retain.Rules, error) {
-	note, err := v.Annotation(AttributePolicy)
-	if err != nil || note.Value == nil {
+	annotation, err := v.Annotation(AttributePolicy)
+	if err != nil || annotation.Value == nil {
 		return retain.Rules{}, err
 	}
-	return parseRules(note.Value)
+	return parseRules(annotation.Value)
 }
 
 func parseRules(text []byte) (rules retain.Rules, err error) {

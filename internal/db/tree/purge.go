@@ -27,7 +27,7 @@ type Purge struct {
 	Namesakes []string
 	// Policies are the paths whose stored policies go, sorted.
 	Policies []string
-	// Annotations are the new values of the notes that name such a path.
+	// Annotations are the new values of the annotations that name a purged path.
 	Annotations map[catalog.AnnotationID][]byte
 	// Record is the next value of catalog.AttributePurged.
 	Record []byte
@@ -35,8 +35,8 @@ type Purge struct {
 	Rules []byte
 
 	// The last revision and the last forget that it has seen.
-	after int64
-	mark  catalog.ForgetGeneration
+	after            int64
+	forgetGeneration catalog.ForgetGeneration
 }
 
 // Selection says what a purge takes.
@@ -51,8 +51,9 @@ type Selection struct {
 	Directories []int64
 	// Exempt are nodes that stay, with all directories that they were in.
 	Exempt []int64
-	// Unspared are versions of those nodes that go all the same, if they match or their directory goes.
-	Unspared map[catalog.VersionID]bool
+	// NotExempt are versions of the Exempt nodes that are purged anyway, if they match or their directory is
+	// purged.
+	NotExempt map[catalog.VersionID]bool
 	// All lets it take every node. It must be set with Path.
 	All bool
 	// Force lets it take a node that lives on under a path that does not match.
@@ -95,12 +96,12 @@ func FindPurge(v *catalog.View, of *Selection, earlier *Purge) (*Purge, error) {
 	}
 	p.after, err = v.LastRevision()
 	if err == nil {
-		p.mark, err = v.ForgetGeneration()
+		p.forgetGeneration, err = v.ForgetGeneration()
 	}
 	if err != nil {
 		return nil, err
 	}
-	if earlier != nil && earlier.mark != p.mark { // a pull may have brought revisions back
+	if earlier != nil && earlier.forgetGeneration != p.forgetGeneration { // a pull may have brought revisions back
 		earlier = nil
 	}
 	if err := s.run(of, earlier); err != nil {
@@ -119,8 +120,8 @@ func FindPurge(v *catalog.View, of *Selection, earlier *Purge) (*Purge, error) {
 	if err != nil {
 		return nil, err
 	}
-	notes := &notePurge{match: match, paths: paths, shared: p.sharedPaths(s.all, paths), notes: p.Annotations}
-	if err := notes.find(v, runs); err != nil {
+	scrubber := &annotationPurge{match: match, paths: paths, shared: p.sharedPaths(s.all, paths), annotations: p.Annotations}
+	if err := scrubber.find(v, runs); err != nil {
 		return nil, err
 	}
 	switch {
@@ -139,12 +140,12 @@ func FindPurge(v *catalog.View, of *Selection, earlier *Purge) (*Purge, error) {
 		return nil, err
 	}
 	p.Namesakes = slices.Sorted(maps.Keys(found))
-	p.Policies = notes.policies
-	if p.Interrupts && !notes.rules.Interrupted {
-		notes.rules.Interrupted = true
-		p.Rules, _ = json.Marshal(notes.rules) // never fails
+	p.Policies = scrubber.policies
+	if p.Interrupts && !scrubber.rules.Interrupted {
+		scrubber.rules.Interrupted = true
+		p.Rules, _ = json.Marshal(scrubber.rules) // never fails
 	}
-	p.Record, err = p.record(s, of, notes)
+	p.Record, err = p.record(s, of, scrubber)
 	return p, err
 }
 
@@ -152,17 +153,17 @@ func FindPurge(v *catalog.View, of *Selection, earlier *Purge) (*Purge, error) {
 func (p *Purge) findPaths(all map[int64][]occupant, of *Selection) (map[string]bool, error) {
 	paths := make(map[string]bool)
 	goes := func(o occupant) bool { return p.Takes(o.Entity, o.Revision) }
-	for _, places := range all {
-		if !slices.ContainsFunc(places, goes) {
+	for _, occupants := range all {
+		if !slices.ContainsFunc(occupants, goes) {
 			continue
 		}
 		p.Nodes++
 		stayed := false
-		for i, o := range places {
+		for i, o := range occupants {
 			at := "/" + o.path
 			switch {
 			case !goes(o):
-				returns := stayed && goes(places[i-1])
+				returns := stayed && goes(occupants[i-1])
 				p.Interrupts, stayed = p.Interrupts || returns, true
 				if o.Since > p.Outside[at].Since {
 					p.Outside[at] = *o.PathVersion
@@ -201,8 +202,8 @@ func checkExpired(v *catalog.View, of *Selection, gaps catalog.Gaps) error {
 // sharedPaths returns those of the purged nodes' paths that a node which stays has had too.
 func (p *Purge) sharedPaths(all map[int64][]occupant, purged map[string]bool) map[string]bool {
 	shared := make(map[string]bool)
-	for entity, places := range all {
-		for _, o := range places {
+	for entity, occupants := range all {
+		for _, o := range occupants {
 			_, had := purged["/"+o.path]
 			if had && !p.Takes(entity, o.Revision) {
 				shared["/"+o.path] = true
@@ -217,24 +218,24 @@ func (p *Purge) sharedPaths(all map[int64][]occupant, purged map[string]bool) ma
 // A directory that was made in place of a moved one is none, nor is what it holds.
 func (p *Purge) findNamesakes(all map[int64][]occupant) map[string]bool {
 	newest := make(map[string]int64) // of the purged nodes with a path that does not match
-	type place struct {
+	type location struct {
 		path   string
 		parent int64
 		file   bool
 	}
-	files := make(map[place]bool)
-	for entity, places := range all {
-		for _, o := range places {
+	files := make(map[location]bool)
+	for entity, occupants := range all {
+		for _, o := range occupants {
 			if !o.matches && p.Takes(entity, o.Revision) {
 				newest[o.path] = max(newest[o.path], entity)
-				files[place{o.path, o.Parent, o.File}] = o.File
+				files[location{o.path, o.Parent, o.File}] = o.File
 			}
 		}
 	}
 	found := make(map[string]bool)
-	for entity, places := range all {
-		for _, o := range places {
-			alike := entity < newest[o.path] || files[place{o.path, o.Parent, o.File}]
+	for entity, occupants := range all {
+		for _, o := range occupants {
+			alike := entity < newest[o.path] || files[location{o.path, o.Parent, o.File}]
 			if alike && !p.Takes(entity, o.Revision) {
 				found["/"+o.path] = true
 			}

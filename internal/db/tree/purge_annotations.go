@@ -13,20 +13,19 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// notePurge takes purged paths out of the notes that repeat them: the marks of runs, and the
-// retention rules.
-type notePurge struct {
-	match    func(path string, directory bool) bool
-	paths    map[string]bool // of the purged nodes, and those found here
-	shared   map[string]bool // those of paths that a node which stays has had too
-	notes    map[catalog.AnnotationID][]byte
-	policies []string     // the paths whose present policies go
-	rules    retain.Rules // the present ones, without those
+// annotationPurge removes purged paths from the annotations that repeat them: run infos and the retention rules.
+type annotationPurge struct {
+	match       func(path string, directory bool) bool
+	paths       map[string]bool // of the purged nodes, and those found here
+	shared      map[string]bool // those of paths that a node which stays has had too
+	annotations map[catalog.AnnotationID][]byte
+	policies    []string     // the paths whose present policies go
+	rules       retain.Rules // the present ones, without those
 }
 
-// takes reports whether a path, with a slash in front, is purged. A note may name one that no
-// revision has any more. A former path of a purged node stays if it is also another's.
-func (p *notePurge) takes(name string, directory bool) bool {
+// takes reports whether a path, with a slash in front, is purged. An annotation may name a path that no revision
+// has any more. A former path of a purged node is retained if another node has had it too.
+func (p *annotationPurge) takes(name string, directory bool) bool {
 	_, purged := p.paths[name]
 	if purged && !p.shared[name] {
 		return true
@@ -40,7 +39,7 @@ func (p *notePurge) takes(name string, directory bool) bool {
 	return false
 }
 
-func (p *notePurge) find(v *catalog.View, rows []RunRow) (err error) {
+func (p *annotationPurge) find(v *catalog.View, rows []RunRow) (err error) {
 	names := make(map[string]bool)
 	for purged, matches := range p.paths {
 		if matches || !p.shared[purged] {
@@ -49,7 +48,7 @@ func (p *notePurge) find(v *catalog.View, rows []RunRow) (err error) {
 	}
 	for _, row := range rows {
 		if p.scrub(&row.RunInfo, names) {
-			if p.notes[row.AnnotationID], err = json.Marshal(row.RunInfo); err != nil {
+			if p.annotations[row.AnnotationID], err = json.Marshal(row.RunInfo); err != nil {
 				return err
 			}
 		}
@@ -71,25 +70,25 @@ func (p *notePurge) find(v *catalog.View, rows []RunRow) (err error) {
 	return cmp.Or(err, bad)
 }
 
-// scrub removes purged paths from a mark, and reports whether it had any. A source is a local
-// path, which goes with its destination, or if it ends in one of the purged names.
-func (p *notePurge) scrub(mark *RunInfo, names map[string]bool) bool {
-	destinations, others := len(mark.Destinations), len(mark.Files)+len(mark.Sources)
-	mark.Destinations = slices.DeleteFunc(mark.Destinations, func(name string) bool { return p.takes(name, true) })
-	mark.Files = slices.DeleteFunc(mark.Files, func(name string) bool { return p.takes(name, false) })
-	lostDestination := len(mark.Destinations) < destinations
+// scrub removes purged paths from a run info, and reports whether it had any. A source is a local path. It is
+// removed with its destination, or if it ends in one of the purged names.
+func (p *annotationPurge) scrub(info *RunInfo, names map[string]bool) bool {
+	destinations, others := len(info.Destinations), len(info.Files)+len(info.Sources)
+	info.Destinations = slices.DeleteFunc(info.Destinations, func(name string) bool { return p.takes(name, true) })
+	info.Files = slices.DeleteFunc(info.Files, func(name string) bool { return p.takes(name, false) })
+	lostDestination := len(info.Destinations) < destinations
 	goes := func(source string) bool { return lostDestination || names[filepath.Base(source)] }
-	mark.Sources = slices.DeleteFunc(mark.Sources, goes)
-	changed := lostDestination || len(mark.Files)+len(mark.Sources) < others
-	for i, cut := range mark.Owed {
+	info.Sources = slices.DeleteFunc(info.Sources, goes)
+	changed := lostDestination || len(info.Files)+len(info.Sources) < others
+	for i, cut := range info.Owed {
 		changed = changed || slices.ContainsFunc(cut.Sources, goes)
-		mark.Owed[i].Sources = slices.DeleteFunc(cut.Sources, goes)
+		info.Owed[i].Sources = slices.DeleteFunc(cut.Sources, goes)
 	}
 	return changed
 }
 
 // scrubRules removes the policies of purged paths from one value of the retention rules.
-func (p *notePurge) scrubRules(a *catalog.AttributeRow) error {
+func (p *annotationPurge) scrubRules(a *catalog.AttributeRow) error {
 	rules, err := parseRules(a.Value)
 	if err != nil {
 		return err
@@ -101,7 +100,7 @@ func (p *notePurge) scrubRules(a *catalog.AttributeRow) error {
 		}
 	}
 	if len(rules.In) < before {
-		p.notes[catalog.AnnotationID{Name: a.Name, Revision: a.Revision}], err = json.Marshal(rules)
+		p.annotations[catalog.AnnotationID{Name: a.Name, Revision: a.Revision}], err = json.Marshal(rules)
 	}
 	return err
 }

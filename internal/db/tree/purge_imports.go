@@ -8,8 +8,8 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// inferredPrefix begins the notes of a replayed commit that has the moves of an import, but may lack
-// its mark. The pathKey of the import's destination follows.
+// inferredPrefix begins the names of the annotations of a replayed commit that has the moves of an import, but may
+// lack the import's run info. The pathKey of the import's destination follows.
 const inferredPrefix = "stardust/inferred/"
 
 // Imports tells which moves an import may have inferred, so that no user has made them. It maps a revision to the
@@ -43,11 +43,11 @@ func FindImports(v *catalog.View, runs []RunRow) (Imports, error) {
 	return imports, cmp.Or(errGaps, err)
 }
 
-// Annotations returns the notes that keep the moves of a revision inferred when a commit repeats them.
+// Annotations returns the annotations that keep the moves of a revision inferred when a commit repeats those moves.
 func (m Imports) Annotations(revision int64) map[string][]byte {
-	notes := make(map[string][]byte)
+	annotations := make(map[string][]byte)
 	for key := range m[revision] {
-		notes[inferredPrefix+key] = strconv.AppendInt(nil, revision, 10)
+		annotations[inferredPrefix+key] = strconv.AppendInt(nil, revision, 10)
 	}
-	return notes
+	return annotations
 }

@@ -37,19 +37,19 @@ type reach struct {
 // findVersions sets a purge's Entities and Cut.
 func (s *search) findVersions(of *Selection, imports Imports, p *Purge) {
 	r := &reach{search: s, of: of, purge: p, sameFile: s.swaps.sameFiles(s.remade), imports: imports}
-	r.findSpared()
+	r.findExempt()
 	r.takeDirectories()
 	for _, entity := range slices.Sorted(maps.Keys(s.all)) {
-		places := s.all[entity]
-		if places[0].File && slices.ContainsFunc(places, r.isInside) {
-			r.takeFile(entity, places)
+		occupants := s.all[entity]
+		if occupants[0].File && slices.ContainsFunc(occupants, r.isInside) {
+			r.takeFile(entity, occupants)
 		}
 	}
 	maps.DeleteFunc(p.Cut, func(id catalog.VersionID, _ bool) bool { return p.Entities[id.Entity] })
 }
 
-// findSpared sets stays to the spared nodes, and all that were ever above them.
-func (r *reach) findSpared() {
+// findExempt sets r.stays to the exempt nodes and all directories that were ever above them.
+func (r *reach) findExempt() {
 	r.stays = make(map[int64]bool)
 	for waiting := slices.Clone(r.of.Exempt); len(waiting) > 0; waiting = waiting[1:] {
 		if r.stays[waiting[0]] {
@@ -57,7 +57,7 @@ func (r *reach) findSpared() {
 		}
 		r.stays[waiting[0]] = true
 		for _, o := range r.all[waiting[0]] {
-			if !r.of.Unspared[o.id()] {
+			if !r.of.NotExempt[o.id()] {
 				waiting = append(waiting, o.Parent)
 			}
 		}
@@ -67,8 +67,8 @@ func (r *reach) findSpared() {
 func (r *reach) takeDirectories() {
 	children := make(map[int64][]int64)
 	waiting := slices.Clone(r.of.Directories)
-	for entity, places := range r.all {
-		for _, o := range places {
+	for entity, occupants := range r.all {
+		for _, o := range occupants {
 			if o.File {
 				break
 			}
@@ -99,19 +99,19 @@ func (r *reach) takeAll(waiting []int64, links map[int64][]int64) {
 func (r *reach) isInside(o occupant) bool { return o.matches || r.purge.Entities[o.Parent] }
 
 // takeFile takes steps 2 and 3 for a file that was inside at some time.
-func (r *reach) takeFile(entity int64, places []occupant) {
+func (r *reach) takeFile(entity int64, occupants []occupant) {
 	cut := r.purge.Cut
-	slices.SortFunc(places, func(a, b occupant) int { return cmp.Compare(a.Since, b.Since) })
+	slices.SortFunc(occupants, func(a, b occupant) int { return cmp.Compare(a.Since, b.Since) })
 	if r.stays[entity] {
-		for _, o := range places {
-			if r.of.Unspared[o.id()] && r.isInside(o) {
+		for _, o := range occupants {
+			if r.of.NotExempt[o.id()] && r.isInside(o) {
 				cut[o.id()] = true
 			}
 		}
 		return
 	}
-	going := r.partsInside(places)
-	if len(going) == len(places) || slices.ContainsFunc(places, func(o occupant) bool { return o.byName }) {
+	going := r.partsInside(occupants)
+	if len(going) == len(occupants) || slices.ContainsFunc(occupants, func(o occupant) bool { return o.byName }) {
 		r.takeAll([]int64{entity}, r.sameFile)
 		return
 	}
@@ -120,9 +120,9 @@ func (r *reach) takeFile(entity int64, places []occupant) {
 	}
 	r.stays[entity] = true // no link leads back to the rest of it
 	for _, other := range r.sameFile[entity] {
-		next := places[0] // to the other entity
+		next := occupants[0] // to the other entity
 		if other > entity {
-			next = places[len(places)-1]
+			next = occupants[len(occupants)-1]
 		}
 		if cut[next.id()] {
 			r.takeAll([]int64{other}, r.sameFile)
@@ -130,15 +130,15 @@ func (r *reach) takeFile(entity int64, places []occupant) {
 	}
 }
 
-// partsInside takes step 2 for the places of a file, which are in order.
-func (r *reach) partsInside(places []occupant) (going []occupant) {
+// partsInside takes step 2 for the occupants of one file, which are in the order of time.
+func (r *reach) partsInside(occupants []occupant) (going []occupant) {
 	first := 0
-	for next := 1; next <= len(places); next++ {
-		if next < len(places) && !r.isInferredCrossing(places[next-1], places[next]) {
+	for next := 1; next <= len(occupants); next++ {
+		if next < len(occupants) && !r.isInferredCrossing(occupants[next-1], occupants[next]) {
 			continue
 		}
-		if slices.ContainsFunc(places[first:next], r.isInside) {
-			going = append(going, places[first:next]...)
+		if slices.ContainsFunc(occupants[first:next], r.isInside) {
+			going = append(going, occupants[first:next]...)
 		}
 		first = next
 	}

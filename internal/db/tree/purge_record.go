@@ -62,12 +62,12 @@ func PurgedSince(v *catalog.View, revision int64) (*PurgedPaths, error) {
 	}
 	p := &PurgedPaths{pathSet: make(pathSet), matched: make(pathSet), nodes: make(map[int64]bool), Any: last.Revision > revision}
 	unlisted, withoutNodes := last.Revision, last.Revision
-	err = v.AnnotationValues(catalog.AttributePurged, func(note *catalog.AttributeRow) bool {
+	err = v.AnnotationValues(catalog.AttributePurged, func(annotation *catalog.AttributeRow) bool {
 		var record purgeRecord
-		if note.Revision <= revision || json.Unmarshal(note.Value, &record) != nil {
+		if annotation.Revision <= revision || json.Unmarshal(annotation.Value, &record) != nil {
 			return false
 		}
-		if note.Revision == unlisted {
+		if annotation.Revision == unlisted {
 			unlisted = record.Unlisted
 		}
 		p.Pattern = p.Pattern || record.Pattern
@@ -80,7 +80,7 @@ func PurgedSince(v *catalog.View, revision int64) (*PurgedPaths, error) {
 		for i, entity := range slices.Concat(record.Nodes, record.Inside) {
 			p.nodes[entity] = i >= len(record.Nodes)
 		}
-		if note.Revision == withoutNodes && record.Nodes != nil {
+		if annotation.Revision == withoutNodes && record.Nodes != nil {
 			withoutNodes = *cmp.Or(record.Previous, &record.Unlisted)
 		}
 		return true
@@ -139,7 +139,7 @@ func (s pathSet) Covers(at string) bool {
 }
 
 // record returns the purge's own record.
-func (p *Purge) record(s *search, of *Selection, found *notePurge) ([]byte, error) {
+func (p *Purge) record(s *search, of *Selection, found *annotationPurge) ([]byte, error) {
 	last, err := s.view.Annotation(catalog.AttributePurge)
 	if err != nil {
 		return nil, err

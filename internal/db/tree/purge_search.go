@@ -12,8 +12,8 @@ import (
 // A purge decides by the paths that nodes have had. A walk of all paths finds those, but reads every node.
 // If it is known which nodes match, a search from them finds all that the decision reads.
 //
-// Invariant: once a node is reached, each path that it has had is visited. A visit notes all nodes that
-// have had the path, so namesakes and swaps show as they do in the walk.
+// Invariant: once a node is reached, each path that it has had is visited. A visit records all nodes that have had
+// the path, so namesakes and swaps show as they do in the walk.
 //
 // Steps:
 //
@@ -37,7 +37,7 @@ func (o occupant) id() catalog.VersionID {
 // anyName is no node's name. A pattern that matches it, such as /trash/*, means all that a directory has.
 const anyName = "\x00"
 
-// visit is a path whose occupants are noted.
+// visit is a path whose occupants are recorded.
 type visit struct {
 	history PathHistory
 	prefix  string // of the paths beneath it
@@ -52,10 +52,10 @@ type search struct {
 	swaps  *swaps
 	remade map[int64][]int64
 
-	gaps    catalog.Gaps
-	visits  map[string]visit // by a path with a slash in front; none is beneath one that matches
-	places  map[int64][]catalog.Version
-	waiting []int64 // nodes that are reached
+	gaps      catalog.Gaps
+	visits    map[string]visit // by a path with a slash in front; none is beneath one that matches
+	locations map[int64][]catalog.Version
+	waiting   []int64 // nodes that are reached
 }
 
 func newSearch(v *catalog.View, match func(path string, directory bool) bool) (*search, error) {
@@ -65,7 +65,7 @@ func newSearch(v *catalog.View, match func(path string, directory bool) bool) (*
 	}
 	s := &search{
 		view: v, match: match, all: make(map[int64][]occupant), swaps: newSwaps(), remade: make(map[int64][]int64),
-		gaps: gaps, visits: map[string]visit{"/": {history: Top(catalog.Root)}}, places: make(map[int64][]catalog.Version),
+		gaps: gaps, visits: map[string]visit{"/": {history: Top(catalog.Root)}}, locations: make(map[int64][]catalog.Version),
 	}
 	return s, addRemade(v, s.remade)
 }
@@ -150,12 +150,12 @@ func (s *search) visitPaths(entity, since, until int64, rest string, names int) 
 		_, err := s.visit(rest)
 		return err
 	}
-	places, err := s.placesOf(entity)
-	if err == nil && names > len(s.places) {
+	locations, err := s.locationsOf(entity)
+	if err == nil && names > len(s.locations) {
 		err = corrupt("directory %d has no path at revision %d", entity, since)
 	}
-	for i := 0; err == nil && i < len(places); i++ {
-		at := &places[i]
+	for i := 0; err == nil && i < len(locations); i++ {
+		at := &locations[i]
 		from, to := max(since, at.Revision), min(until, cmp.Or(at.Until, catalog.Live))
 		if s.gaps.KeptFrom(from) < to {
 			err = s.visitPaths(at.Parent, from, to, "/"+at.Name+rest, names+1)
@@ -164,26 +164,26 @@ func (s *search) visitPaths(entity, since, until int64, rest string, names int) 
 	return err
 }
 
-// placesOf returns a node's versions. It joins neighbors that have the same place.
-func (s *search) placesOf(entity int64) ([]catalog.Version, error) {
-	places, known := s.places[entity]
+// locationsOf returns a node's versions. It joins consecutive versions that have the same parent and name.
+func (s *search) locationsOf(entity int64) ([]catalog.Version, error) {
+	locations, known := s.locations[entity]
 	if known {
-		return places, nil
+		return locations, nil
 	}
 	err := s.view.History(entity, func(one *catalog.Version) bool {
-		n := len(places) - 1
-		if n >= 0 && places[n].Parent == one.Parent && places[n].Name == one.Name {
-			places[n].Until = one.Until
+		n := len(locations) - 1
+		if n >= 0 && locations[n].Parent == one.Parent && locations[n].Name == one.Name {
+			locations[n].Until = one.Until
 		} else {
-			places = append(places, *one)
+			locations = append(locations, *one)
 		}
 		return true
 	})
-	s.places[entity] = places
-	return places, err
+	s.locations[entity] = locations
+	return locations, err
 }
 
-// visit notes the occupants of a path, unless that was done. For one beneath a match it returns the match.
+// visit records the occupants of a path, unless that was done. For a path beneath a match it returns the match.
 func (s *search) visit(at string) (visit, error) {
 	done, known := s.visits[at]
 	if known {
@@ -197,7 +197,7 @@ func (s *search) visit(at string) (visit, error) {
 	if err != nil || len(history) == 0 {
 		return visit{}, err
 	}
-	done = s.note(in, history)
+	done = s.addOccupants(in, history)
 	s.visits[at] = done
 	if done.matches {
 		err = s.walk(done)
@@ -205,7 +205,7 @@ func (s *search) visit(at string) (visit, error) {
 	return done, err
 }
 
-// walk notes the occupants of all paths beneath one.
+// walk records the occupants of all paths beneath top.
 func (s *search) walk(top visit) error {
 	for waiting := []visit{top}; len(waiting) > 0; {
 		in := waiting[len(waiting)-1]
@@ -216,7 +216,7 @@ func (s *search) walk(top visit) error {
 				return err
 			}
 			for _, history := range page {
-				done := s.note(in, history)
+				done := s.addOccupants(in, history)
 				if len(history.directories()) > 0 {
 					waiting = append(waiting, done)
 				}
@@ -227,9 +227,9 @@ func (s *search) walk(top visit) error {
 	return nil
 }
 
-// note adds the occupants of a path in a directory, and reaches those that match.
-func (s *search) note(in visit, history PathHistory) visit {
-	s.swaps.note(history)
+// addOccupants adds the occupants of a path in a directory, and reaches those that match.
+func (s *search) addOccupants(in visit, history PathHistory) visit {
+	s.swaps.recordHandovers(history)
 	at := in.prefix + history[0].Name
 	asFile, asDirectory := s.match(at, false), in.matches || s.match(at, true)
 	byName := asFile && !s.match(in.prefix+anyName, false)

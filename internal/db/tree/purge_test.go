@@ -74,8 +74,8 @@ func (w *world) remove(top int64) (facts []catalog.Fact) {
 	return facts
 }
 
-// place gives a node a path, and removes what has it. A node without an entity is new.
-func (w *world) place(n catalog.Node, parent int64, name string) (facts []catalog.Fact) {
+// putAt gives a node a path, and removes what has it. A node without an entity is new.
+func (w *world) putAt(n catalog.Node, parent int64, name string) (facts []catalog.Fact) {
 	old := w.some(func(o catalog.Node) bool { return o.Parent == parent && o.Name == name })
 	if n.Entity != 0 && (w.isIn(parent, n.Entity) || w.isIn(n.Entity, old.Entity)) {
 		return nil
@@ -102,10 +102,10 @@ func (w *world) rotate() (facts []catalog.Fact) {
 		ring = append(ring, n)
 	}
 	for i, n := range ring[1:] {
-		facts = append(facts, w.place(n, ring[i].Parent, ring[i].Name)...)
+		facts = append(facts, w.putAt(n, ring[i].Parent, ring[i].Name)...)
 	}
 	last := ring[len(ring)-1]
-	facts = append(facts, w.place(catalog.Node{File: true, Digest: ring[0].Digest}, last.Parent, last.Name)...)
+	facts = append(facts, w.putAt(catalog.Node{File: true, Digest: ring[0].Digest}, last.Parent, last.Name)...)
 	if w.random.IntN(3) == 0 {
 		facts = append(facts, catalog.Raw(catalog.Root, RemadeAnnotation(w.next-1), fmt.Append(nil, ring[0].Entity)))
 	}
@@ -117,11 +117,11 @@ func (w *world) change() []catalog.Fact {
 	n := w.some(func(catalog.Node) bool { return true })
 	switch kind := w.random.IntN(12); {
 	case kind < 4 || n.Entity == 0:
-		return w.place(catalog.Node{File: true, Digest: digest.Digest{1 + byte(w.random.IntN(contents))}}, in, w.name())
+		return w.putAt(catalog.Node{File: true, Digest: digest.Digest{1 + byte(w.random.IntN(contents))}}, in, w.name())
 	case kind < 6:
-		return w.place(catalog.Node{}, in, w.name())
+		return w.putAt(catalog.Node{}, in, w.name())
 	case kind < 8:
-		return w.place(n, in, w.name())
+		return w.putAt(n, in, w.name())
 	case kind < 9:
 		return w.remove(n.Entity)
 	case kind < 10:

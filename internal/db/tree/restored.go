@@ -5,13 +5,14 @@ import (
 	"strings"
 )
 
-// An undo or an exact restore that gives a destination a whole state says so in a note. That note is
-// no run's mark, since retention would count the commit as a backup.
+// An undo or an exact restore that gives a destination a whole state records that in an annotation with this
+// prefix. The annotation is not a run info, since retention would then count the commit as a backup.
 const restoredPrefix = "stardust/restored/"
 
-// RestoredAnnotation returns the name of that note, given the name of the destination's mark.
-func RestoredAnnotation(mark string) string {
-	return restoredPrefix + strings.TrimPrefix(mark, runPrefix)
+// RestoredAnnotation returns the name of the annotation that records a restore of a destination, given the name of
+// the annotation that holds the destination's run info.
+func RestoredAnnotation(runAnnotation string) string {
+	return restoredPrefix + strings.TrimPrefix(runAnnotation, runPrefix)
 }
 
 type restoredKey struct{}

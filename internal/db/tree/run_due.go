@@ -40,7 +40,7 @@ func (m *RunInfo) IsDue(v *catalog.View, path string, brings func(entity int64) 
 	return differs(v, last, path, now, brings)
 }
 
-// sharesWithOwnHost reports whether another job of the mark's host imports to a path, above it or beneath it.
+// sharesWithOwnHost reports whether another job of the run's host imports to a path, above it or beneath it.
 func (m *RunInfo) sharesWithOwnHost(v *catalog.View, path string) (shares bool, _ error) {
 	var bad error
 	err := v.Annotations(runPrefix, func(a *catalog.AttributeRow) bool {
@@ -52,7 +52,7 @@ func (m *RunInfo) sharesWithOwnHost(v *catalog.View, path string) (shares bool, 
 	return shares, cmp.Or(err, bad)
 }
 
-// lastOfSeries returns the last readable revision that ends a run of the mark's series at a path, or zero.
+// lastOfSeries returns the last readable revision that ends a run of m's series at a path, or zero.
 func (m *RunInfo) lastOfSeries(v *catalog.View, name, path string) (last int64, _ error) {
 	gaps, err := v.Gaps()
 	if err != nil {
@@ -99,11 +99,11 @@ func differs(v *catalog.View, revision int64, path string, now *catalog.Node, br
 	if err != nil || then == nil {
 		return err == nil, err
 	}
-	side := func(at int64, top *catalog.Node) Operand {
+	operand := func(at int64, top *catalog.Node) Operand {
 		return Operand{Read: func(fn func(*catalog.View) error) error { return fn(v.At(at)) }, At: at, Top: top}
 	}
 	var errWas, errIs error
-	err = Compare(side(revision, then), side(latest, now), true, func(p Pair) bool {
+	err = Compare(operand(revision, then), operand(latest, now), true, func(p Pair) bool {
 		if p.After == nil || !brings(p.After.Entity) {
 			return true
 		}

@@ -10,15 +10,15 @@ import (
 
 const remadePrefix = "stardust/remade/"
 
-// RemadeAnnotation names the note of a file that a swap of names has made anew (docs/design/decisions/transactions.md). Its
-// value is the entity that the file had first.
+// RemadeAnnotation returns the name of the annotation for a file that a swap of names has made anew
+// (docs/design/decisions/transactions.md). The annotation's value is the entity that the file had first.
 func RemadeAnnotation(entity int64) string { return remadePrefix + strconv.FormatInt(entity, 10) }
 
-// addRemade links the entities that those notes speak of, in all kept revisions.
+// addRemade links the entities that the [RemadeAnnotation] annotations of all kept revisions name.
 func addRemade(v *catalog.View, same map[int64][]int64) error {
-	return v.AttributeRows(catalog.Root, remadePrefix, func(note *catalog.AttributeRow) bool {
-		made, errMade := strconv.ParseInt(strings.TrimPrefix(note.Name, remadePrefix), 10, 64)
-		first, errFirst := strconv.ParseInt(string(note.Value), 10, 64)
+	return v.AttributeRows(catalog.Root, remadePrefix, func(annotation *catalog.AttributeRow) bool {
+		made, errMade := strconv.ParseInt(strings.TrimPrefix(annotation.Name, remadePrefix), 10, 64)
+		first, errFirst := strconv.ParseInt(string(annotation.Value), 10, 64)
 		if errMade == nil && errFirst == nil {
 			same[made], same[first] = append(same[made], first), append(same[first], made)
 		}
@@ -26,9 +26,9 @@ func addRemade(v *catalog.View, same map[int64][]int64) error {
 	})
 }
 
-// swaps finds the files that releases up to c762c764 have made anew, without a note. In one
-// commit, a new file takes the name of a node, which takes that of another, and so on. The last of them is
-// removed, and has the content of the new file.
+// swaps finds the files that releases up to 0.6 have made anew, without an annotation. In one commit, a new file
+// takes the name of a node, which takes the name of another, and so on. The last of the nodes is removed, and has
+// the content of the new file.
 type swaps struct {
 	taken map[arrival]handover
 	first map[int64]int64   // the first revision of each node
@@ -50,8 +50,8 @@ func newSwaps() *swaps {
 	return &swaps{taken: make(map[arrival]handover), first: make(map[int64]int64), met: make(map[int64][]int64)}
 }
 
-// note looks for the commits in which a path went from one node to another.
-func (s *swaps) note(history PathHistory) {
+// recordHandovers looks for the commits in which a path went from one node to another.
+func (s *swaps) recordHandovers(history PathHistory) {
 	for i, next := range history {
 		first, known := s.first[next.Entity]
 		if !known || next.Revision < first {

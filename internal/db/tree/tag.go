@@ -37,10 +37,10 @@ type Tag struct {
 // Tags calls fn with the tags in the order of their names, until fn returns false.
 func Tags(v *catalog.View, fn func(Tag) bool) error {
 	var bad error
-	err := v.Annotations(TagPrefix, func(note *catalog.AttributeRow) bool {
-		name := strings.TrimPrefix(note.Name, TagPrefix)
+	err := v.Annotations(TagPrefix, func(annotation *catalog.AttributeRow) bool {
+		name := strings.TrimPrefix(annotation.Name, TagPrefix)
 		tag := Tag{Name: name}
-		if err := json.Unmarshal(note.Value, &tag); err != nil {
+		if err := json.Unmarshal(annotation.Value, &tag); err != nil {
 			bad = corrupt("tag %s: %v", Quote(name), err)
 			return false
 		}

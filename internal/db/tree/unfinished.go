@@ -16,7 +16,7 @@ type UnfinishedRun struct {
 	LastFinished int64
 }
 
-// CutRun is what later marks remember of a run that was cut short.
+// CutRun is what later run infos remember of a run that was cut short.
 type CutRun struct {
 	Revision int64    `json:"revision"` // of its last commit
 	Host     string   `json:"host,omitempty"`
@@ -24,12 +24,13 @@ type CutRun struct {
 	Sources  []string `json:"sources,omitempty"`
 }
 
-// maxOwed bounds a mark's Owed, which each later commit into the destination repeats.
+// maxOwed bounds the length of RunInfo.Owed, which each later commit into the destination repeats.
 const maxOwed = 8
 
-// Follow sets the Owed of a mark that is to replace a note. It reports whether the mark makes up for a
-// run that was cut short. It does if it reads the same, or has left nothing but its own files.
-func (m *RunInfo) Follow(v *catalog.View, name string) (settles bool, err error) {
+// Follow sets the Owed of a run info that is to replace the annotation called name. It reports whether the new run
+// makes up for a run that was cut short. The new run does if it repeats that run, or has left nothing but its own
+// files.
+func (m *RunInfo) Follow(v *catalog.View, name string) (makesUp bool, err error) {
 	m.Owed = nil
 	if name == runPrefix {
 		return false, nil
@@ -39,15 +40,15 @@ func (m *RunInfo) Follow(v *catalog.View, name string) (settles bool, err error)
 		return false, err
 	}
 	for _, cut := range last.cutRuns() {
-		// While it is unfinished, the mark itself stands for a run that it repeats.
+		// While the new run is unfinished, its own run info represents a run that it repeats.
 		if m.repeats(&cut) || m.Finished && !m.Adds {
-			settles = true
+			makesUp = true
 		} else {
 			m.Owed = append(m.Owed, cut)
 		}
 	}
 	m.Owed = m.Owed[max(0, len(m.Owed)-maxOwed):]
-	return settles, nil
+	return makesUp, nil
 }
 
 // cutRuns returns the unfinished runs that a row tells of, the oldest first.
@@ -110,7 +111,7 @@ func UnfinishedRuns(v *catalog.View, revision int64) (runs []UnfinishedRun, err 
 	return runs, nil
 }
 
-// currentRuns returns the marks that a view shows.
+// currentRuns returns the run infos that a view shows.
 func currentRuns(v *catalog.View) (rows []RunRow, err error) {
 	names, err := v.AnnotationNames(runPrefix)
 	if err != nil {
@@ -128,18 +129,18 @@ func currentRuns(v *catalog.View) (rows []RunRow, err error) {
 	return rows, nil
 }
 
-// currentRun returns the mark that a view shows in a note.
+// currentRun returns the run info that a view shows in the annotation called name.
 func currentRun(v *catalog.View, name string) (row RunRow, found bool, err error) {
-	note, err := v.Annotation(name)
-	if err != nil || note.Value == nil {
+	annotation, err := v.Annotation(name)
+	if err != nil || annotation.Value == nil {
 		return row, false, err
 	}
-	row.AnnotationID = catalog.AnnotationID{Name: name, Revision: note.Revision}
-	row.RunInfo, err = ParseRunInfo(note.Value)
+	row.AnnotationID = catalog.AnnotationID{Name: name, Revision: annotation.Revision}
+	row.RunInfo, err = ParseRunInfo(annotation.Value)
 	return row, err == nil, err
 }
 
-// destination returns the one of a mark's destinations that a row stands for, or else the root.
+// destination returns the run info's destination that a row belongs to, or else the root.
 func (r *RunRow) destination() (path string, named bool) {
 	if i := slices.Index(r.Attributes(), r.Name); i >= 0 && i < len(r.Destinations) {
 		return r.Destinations[i], true
@@ -221,16 +222,17 @@ func directoryAt(v *catalog.View, path string) (entity int64, found bool, err er
 	return at.Node.Entity, err == nil && at.Depth == len(names) && !at.Node.File, err
 }
 
-// lastFinished returns the last readable revision that shows a finished mark or a restore before a given mark, or zero.
+// lastFinished returns the last readable revision that shows a finished run or a restore before a given run info,
+// or zero.
 func lastFinished(v *catalog.View, before catalog.AnnotationID) (last int64, err error) {
 	if before.Name == runPrefix {
 		return 0, nil
 	}
 	var bad error
 	err = v.AttributeRows(catalog.Root, before.Name, func(a *catalog.AttributeRow) bool {
-		var mark RunInfo
-		mark, bad = ParseRunInfo(a.Value)
-		if mark.Finished && a.Revision < before.Revision {
+		var info RunInfo
+		info, bad = ParseRunInfo(a.Value)
+		if info.Finished && a.Revision < before.Revision {
 			last = a.Revision
 		}
 		return bad == nil
@@ -244,5 +246,5 @@ func lastFinished(v *catalog.View, before catalog.AnnotationID) (last int64, err
 	if err := cmp.Or(err, bad, errRestored); err != nil || last == 0 {
 		return 0, err
 	}
-	return v.KeptFrom(last) // a note stays only while a kept revision shows it
+	return v.KeptFrom(last) // an annotation is retained only while a kept revision shows it
 }

@@ -19,10 +19,10 @@ const needed = 512 << 20
 
 // OpenSQLite is sqlite3.OpenFlags, or returns ErrExhausted. It may be called concurrently.
 func OpenSQLite(dsn string, flags sqlite3.OpenFlag) (_ *sqlite3.Conn, err error) {
-	if !hasRoom(needed) {
+	if !limitAllows(needed) {
 		return nil, ErrExhausted
 	}
-	defer func() { // another thread may have taken the room since
+	defer func() { // another thread may have taken the address space since
 		cause := recover()
 		if cause == syscall.ENOMEM {
 			err = ErrExhausted

@@ -2,8 +2,8 @@ package addressspace
 
 import "golang.org/x/sys/unix"
 
-// hasRoom reports whether the limit on address space, if there is one, allows so many more bytes.
-func hasRoom(size int) bool {
+// limitAllows reports whether the limit on address space, if there is one, allows so many more bytes.
+func limitAllows(size int) bool {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_AS, &limit) != nil || limit.Cur == unix.RLIM_INFINITY {
 		return true

@@ -2,5 +2,6 @@
 
 package addressspace
 
-// hasRoom leaves it to SQLite's allocator to find out.
-func hasRoom(int) bool { return true }
+// limitAllows always reports true. On these systems, SQLite's allocator finds out whether the address space
+// suffices.
+func limitAllows(int) bool { return true }

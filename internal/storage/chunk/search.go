@@ -30,7 +30,7 @@ func search(window []byte) int {
 	return searchFor(window, normal, maskAll)
 }
 
-// searchFor finds the first cut by a mask from a place on.
+// searchFor finds the first cut by a mask from an offset on.
 func searchFor(window []byte, from int, mask uint64) int {
 	for ; len(window)-from >= lanes*stretch; from += lanes * stretch {
 		if cuts(window, from, mask) {
@@ -69,9 +69,9 @@ func cuts(window []byte, from int, mask uint64) bool {
 	return false
 }
 
-// hashAt returns the hash before the byte at a place.
-func hashAt(window []byte, place int) (hash uint64) {
-	for _, b := range window[max(Min, place-memory):place] {
+// hashAt returns the hash before the byte at an offset.
+func hashAt(window []byte, offset int) (hash uint64) {
+	for _, b := range window[max(Min, offset-memory):offset] {
 		hash = hash<<1 + fastcdc.G[b]
 	}
 	return hash

@@ -148,10 +148,10 @@ func (h *Heap) appendPacked(digest digest.Digest, data []byte) (loc Location, pa
 // write writes a record that was admitted. If that fails at the file's end, it looks for free space.
 func (h *Heap) write(head *header, body []byte) (Location, error) {
 	if !h.ignorant.Load() {
-		return h.place(head, body)
+		return h.allocateAndWrite(head, body)
 	}
 	h.patience.Add(-head.stored())
-	loc, err := h.place(head, body)
+	loc, err := h.allocateAndWrite(head, body)
 	if err == nil {
 		return loc, nil
 	}
@@ -161,11 +161,11 @@ func (h *Heap) write(head *header, body []byte) (Location, error) {
 	if err != nil {
 		return Location{}, err
 	}
-	return h.place(head, body)
+	return h.allocateAndWrite(head, body)
 }
 
-// place writes a record into known free space, or at the file's end.
-func (h *Heap) place(head *header, body []byte) (loc Location, err error) {
+// allocateAndWrite writes a record into known free space, or at the file's end.
+func (h *Heap) allocateAndWrite(head *header, body []byte) (loc Location, err error) {
 	loc = Location{Size: head.size, Stored: head.stored()}
 	var failed uint64
 	if loc.Offset, failed, err = h.reserve(h.span(loc)); err != nil {

@@ -201,7 +201,7 @@ func (h *Heap) readBlock(head *header, loc Location, i int, p []byte) error {
 	if h.sealer != nil {
 		return h.readSealedBlock(head, loc, i, p)
 	}
-	begin, end := head.place(i)
+	begin, end := head.blockRange(i)
 	if !loc.packed() {
 		if err := h.readFull(p, loc.body()+begin); err != nil {
 			return cutOff(err)

@@ -137,8 +137,8 @@ func newHeader(digest digest.Digest, data []byte) *header {
 // blockSize returns how large a block of the chunk is.
 func (h *header) blockSize(i int) int64 { return min(BlockSize, h.size-int64(i)*BlockSize) }
 
-// place returns a block's range in the record's body.
-func (h *header) place(i int) (begin, end int64) {
+// blockRange returns a block's range in the record's body.
+func (h *header) blockRange(i int) (begin, end int64) {
 	if h.ends == nil {
 		begin = int64(i) * BlockSize
 		return begin, begin + h.blockSize(i)
@@ -167,7 +167,7 @@ func (h *header) encode() []byte {
 	copy(p[fieldDigest:], h.digest[:])
 	for i, sum := range h.sums {
 		if h.ends != nil {
-			begin, end := h.place(i)
+			begin, end := h.blockRange(i)
 			p = binary.LittleEndian.AppendUint32(p, uint32(end-begin))
 		}
 		p = binary.LittleEndian.AppendUint32(p, sum)

@@ -62,7 +62,7 @@ func (s *sealer) write(file File, off int64, head *header, body []byte) error {
 	first = salted.Seal(first, plain, 0, headerContext(off, first))
 	piece := buffer[:0]
 	for i := range head.sums {
-		begin, end := head.place(i)
+		begin, end := head.blockRange(i)
 		if len(piece)+int(end-begin)+seal.TagSize > cap(piece) {
 			if err := file.WriteAt(off, first, piece); err != nil {
 				return err
@@ -160,7 +160,7 @@ func (h *Heap) walkPieces(head *header, loc Location, first, end int, use func(i
 func sealedBegin(head *header, i int) int64 {
 	end := int64(i) * seal.TagSize
 	if i > 0 {
-		_, stored := head.place(i - 1)
+		_, stored := head.blockRange(i - 1)
 		end += stored
 	}
 	return end
@@ -196,17 +196,17 @@ func (h *Heap) readSealedChunk(loc Location, digest digest.Digest, data []byte) 
 	if head.digest != digest {
 		return at(loc, mismatch(digest))
 	}
-	place := func(i int) []byte {
+	blockBuffer := func(i int) []byte {
 		begin := int64(i) * BlockSize
 		return data[begin : begin+head.blockSize(i)]
 	}
 	if loc.packed() {
-		err = h.walkChunk(head, loc, place, func([]byte) error { return nil })
+		err = h.walkChunk(head, loc, blockBuffer, func([]byte) error { return nil })
 	} else {
 		// The digest comes from an encrypted row and header, and covers the same bytes
 		// as the tags.
 		err = h.walkPieces(head, loc, 0, len(head.sums), func(i int, sealed []byte) error {
-			head.sealed.Decrypt(place(i), sealed, uint32(i+1))
+			head.sealed.Decrypt(blockBuffer(i), sealed, uint32(i+1))
 			return nil
 		})
 	}
@@ -219,7 +219,7 @@ func (h *Heap) readSealedChunk(loc Location, digest digest.Digest, data []byte) 
 // loadSealedBody fills body with what a plain file would have stored.
 func (h *Heap) loadSealedBody(head *header, loc Location, body []byte) error {
 	return h.walkSealed(head, loc, 0, len(head.sums), func(i int) []byte {
-		begin, end := head.place(i)
+		begin, end := head.blockRange(i)
 		return body[begin:end]
 	}, func(int, []byte) error { return nil })
 }

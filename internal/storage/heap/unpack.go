@@ -80,7 +80,7 @@ func (h *Heap) walkPacked(loc Location, check func(*header) error, into func(i i
 		return at(loc, err)
 	}
 	for i := range head.sums {
-		begin, end := head.place(i)
+		begin, end := head.blockRange(i)
 		if end-from > int64(len(piece)) {
 			piece, from = buffer[:min(pieceSize, loc.Stored-begin)], begin
 			if err := h.readFull(piece, loc.body()+from); err != nil {
@@ -106,7 +106,7 @@ func (u *unpacker) hash(h *header, body []byte) (digest.Digest, error) {
 	}
 	if h.ends == nil {
 		for i := range h.sums {
-			begin, end := h.place(i)
+			begin, end := h.blockRange(i)
 			if err := h.checkBlock(i, body[begin:end]); err != nil {
 				return digest.Digest{}, err
 			}
@@ -117,7 +117,7 @@ func (u *unpacker) hash(h *header, body []byte) (digest.Digest, error) {
 	buffer := u.pieces.Get().(*[pieceSize]byte)
 	defer u.pieces.Put(buffer)
 	for i := range h.sums {
-		begin, end := h.place(i)
+		begin, end := h.blockRange(i)
 		block := buffer[:h.blockSize(i)]
 		if err := u.block(h, i, block, body[begin:end]); err != nil {
 			return digest.Digest{}, err

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A test says with these marks how it is run. The Makefile finds them with tools/marked, so
+// A test says with these directives how it is run. The Makefile finds them with tools/marked, so
 // the test itself must call them, not a helper of it.
 
 // Variables that the Makefile sets for some of its runs.

@@ -60,5 +60,5 @@ func (ex *exporter) grantsMore(root *os.Root, node *Node, info fs.FileInfo) bool
 		defer file.Close()
 		more = more || len(node.access.others(file)) > 0
 	}
-	return more && !ex.spared.has(info) && !ex.from.Owns(info)
+	return more && !ex.protected.has(info) && !ex.from.Owns(info)
 }

@@ -55,7 +55,7 @@ func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) erro
 		return nil
 	}
 	if other {
-		if _, err := ex.clearPlace(ctx, in, node); err != nil {
+		if _, err := ex.removeEntryFor(ctx, in, node); err != nil {
 			return err
 		}
 	}
@@ -92,7 +92,7 @@ func (ex *exporter) keepsOtherMetadata(info fs.FileInfo, kept *attributes.File) 
 
 // givesWay reports whether a directory may take the place of a local entry of another kind.
 func (ex *exporter) givesWay(path string, info fs.FileInfo) bool {
-	if !ex.deleteExcluded && ex.rules.Match(path, false) || ex.spared.has(info) {
+	if !ex.deleteExcluded && ex.rules.Match(path, false) || ex.protected.has(info) {
 		return false
 	}
 	return ex.delete && (system.IsRegular(info) || info.Mode().Type() == fs.ModeSymlink)

@@ -64,7 +64,7 @@ func Export(ctx context.Context, from Source, entity int64, to string, options O
 		delete:  options.Delete || options.DeleteExcluded, deleteExcluded: options.DeleteExcluded,
 		rules: options.Exclude, guard: options.Guard, sparse: options.Sparse, expect: options.Expect,
 		preserve: options.Preserve, links: make(map[linkGroup]*linkedNames),
-		to: to, spared: findSpared(options.Protected), modeless: make(modeless),
+		to: to, protected: findProtected(options.Protected), modeless: make(modeless),
 		files: make(chan exportFile, 4*options.Workers), writing: semaphore.NewWeighted(allWrites),
 		numericOwners: options.NumericOwners, linksSeen: make(map[string]bool),
 	}
@@ -119,7 +119,7 @@ type exporter struct {
 	to         string
 	local      *os.Root   // of to, for what the source reads back; nil in a dry run, or if it expects nothing
 	fileSystem fileSystem // of the top, with Delete
-	spared     sparedFiles
+	protected  protectedFiles
 	modeless   modeless // of the directories that were made
 }
 

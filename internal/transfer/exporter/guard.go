@@ -14,13 +14,13 @@ import (
 // Guard looks for signs that an export would remove local files by mistake. Those have no history.
 type Guard struct {
 	transfer.Guards
-	// Database is the path of the database, and Place that of what is exported, from the root.
+	// Database is the path of the database, and Path is the path of what is exported, from the root.
 	Database, Path string
 	// Stored is the directory that is exported.
 	Stored fs.FS
-	// Unfinished are the places whose last import was cut short.
+	// Unfinished are the destinations whose last import was cut short.
 	Unfinished []string
-	// Imported has the time of the last import into each place.
+	// Imported has the time of the last import into each destination.
 	Imported map[string]time.Time
 	// OwnDirs are the local directories in which the database lives.
 	OwnDirs []string
@@ -58,11 +58,11 @@ func (g *Guard) checkFinished() error {
 	if g.Refuses(status.CodeUnfinishedRun) {
 		outcome = "nothing was removed, since"
 	}
-	for _, place := range g.Unfinished {
-		_, inside := transfer.Beneath(place, g.Path)
-		_, around := transfer.Beneath(g.Path, place)
+	for _, destination := range g.Unfinished {
+		_, inside := transfer.Beneath(destination, g.Path)
+		_, around := transfer.Beneath(g.Path, destination)
 		if inside || around {
-			return g.Object(status.CodeUnfinishedRun, "%s the last run into %s is unfinished", outcome, transfer.StoredForm(place))
+			return g.Object(status.CodeUnfinishedRun, "%s the last run into %s is unfinished", outcome, transfer.StoredForm(destination))
 		}
 	}
 	return nil

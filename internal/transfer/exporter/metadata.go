@@ -33,7 +33,7 @@ func (ex *exporter) otherMode(info fs.FileInfo, kept *attributes.File) bool {
 // otherMetadata reports whether a local file's permissions, owner or time are not the stored ones.
 func (ex *exporter) otherMetadata(info fs.FileInfo, kept *attributes.File) bool {
 	differs := ex.otherMode(info, kept) || ex.keepsOtherOwner(info, kept) || !kept.MTime.IsZero() && !kept.MTime.Truncate(system.TimeStep).Equal(info.ModTime())
-	return differs && !ex.spared.has(info) && !ex.from.Owns(info)
+	return differs && !ex.protected.has(info) && !ex.from.Owns(info)
 }
 
 // keepMetadata counts a file or directory that is left with other metadata.

@@ -12,10 +12,10 @@ import (
 
 // What an export leaves alone, whatever its options say.
 var (
-	errOtherFileSystem = errors.New("is on another file system; nothing in it is removed")
-	errSpared          = errors.New("is a key file in use; not removed or overwritten")
-	errSparedDirectory = errors.New("is in use by the database; not removed")
-	errLinkToDirectory = errors.New("a symbolic link to a directory is in the way; remove it, or use the delete option")
+	errOtherFileSystem    = errors.New("is on another file system; nothing in it is removed")
+	errProtectedKeyFile   = errors.New("is a key file in use; not removed or overwritten")
+	errProtectedDirectory = errors.New("is in use by the database; not removed")
+	errLinkToDirectory    = errors.New("a symbolic link to a directory is in the way; remove it, or use the delete option")
 )
 
 // fileSystem identifies a mounted file system.
@@ -39,10 +39,10 @@ func topFileSystem(top *os.Root) (fileSystem, error) {
 	return fileSystemOf(dir)
 }
 
-// sparedFiles are local files, and the symbolic links that they were named by.
-type sparedFiles []fs.FileInfo
+// protectedFiles are local files, and the symbolic links that they were named by.
+type protectedFiles []fs.FileInfo
 
-func findSpared(paths []string) (files sparedFiles) {
+func findProtected(paths []string) (files protectedFiles) {
 	for _, path := range paths {
 		if info, err := os.Stat(path); err == nil {
 			files = append(files, info)
@@ -56,8 +56,8 @@ func findSpared(paths []string) (files sparedFiles) {
 	return files
 }
 
-func (s sparedFiles) has(info fs.FileInfo) bool {
-	return slices.ContainsFunc(s, func(spared fs.FileInfo) bool { return os.SameFile(spared, info) })
+func (s protectedFiles) has(info fs.FileInfo) bool {
+	return slices.ContainsFunc(s, func(protected fs.FileInfo) bool { return os.SameFile(protected, info) })
 }
 
 // leadsOutToDirectory reports whether the entry at a path is a link to a directory outside

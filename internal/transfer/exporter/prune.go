@@ -218,10 +218,10 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 		p.Skip(transfer.Join(p.base, s.path), errors.New("belongs to a database that is in use on a network file system; not removed"))
 		return nil, nil
 	}
-	if p.spared.has(info) {
-		why := errSpared
+	if p.protected.has(info) {
+		why := errProtectedKeyFile
 		if info.IsDir() {
-			why = errSparedDirectory
+			why = errProtectedDirectory
 		}
 		s.stays = true
 		p.Skip(transfer.Join(p.base, s.path), why)
@@ -253,10 +253,10 @@ func (p *pruner) lockAgain(s *pruneStep) {
 	}
 }
 
-// besideDatabase reports whether a name is that of one of the database's side files.
+// besideDatabase reports whether a name is that of one of the database's auxiliary files.
 func (p *pruner) besideDatabase(in *openDir, name string) bool {
 	for i, c := range name {
-		if i > 0 && (c == '.' || c == '-') && isSideSuffix(name[i:]) {
+		if i > 0 && (c == '.' || c == '-') && isAuxiliarySuffix(name[i:]) {
 			if info, err := in.root.Lstat(name[:i]); err == nil && p.from.Owns(info) {
 				return true
 			}
@@ -268,24 +268,24 @@ func (p *pruner) besideDatabase(in *openDir, name string) bool {
 // claimSuffix ends the name of the file that lies beside a database while it is open on a share.
 const claimSuffix = "-stardust-claim"
 
-// isClaimed reports whether a name is that of a database with a claim, or of one of its side files.
-// It may be the one being exported: through another mount, its files cannot be recognized.
+// isClaimed reports whether a name is that of a database with a claim, or of one of its auxiliary files. That
+// database may be the one being exported: through another mount, its files cannot be recognized.
 func isClaimed(in *openDir, name string) bool {
 	hasClaim := func(database string) bool {
 		_, err := in.root.Lstat(database + claimSuffix)
 		return err == nil
 	}
 	for i, c := range name {
-		if (c == '.' || c == '-') && isSideSuffix(name[i:]) && hasClaim(name[:i]) {
+		if (c == '.' || c == '-') && isAuxiliarySuffix(name[i:]) && hasClaim(name[:i]) {
 			return true
 		}
 	}
 	return hasClaim(name)
 }
 
-// isSideSuffix reports whether Stardust appends suffix to a database's name: for a server's
+// isAuxiliarySuffix reports whether Stardust appends suffix to a database's name: for a server's
 // uploads and locks, a claim, the files of a repair, and logs, including those that were set aside.
-func isSideSuffix(suffix string) bool {
+func isAuxiliarySuffix(suffix string) bool {
 	if slices.Contains([]string{".uploads", ".locks", ".locks.new", claimSuffix, localfs.SocketSuffix}, suffix) {
 		return true
 	}
@@ -334,15 +334,15 @@ func (ex *exporter) makeWay(ctx context.Context, in *openDir, node *Node, info f
 	} else if err := ex.from.WriteContent(node, io.Discard); err != nil {
 		return err // the directory may have the last copy of damaged content
 	}
-	gone, err := ex.clearPlace(ctx, in, node)
+	gone, err := ex.removeEntryFor(ctx, in, node)
 	if err == nil && !gone {
 		err = fmt.Errorf("a %s of that name is in the way and could not be emptied", localfs.KindOf(info.Mode()))
 	}
 	return err
 }
 
-// clearPlace removes the local entry that has a node's name in its directory.
-func (ex *exporter) clearPlace(ctx context.Context, in *openDir, node *Node) (gone bool, err error) {
+// removeEntryFor removes the local entry that has a node's name in its directory.
+func (ex *exporter) removeEntryFor(ctx context.Context, in *openDir, node *Node) (gone bool, err error) {
 	in.retain()
 	p := pruner{exporter: ex, chain: newChain(in), base: transfer.ParentOf(node.Path)}
 	defer p.chain.close()

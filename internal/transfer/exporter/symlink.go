@@ -58,8 +58,8 @@ func (ex *exporter) mayReplace(info fs.FileInfo) error {
 		return fmt.Errorf("a %s of that name is in the way", localfs.KindOf(info.Mode()))
 	case ex.from.Owns(info):
 		return errors.New("the database being exported has that name, and is not overwritten")
-	case ex.spared.has(info):
-		return errSpared
+	case ex.protected.has(info):
+		return errProtectedKeyFile
 	case ex.replace:
 		return nil
 	case system.IsRegular(info):

@@ -146,7 +146,7 @@ func FuzzDecode(f *testing.F) {
 		block = appendEntry(block, &e)
 	}
 	f.Add(string(block), int64(100))
-	table, err := appendTable(nil, &Binding{Identity: "x"}, map[string]*directory{"d": {true, []place{{8, 9, 10}}}})
+	table, err := appendTable(nil, &Binding{Identity: "x"}, map[string]*directory{"d": {true, []blockLocation{{8, 9, 10}}}})
 	if err != nil {
 		f.Fatal(err)
 	}

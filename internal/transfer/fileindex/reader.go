@@ -53,7 +53,7 @@ func (r *Reader) load() error {
 	if string(trailer[24:]) != magic || at < int64(len(magic)) || size < 0 || at > end || size != end-at {
 		return errDamaged
 	}
-	table, err := r.read(place{at, size, binary.LittleEndian.Uint64(trailer[16:])})
+	table, err := r.read(blockLocation{at, size, binary.LittleEndian.Uint64(trailer[16:])})
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (r *Reader) load() error {
 const maxBlock = 1 << 30
 
 // read reads bytes that have a checksum.
-func (r *Reader) read(p place) (string, error) {
+func (r *Reader) read(p blockLocation) (string, error) {
 	if p.size > maxBlock {
 		return "", errDamaged
 	}

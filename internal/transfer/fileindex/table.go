@@ -23,8 +23,8 @@ type Binding struct {
 	Rules  string
 }
 
-// place is a block's location, and the checksum of its bytes.
-type place struct {
+// blockLocation is a block's location, and the checksum of its bytes.
+type blockLocation struct {
 	offset, size int64
 	sum          uint64
 }
@@ -34,7 +34,7 @@ type directory struct {
 	// complete says that at the binding's revision the tree's directory held
 	// the entries and nothing else.
 	complete bool
-	blocks   []place
+	blocks   []blockLocation
 }
 
 // An index is the magic, the blocks, the table and the trailer: the table's offset,
@@ -88,7 +88,7 @@ func decodeTable(text string, end int64) (Binding, map[string]*directory, error)
 		blocks := d.unsigned()
 		entry.blocks = slices.Grow(entry.blocks, int(min(blocks, uint64(len(d.rest))/10)))
 		for range blocks {
-			p := place{offset: int64(d.unsigned()), size: int64(d.unsigned()), sum: d.fixed()}
+			p := blockLocation{offset: int64(d.unsigned()), size: int64(d.unsigned()), sum: d.fixed()}
 			if d.bad || p.offset < 0 || p.size < 0 || p.offset > end || p.size > end-p.offset {
 				return binding, nil, errDamaged
 			}

@@ -53,12 +53,12 @@ func (w *Writer) write(b []byte) {
 	w.offset += int64(len(b))
 }
 
-// writeBlock writes a block or the table, and returns its place.
-func (w *Writer) writeBlock(b []byte) place {
+// writeBlock writes a block or the table, and returns its location.
+func (w *Writer) writeBlock(b []byte) blockLocation {
 	if w.cipher != nil {
 		b = encrypt(w.cipher, b, w.offset)
 	}
-	p := place{w.offset, int64(len(b)), xxh3.Hash(b)}
+	p := blockLocation{w.offset, int64(len(b)), xxh3.Hash(b)}
 	w.write(b)
 	return p
 }
@@ -82,7 +82,7 @@ func (w *Writer) Add(path string, entries []Entry) {
 // draft is a directory of the new index.
 type draft struct {
 	directory
-	kept []place // blocks of the old index that come before the others
+	kept []blockLocation // blocks of the old index that come before the others
 }
 
 func (w *Writer) directory(path string) *draft {
@@ -181,7 +181,7 @@ func (w *Writer) finish(binding *Binding) error {
 // copy copies the blocks that a directory keeps. It reports whether they were intact:
 // without them, nothing is known of the directory.
 func (w *Writer) copy(d *draft) bool {
-	var blocks []place
+	var blocks []blockLocation
 	for _, p := range d.kept {
 		block, err := w.old.read(p)
 		if err != nil {

@@ -19,15 +19,15 @@ import (
 // Invariants:
 //
 //   - A source stays where its drive's last import has put it.
-//   - No import removes anything from a place that another drive holds.
+//   - No import removes anything from a path that another drive holds.
 //
 // Steps:
 //
-//  1. The recorded runs say which drive holds which place in the tree: the one that imported there last.
-//  2. A source whose drive holds one of its possible places goes there.
-//  3. Any other goes to its path without the drive, unless that overlaps another drive's place.
+//  1. The recorded runs say which drive holds which path in the tree: the one that imported there last.
+//  2. A source whose drive holds one of its candidate paths goes there.
+//  3. Any other goes to its path without the drive, unless that overlaps another drive's path.
 //  4. Then it goes beneath its drive's directory, as in /pc/D/Users. If that name is taken, it is /pc/D-drive.
-//  5. The places of other drives that lie within a source are spared.
+//  5. The paths of other drives that lie within a source are protected.
 
 // PastRun is what an import has recorded: the full local paths of its sources, and its directories in the tree.
 type PastRun struct{ Sources, Destinations []string }
@@ -67,7 +67,7 @@ func driveOf(local string) string {
 	return splitDrive(full).drive
 }
 
-// holdings are the drives that hold places, by their paths in the tree.
+// holdings maps each path in the tree that a drive holds to that drive.
 type holdings map[string]string
 
 // holdingsOf is step 1. sources are those of the import at hand.
@@ -80,10 +80,10 @@ func holdingsOf(past Past, sources []Source) holdings {
 			return full == run.Sources[0]
 		}
 		guess := len(run.Sources) < maxRecorded || !slices.ContainsFunc(sources, isOwn)
-		for place, drive := range run.holdings(past, guess) {
-			exists, _ := past.Look(place)
-			if held[place] == "" && exists {
-				held[place] = drive
+		for treePath, drive := range run.holdings(past, guess) {
+			exists, _ := past.Look(treePath)
+			if held[treePath] == "" && exists {
+				held[treePath] = drive
 			}
 		}
 	}
@@ -96,12 +96,12 @@ func (r PastRun) holdings(past Past, guess bool) holdings {
 	held := make(holdings)
 	paired := make(map[string]bool) // destinations
 	pair := func(ending, drive string) bool {
-		place, destination := r.endingIn(ending, past, held)
-		if place != "" {
-			held[place] = drive
+		treePath, destination := r.endingIn(ending, past, held)
+		if treePath != "" {
+			held[treePath] = drive
 			paired[destination] = true
 		}
-		return place != ""
+		return treePath != ""
 	}
 	var all, driveless, leftOver []drivePath
 	for _, local := range r.Sources {
@@ -131,9 +131,9 @@ func (r PastRun) holdings(past Past, guess bool) holdings {
 	return held
 }
 
-// endingIn returns a place that is not held yet and whose path has an ending, with its destination.
-// It is that destination itself, or a file in it. Both are empty if there is none.
-func (r PastRun) endingIn(ending string, past Past, held holdings) (place, destination string) {
+// endingIn returns a tree path that is not held yet and has the given ending, with its destination. The path is
+// that destination itself, or a file in it. Both are empty if there is no such path.
+func (r PastRun) endingIn(ending string, past Past, held holdings) (treePath, destination string) {
 	for _, destination := range r.Destinations {
 		if strings.HasSuffix(destination, ending) && held[destination] == "" {
 			return destination, destination
@@ -159,18 +159,18 @@ func encloses(outer, inner string) bool {
 }
 
 // any reports whether some holding meets a condition.
-func (h holdings) any(meets func(place, drive string) bool) bool {
-	for place, drive := range h {
-		if meets(place, drive) {
+func (h holdings) any(meets func(treePath, drive string) bool) bool {
+	for treePath, drive := range h {
+		if meets(treePath, drive) {
 			return true
 		}
 	}
 	return false
 }
 
-// DriveLayout is what [LayOutDrives] has decided beside the sources' paths. Its paths are places.
+// DriveLayout is what [LayOutDrives] has decided beside the sources' paths. Its paths are paths in the tree.
 type DriveLayout struct {
-	// Protected are the places of other drives within the sources.
+	// Protected are the paths within the sources that other drives hold.
 	Protected []string
 	// directories are those of drives, in the directory that the sources go under.
 	directories []string
@@ -191,7 +191,7 @@ func LayOutDrives(sources []Source, past Past) (layout DriveLayout) {
 		s := &sources[i]
 		drive := driveOf(s.Local)
 		if s.isMovable() && !s.goHome(held, drive) {
-			s.Path = s.places()[0]
+			s.Path = s.candidatePaths()[0]
 			open = append(open, s)
 		}
 		if wanted[drive] == nil {
@@ -201,10 +201,10 @@ func LayOutDrives(sources []Source, past Past) (layout DriveLayout) {
 	}
 	for _, s := range open {
 		drive := driveOf(s.Local)
-		inTheWay := func(place, holder string) bool { return holder != drive && overlap(place, s.Path) }
+		inTheWay := func(treePath, holder string) bool { return holder != drive && overlap(treePath, s.Path) }
 		blocked := held.any(inTheWay)
-		for other, places := range wanted {
-			blocked = blocked || other != drive && places.any(inTheWay)
+		for other, theirs := range wanted {
+			blocked = blocked || other != drive && theirs.any(inTheWay)
 		}
 		if blocked {
 			s.Path = path.Join(s.driveDirectory(held, past), splitDrive(s.Local).rest)
@@ -217,24 +217,24 @@ func LayOutDrives(sources []Source, past Past) (layout DriveLayout) {
 func (s *Source) isMovable() bool {
 	rest := s.Local[len(filepath.VolumeName(s.Local)):]
 	fromTop := strings.HasPrefix(filepath.ToSlash(rest), "/") || filepath.IsAbs(s.Local)
-	return s.Under != "" && fromTop && slices.Contains(s.places(), s.Path)
+	return s.Under != "" && fromTop && slices.Contains(s.candidatePaths(), s.Path)
 }
 
-// places returns where a movable source may go: first without its drive, then beneath each of its directories.
-func (s *Source) places() []string {
+// candidatePaths returns where a movable source may go: first without its drive, then beneath each of its directories.
+func (s *Source) candidatePaths() []string {
 	p := drivePath{driveOf(s.Local), splitDrive(s.Local).rest}
-	places := []string{path.Join(s.Under, p.rest)}
+	candidates := []string{path.Join(s.Under, p.rest)}
 	for _, directory := range p.directories() {
-		places = append(places, path.Join(s.Under, directory, p.rest))
+		candidates = append(candidates, path.Join(s.Under, directory, p.rest))
 	}
-	return places
+	return candidates
 }
 
-// goHome is step 2. It reports whether the source has such a place.
+// goHome is step 2. It reports whether the source's drive holds one of the source's candidate paths.
 func (s *Source) goHome(held holdings, drive string) bool {
-	for _, place := range slices.Backward(s.places()) {
-		if held[place] == drive {
-			s.Path = place
+	for _, treePath := range slices.Backward(s.candidatePaths()) {
+		if held[treePath] == drive {
+			s.Path = treePath
 			return true
 		}
 	}
@@ -246,7 +246,7 @@ func (s *Source) driveDirectory(held holdings, past Past) string {
 	drive := driveOf(s.Local)
 	directory := path.Join(s.Under, drive)
 	exists, _ := past.Look(directory)
-	isOwn := held.any(func(place, holder string) bool { return holder == drive && encloses(directory, place) })
+	isOwn := held.any(func(treePath, holder string) bool { return holder == drive && encloses(directory, treePath) })
 	if exists && !isOwn {
 		return directory + driveSuffix
 	}
@@ -256,10 +256,10 @@ func (s *Source) driveDirectory(held holdings, past Past) string {
 // layoutOf is step 5, and finds the directories of drives.
 func layoutOf(sources []Source, held holdings) (layout DriveLayout) {
 	drives := make(holdings, len(sources))
-	addDirectory := func(under, place, drive string) {
+	addDirectory := func(under, treePath, drive string) {
 		for _, directory := range (drivePath{drive: drive}).directories() {
 			top, _, _ := strings.Cut(directory, "/")
-			if encloses(path.Join(under, directory), place) {
+			if encloses(path.Join(under, directory), treePath) {
 				layout.directories = append(layout.directories, transfer.LocalForm(path.Join(under, top)))
 			}
 		}
@@ -267,18 +267,18 @@ func layoutOf(sources []Source, held holdings) (layout DriveLayout) {
 	for i := range sources {
 		s := &sources[i]
 		drives[s.Path] = driveOf(s.Local)
-		if s.isMovable() && s.Path != s.places()[0] {
+		if s.isMovable() && s.Path != s.candidatePaths()[0] {
 			addDirectory(s.Under, s.Path, drives[s.Path])
 		}
 	}
-	for place, holder := range held {
-		around := place
+	for treePath, holder := range held {
+		around := treePath
 		for drives[around] == "" && around != "/" {
 			around = path.Dir(around)
 		}
-		if around != place && drives[around] != "" && drives[around] != holder {
-			layout.Protected = append(layout.Protected, transfer.LocalForm(place))
-			addDirectory(around, place, holder)
+		if around != treePath && drives[around] != "" && drives[around] != holder {
+			layout.Protected = append(layout.Protected, transfer.LocalForm(treePath))
+			addDirectory(around, treePath, holder)
 		}
 	}
 	return layout

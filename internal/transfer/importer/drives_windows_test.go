@@ -16,17 +16,17 @@ func pastOf(runs ...string) (past Past) {
 		past.Runs = append(past.Runs, PastRun{strings.Fields(sources), strings.Fields(destinations)})
 		present = append(present, strings.Fields(destinations)...)
 	}
-	past.Look = func(place string) (exists, isFile bool) {
-		isFile = strings.Contains(path.Base(place), ".")
-		return isFile || slices.ContainsFunc(present, func(p string) bool { return encloses(place, p) }), isFile
+	past.Look = func(treePath string) (exists, isFile bool) {
+		isFile = strings.Contains(path.Base(treePath), ".")
+		return isFile || slices.ContainsFunc(present, func(p string) bool { return encloses(treePath, p) }), isFile
 	}
 	return past
 }
 
 func TestADriveIsAddedToAPathOnlyWhereItMustBe(t *testing.T) {
 	for name, test := range map[string]struct {
-		past                   Past
-		sources, paths, spared string
+		past                      Past
+		sources, paths, protected string
 	}{
 		"one drive":                    {pastOf(), `C:\Users`, "/pc/Users", ""},
 		"two that do not meet":         {pastOf(), `C:\Users D:\data`, "/pc/Users /pc/data", ""},
@@ -48,8 +48,8 @@ func TestADriveIsAddedToAPathOnlyWhereItMustBe(t *testing.T) {
 		for _, s := range sources {
 			paths = append(paths, s.Path)
 		}
-		if strings.Join(paths, " ") != test.paths || strings.Join(layout.Protected, " ") != test.spared {
-			t.Errorf("%s: %q, sparing %q; want %q, sparing %q", name, paths, layout.Protected, test.paths, test.spared)
+		if strings.Join(paths, " ") != test.paths || strings.Join(layout.Protected, " ") != test.protected {
+			t.Errorf("%s: %q, sparing %q; want %q, sparing %q", name, paths, layout.Protected, test.paths, test.protected)
 		}
 	}
 }

@@ -13,17 +13,18 @@ import (
 // Guard looks for signs that an import would remove files by mistake.
 type Guard struct {
 	transfer.Guards
-	// Options are those of the import. With ProtectOthers, the guard adds the directories of other hosts to their Spared.
+	// Options are those of the import. With ProtectOthers, the guard adds the directories of other hosts to
+	// Options.Protected.
 	Options       *Options
 	ProtectOthers bool
 	// Host is this machine, and Jobs are the imports of all machines so far: first the series,
 	// then all imports by where their directories are now.
 	Host string
 	Jobs []Job
-	// Stored returns the tree's directory at a place, or nil.
-	Stored func(place string) fs.FS
-	// Written reports whether a file beneath a place is from a revision after one, and up to another.
-	Written func(place string, after, upTo int64) bool
+	// Stored returns the tree's directory at a destination, or nil.
+	Stored func(destination string) fs.FS
+	// Written reports whether a file beneath a destination has a revision greater than after, and at most upTo.
+	Written func(destination string, after, upTo int64) bool
 	// Owns reports whether a file is the database itself.
 	Owns func(fs.FileInfo) bool
 }
@@ -35,16 +36,17 @@ type Job struct {
 	Newest int64  // the revision of its last run
 	// Deletes says that it left nothing there but its own files.
 	Deletes bool
-	// Series says that it is a series into that very path. Only such a job can be refused or spared as CodeOtherHost.
+	// Series says that the job is a series into that very path. Only such a job can be refused or protected as
+	// CodeOtherHost.
 	Series bool
 }
 
-// Check guards the import of a file system to a place. It returns the objection that refuses it.
-func (g *Guard) Check(from fs.FS, place string) error {
-	if err := g.checkHosts(from, place, place, g.Options.Exclude); err != nil {
+// Check guards the import of a file system to a destination. It returns the objection that refuses the import.
+func (g *Guard) Check(from fs.FS, destination string) error {
+	if err := g.checkHosts(from, destination, destination, g.Options.Exclude); err != nil {
 		return err
 	}
-	return g.checkFilled(from, cmp.Or(DirOf(from), g.Options.Source, "the source"), place, g.Options.Exclude)
+	return g.checkFilled(from, cmp.Or(DirOf(from), g.Options.Source, "the source"), destination, g.Options.Exclude)
 }
 
 // CheckSources is Check for local sources. One that is refused for being empty fails alone, unless none is left.
@@ -64,8 +66,8 @@ func (g *Guard) CheckSources(sources *Sources) error {
 
 // checkFilled objects to mirroring a directory without files into one with some. After a few such
 // imports and forgets, the history would have nothing else.
-func (g *Guard) checkFilled(from fs.FS, name, place string, rules *ignore.Rules) error {
-	stored := g.Stored(place)
+func (g *Guard) checkFilled(from fs.FS, name, destination string, rules *ignore.Rules) error {
+	stored := g.Stored(destination)
 	if g.AllowEmpty || stored == nil {
 		return nil
 	}
@@ -76,16 +78,16 @@ func (g *Guard) checkFilled(from fs.FS, name, place string, rules *ignore.Rules)
 	return g.ObjectToEmpty(name, "an unmounted disk")
 }
 
-// checkHosts objects to removing what another machine has imported, as when the host name in a
-// path came out empty. top is the place from which the import's own paths begin.
-func (g *Guard) checkHosts(from fs.FS, place, top string, rules *ignore.Rules) error {
+// checkHosts objects to removing what another machine has imported, as when the host name in a path came out empty.
+// top is the tree path from which the import's own paths begin.
+func (g *Guard) checkHosts(from fs.FS, destination, top string, rules *ignore.Rules) error {
 	told := make(map[string]bool)
 	var last Job // of the others whose files are at stake
 	for _, job := range g.Jobs {
 		if job.Host == g.Host || told[job.Path] {
 			continue
 		}
-		rest, inside := transfer.Beneath(place, job.Path)
+		rest, inside := transfer.Beneath(destination, job.Path)
 		removed := inside && g.removes(from, rest, rules) && g.Stored(job.Path) != nil
 		switch {
 		case removed && job.Series:
@@ -94,7 +96,7 @@ func (g *Guard) checkHosts(from fs.FS, place, top string, rules *ignore.Rules) e
 				return err
 			}
 		case job.Series || job.Host == "" || job.Newest < last.Newest:
-		case removed || g.shares(job, place, rules):
+		case removed || g.shares(job, destination, rules):
 			last = job
 		}
 	}
@@ -105,26 +107,27 @@ func (g *Guard) checkHosts(from fs.FS, place, top string, rules *ignore.Rules) e
 		last.Host, transfer.StoredForm(last.Path))
 }
 
-// shares reports whether another host's job has written at or beneath a place since this host last deleted there.
-func (g *Guard) shares(job Job, place string, rules *ignore.Rules) bool {
-	rest, inside := transfer.Beneath(place, job.Path)
+// shares reports whether another host's job has written at or beneath a destination since this host last deleted
+// there.
+func (g *Guard) shares(job Job, destination string, rules *ignore.Rules) bool {
+	rest, inside := transfer.Beneath(destination, job.Path)
 	if inside {
 		excluded := rest != "." && !g.Options.DeleteExcluded && rules.MatchAny(rest, true)
-		return !excluded && job.Newest > max(g.lastDeleted(place), g.lastDeleted(job.Path))
+		return !excluded && job.Newest > max(g.lastDeleted(destination), g.lastDeleted(job.Path))
 	}
-	_, around := transfer.Beneath(job.Path, place)
+	_, around := transfer.Beneath(job.Path, destination)
 	if !around {
 		return false
 	}
-	since := g.lastDeleted(place)
-	return job.Newest > since && g.Written(place, since, job.Newest)
+	since := g.lastDeleted(destination)
+	return job.Newest > since && g.Written(destination, since, job.Newest)
 }
 
-// lastDeleted returns the revision of this host's last import into a place that deleted, or zero.
-// One into a directory above does not count: it may have excluded or spared the place.
-func (g *Guard) lastDeleted(place string) (revision int64) {
+// lastDeleted returns the revision of this host's last deleting import into a destination, or zero. An import into
+// a directory above does not count: it may have excluded or protected the destination.
+func (g *Guard) lastDeleted(destination string) (revision int64) {
 	for _, job := range g.Jobs {
-		if job.Path == place && job.Host == g.Host && job.Deletes {
+		if job.Path == destination && job.Host == g.Host && job.Deletes {
 			revision = max(revision, job.Newest)
 		}
 	}
@@ -144,8 +147,8 @@ func (g *Guard) objectToRemoval(job Job, top string) error {
 		verb = "would remove"
 	case g.ProtectOthers:
 		verb = "does not remove"
-		spared, _ := transfer.Beneath(top, job.Path)
-		g.Options.Protected = append(g.Options.Protected, spared)
+		protected, _ := transfer.Beneath(top, job.Path)
+		g.Options.Protected = append(g.Options.Protected, protected)
 	}
 	return g.Object(status.CodeOtherHost, "the import %s %s, which the host %s imports into", verb, transfer.StoredForm(job.Path), job.Host)
 }

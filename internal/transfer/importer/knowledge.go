@@ -12,8 +12,8 @@ import (
 // earlier import saw in it, and what the tree has of it now. It is empty for a
 // new directory, or if nothing was asked for.
 type knowledge struct {
-	im    *importer
-	place *pending
+	im  *importer
+	dir *pending
 	// entries are the index's entries, sorted by name; seen and same say of each
 	// whether the directory still lists it, and whether it is unchanged. Next is where
 	// the next name is expected.
@@ -30,7 +30,7 @@ type knowledge struct {
 
 // knowledge returns what is known of a directory.
 func (im *importer) knowledge(ctx context.Context, at *pending) (*knowledge, error) {
-	k := &knowledge{im: im, place: at}
+	k := &knowledge{im: im, dir: at}
 	if at.fresh || !at.there {
 		return k, nil
 	}
@@ -132,13 +132,13 @@ func (k *knowledge) directory(ctx context.Context, item *Item) (entity int64, th
 		return k.entries[i].Entity, true, false, k.same[i], nil
 	}
 	switch {
-	case k.place.fresh:
+	case k.dir.fresh:
 		return 0, false, true, false, nil
 	case k.read:
 		child, ok := k.now[item.Name]
 		return child.Entity, ok && !child.File, !ok || child.File, false, nil
-	case k.place.there && (k.im.index.reader != nil || k.im.o.Delete || item.given):
-		child, ok, err := k.im.to.Child(ctx, k.place.entity, item.Name)
+	case k.dir.there && (k.im.index.reader != nil || k.im.o.Delete || item.given):
+		child, ok, err := k.im.to.Child(ctx, k.dir.entity, item.Name)
 		return child.Entity, ok && !child.File, !ok || child.File, false, err
 	}
 	return 0, false, false, false, nil

@@ -65,20 +65,20 @@ func checkAny(failures []error) error {
 
 // checkLayout refuses sources of which each would undo the import of another.
 func checkLayout(sources []Source, layout DriveLayout) error {
-	byPlace := make(map[string]*Source, len(sources))
+	byPath := make(map[string]*Source, len(sources))
 	for i := range sources {
 		s := &sources[i]
-		other := byPlace[s.place()]
+		other := byPath[s.localFormPath()]
 		if other != nil {
-			return sharedPlace(other, s)
+			return sharedPathError(other, s)
 		}
-		byPlace[s.place()] = s
+		byPath[s.localFormPath()] = s
 	}
 	for i := range sources {
 		s := &sources[i]
-		outer := s.enclosing(byPlace)
+		outer := s.enclosing(byPath)
 		if outer != nil && !layout.separates(outer, s) && !outer.holds(s) {
-			return sharedPlace(outer, s)
+			return sharedPathError(outer, s)
 		}
 	}
 	return nil
@@ -87,26 +87,27 @@ func checkLayout(sources []Source, layout DriveLayout) error {
 // separates reports whether a drive's directory lies between a source and one beneath it in the tree.
 func (l DriveLayout) separates(outer, inner *Source) bool {
 	return slices.ContainsFunc(l.directories, func(directory string) bool {
-		_, inside := transfer.Beneath(directory, inner.place())
-		_, around := transfer.Beneath(directory, outer.place())
+		_, inside := transfer.Beneath(directory, inner.localFormPath())
+		_, around := transfer.Beneath(directory, outer.localFormPath())
 		return inside && !around
 	})
 }
 
-func sharedPlace(one, other *Source) error {
+func sharedPathError(one, other *Source) error {
 	return &status.Error{
 		Status:  status.InvalidArgument,
 		Message: fmt.Sprintf("%s and %s would share %s in the database; name each once, by its full path", one.Local, other.Local, other.Path),
 	}
 }
 
-func (s *Source) place() string { return transfer.LocalForm(filepath.ToSlash(s.Path)) }
+// localFormPath returns the source's path in the tree, with its names spelled as local names.
+func (s *Source) localFormPath() string { return transfer.LocalForm(filepath.ToSlash(s.Path)) }
 
-// enclosing returns the nearest source whose place lies above this one's, or nil.
-func (s *Source) enclosing(byPlace map[string]*Source) (outer *Source) {
-	for at := s.place(); at != "." && outer == nil; {
+// enclosing returns the nearest source whose tree path lies above that of s, or nil.
+func (s *Source) enclosing(byPath map[string]*Source) (outer *Source) {
+	for at := s.localFormPath(); at != "." && outer == nil; {
 		at = transfer.ParentOf(at)
-		outer = byPlace[at]
+		outer = byPath[at]
 	}
 	return outer
 }
@@ -118,7 +119,7 @@ func (s *Source) holds(inner *Source) bool {
 	if err != nil {
 		return true
 	}
-	rest, _ := transfer.Beneath(s.place(), inner.place())
+	rest, _ := transfer.Beneath(s.localFormPath(), inner.localFormPath())
 	at := s.Local
 	var there fs.FileInfo
 	for name := range strings.SplitSeq(rest, "/") {

@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// visitPlaces dispatches the sources and levels in a directory, and returns those that are to be listed.
-func (im *importer) visitPlaces(ctx context.Context, in *pending, k *knowledge) (below []pending, _ error) {
+// visitLayoutNodes dispatches the sources and levels in a directory, and returns those that are to be listed.
+func (im *importer) visitLayoutNodes(ctx context.Context, in *pending, k *knowledge) (below []pending, _ error) {
 	here := im.sources.at(in.path)
 	if here == nil {
 		return nil, nil
@@ -20,7 +20,7 @@ func (im *importer) visitPlaces(ctx context.Context, in *pending, k *knowledge) 
 		p := im.sources.at(path)
 		k.see(name) // so it stays, whatever becomes of it
 		e := listed{name: name}
-		e.stat, e.err = im.lookAtPlace(path)
+		e.stat, e.err = im.statLayoutNode(path)
 		if !p.usable && (p.source != nil || p.ofDrive || in.partial || e.err != nil) {
 			continue // its sources are reported already
 		}
@@ -42,8 +42,9 @@ func (im *importer) visitPlaces(ctx context.Context, in *pending, k *knowledge) 
 	return below, nil
 }
 
-// lookAtPlace is look for a source or level, each of which may lie on a file system of its own.
-func (im *importer) lookAtPlace(path string) (localfs.Stat, error) {
+// statLayoutNode returns the status of a source or level. Unlike look, it also checks whether the file system keeps
+// change times, since each source or level may lie on a file system of its own.
+func (im *importer) statLayoutNode(path string) (localfs.Stat, error) {
 	s, err := im.look(path)
 	if err != nil || !s.Mode.IsDir() && !s.Mode.IsRegular() {
 		return s, err

@@ -88,7 +88,7 @@ func (o *onlyPaths) bring(ctx context.Context, path string) (*pending, error) {
 			return nil, err
 		}
 	}
-	return o.found(ctx, in, &knowledge{im: o.importer, place: in}, &e)
+	return o.found(ctx, in, &knowledge{im: o.importer, dir: in}, &e)
 }
 
 // directory returns the directory at a path, and dispatches its ancestors, too.

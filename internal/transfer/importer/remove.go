@@ -117,7 +117,7 @@ func (r *remover) tree(ctx context.Context, top goneNode) error {
 	for len(stack) > 0 {
 		at := len(stack) - 1
 		s := &stack[at]
-		if !r.o.DeleteExcluded && r.excluded(s.path, !s.File) || r.isSpared(s.path) {
+		if !r.o.DeleteExcluded && r.excluded(s.path, !s.File) || r.isProtected(s.path) {
 			s.entered, s.stays = true, true
 		}
 		if !s.File && !s.entered {
@@ -194,11 +194,11 @@ func (r *remover) report(gone []Gone) {
 // isGone reports whether a path that was imported before is no longer in the
 // file system, so that a file may have moved away from it.
 func (im *importer) isGone(path string) bool {
-	return im.missing(path) && !im.isSpared(path) && !im.o.Exclude.MatchAny(path, false) && !im.sources.excludes(path, false, true)
+	return im.missing(path) && !im.isProtected(path) && !im.o.Exclude.MatchAny(path, false) && !im.sources.excludes(path, false, true)
 }
 
-// isSpared reports whether a path lies in a directory that is never removed.
-func (im *importer) isSpared(path string) bool {
+// isProtected reports whether a path lies in a directory that is never removed.
+func (im *importer) isProtected(path string) bool {
 	return slices.ContainsFunc(im.o.Protected, func(directory string) bool {
 		_, inside := transfer.Beneath(directory, path)
 		return inside

@@ -18,8 +18,8 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// Several local files and directories are imported as one file system, in which each lies at its
-// place in the tree. So any number of them share one walk, one index and the same commits.
+// Several local files and directories are imported as one file system, in which each lies at its path in the tree.
+// So any number of them share one walk, one index and the same commits.
 //
 // The directories above a source are its levels. An import records a level like any directory, but
 // looks only at those of its entries that lead to sources. Nothing else in it is removed or moved.
@@ -31,14 +31,14 @@ type sourcePath struct {
 	Local string
 	// TreePath is its path in the tree, with local names. It is "." for the import's own directory.
 	TreePath string
-	// Levels is how many of the directories above Place stand for those above Local. The others
-	// get no metadata.
+	// Levels is how many of the directories above TreePath correspond to directories above Local. The others get no
+	// metadata.
 	Levels int
 	// Exclude, when not nil, says what is left out, by paths from the source.
 	Exclude *ignore.Rules
 	// Excluded leaves out the source itself.
 	Excluded bool
-	// Err, when not nil, is reported as the source's failure. What the tree has at Place stays.
+	// Err, when not nil, is reported as the source's failure. What the tree has at TreePath is retained.
 	Err error
 
 	absolute string
@@ -48,15 +48,15 @@ type sourcePath struct {
 // Sources is a file system of local files and directories, for [ImportSources]. Unlike others, it takes
 // names that are not UTF-8. It is safe for concurrent use.
 type Sources struct {
-	places map[string]*place // of sources and levels, by path
-	given  []*sourcePath     // in the caller's order
+	nodes map[string]*layoutNode // of sources and levels, by path
+	given []*sourcePath          // in the caller's order
 }
 
-// place is a source, or a level above one.
-type place struct {
+// layoutNode is a source, or a level: a directory above a source.
+type layoutNode struct {
 	source   *sourcePath // nil for a level
 	local    string      // empty for a level that stands for no local directory
-	children []string    // the names of the places in it
+	children []string    // the names of the layout nodes in this directory
 	usable   bool        // a source at or beneath it has no Err
 	ofDrive  bool        // it is a drive's directory, and no part of a source around it
 
@@ -64,8 +64,8 @@ type place struct {
 	root *os.Root    // of a source that is kept open
 }
 
-// isLevel reports whether nothing but the places in it can be imported.
-func (p *place) isLevel() bool { return p.source == nil || p.source.Err != nil }
+// isLevel reports whether nothing but the node's child layout nodes can be imported.
+func (p *layoutNode) isLevel() bool { return p.source == nil || p.source.Err != nil }
 
 // maxOpenSources bounds the directories that stay open. The others are opened for each call.
 const maxOpenSources = 64
@@ -82,7 +82,7 @@ func OpenSources(sources []Source, layout DriveLayout, patterns, own []string) (
 	if err := checkLayout(sources, layout); err != nil {
 		return nil, err
 	}
-	s := &Sources{places: map[string]*place{".": {}}}
+	s := &Sources{nodes: map[string]*layoutNode{".": {}}}
 	known := make(map[string]*ignore.Rules) // most sources have the same
 	for _, source := range sources {
 		lines := slices.Concat(patterns, source.Exclude, transfer.PatternsFor(source.Local, own))
@@ -94,7 +94,7 @@ func OpenSources(sources []Source, layout DriveLayout, patterns, own []string) (
 			}
 			known[key] = rules
 		}
-		s.given = append(s.given, &sourcePath{Local: source.Local, TreePath: source.place(), Levels: source.Levels, Exclude: known[key], Excluded: source.Excluded})
+		s.given = append(s.given, &sourcePath{Local: source.Local, TreePath: source.localFormPath(), Levels: source.Levels, Exclude: known[key], Excluded: source.Excluded})
 	}
 	for i, source := range s.given {
 		p := s.add(source.TreePath)
@@ -120,21 +120,21 @@ func (s *Sources) checkAny() error {
 	return checkAny(failures)
 }
 
-// add returns the place at a path, and makes it if it is new.
-func (s *Sources) add(path string) *place {
-	if s.places[path] == nil {
-		s.places[path] = new(place)
+// add returns the layout node at a path, and makes the node if it is new.
+func (s *Sources) add(path string) *layoutNode {
+	if s.nodes[path] == nil {
+		s.nodes[path] = new(layoutNode)
 		parent := s.add(transfer.ParentOf(path))
 		parent.children = append(parent.children, transfer.BaseOf(path))
 	}
-	return s.places[path]
+	return s.nodes[path]
 }
 
 // addLevels says of the levels above a source which local directories they stand for.
 func (s *Sources) addLevels(source *sourcePath) {
 	path, local := source.TreePath, source.Local
 	for up := 0; ; up++ {
-		p := s.places[path]
+		p := s.nodes[path]
 		p.usable = p.usable || source.Err == nil
 		if p.local == "" && up <= source.Levels {
 			p.local = local
@@ -147,7 +147,7 @@ func (s *Sources) addLevels(source *sourcePath) {
 }
 
 // open looks at a source, and opens it if it is a directory that is to be kept open.
-func (p *place) open(keep bool) (err error) {
+func (p *layoutNode) open(keep bool) (err error) {
 	p.info, err = localfs.StatSource(p.local)
 	p.source.isFile = err == nil && !p.info.IsDir()
 	if err == nil && keep && p.info.IsDir() {
@@ -158,7 +158,7 @@ func (p *place) open(keep bool) (err error) {
 
 // Close closes the sources.
 func (s *Sources) Close() {
-	for _, p := range s.places {
+	for _, p := range s.nodes {
 		if p.root != nil {
 			_ = p.root.Close() // nothing was written through it
 		}
@@ -167,21 +167,21 @@ func (s *Sources) Close() {
 
 // at returns the source or level at a path, or nil. Like the methods below that importers
 // call, it takes a nil receiver for a file system that has no sources.
-func (s *Sources) at(path string) *place {
+func (s *Sources) at(path string) *layoutNode {
 	if s == nil {
 		return nil
 	}
-	return s.places[path]
+	return s.nodes[path]
 }
 
 // within returns the innermost source that has a path, and the path from there. It returns nil
 // if there is none.
-func (s *Sources) within(path string) (top *place, rest string) {
+func (s *Sources) within(path string) (top *layoutNode, rest string) {
 	if s == nil {
 		return nil, ""
 	}
 	for at := path; ; at = transfer.ParentOf(at) {
-		p := s.places[at]
+		p := s.nodes[at]
 		switch {
 		case p != nil && p.source != nil && at == path:
 			return p, "."
@@ -216,13 +216,13 @@ func (s *Sources) outside(path string) bool {
 	return s != nil && (top == nil || top.source.Err != nil)
 }
 
-// sorted returns the sources in the order of their places.
+// sorted returns the sources in the order of their tree paths.
 func (s *Sources) sorted() (sources []*sourcePath) {
 	if s == nil {
 		return nil
 	}
-	for _, path := range slices.Sorted(maps.Keys(s.places)) {
-		if source := s.places[path].source; source != nil {
+	for _, path := range slices.Sorted(maps.Keys(s.nodes)) {
+		if source := s.nodes[path].source; source != nil {
 			sources = append(sources, source)
 		}
 	}
@@ -243,7 +243,7 @@ func (s *Sources) selection() string {
 
 // localPath returns where a path of the file system lies on the disk, as its source was given.
 func (s *Sources) localPath(path string) string {
-	if p := s.places[path]; p != nil && p.local != "" {
+	if p := s.nodes[path]; p != nil && p.local != "" {
 		return p.local
 	}
 	if top, rest := s.within(path); top != nil {

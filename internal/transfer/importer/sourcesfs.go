@@ -25,7 +25,7 @@ func (s *Sources) Open(name string) (fs.File, error) {
 
 // OpenFile is [os.OpenFile]. No link leads it out of a source.
 func (s *Sources) OpenFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
-	p := s.places[filepath.ToSlash(name)]
+	p := s.nodes[filepath.ToSlash(name)]
 	switch {
 	case p != nil && p.local == "":
 		return nil, errNoSource
@@ -38,7 +38,7 @@ func (s *Sources) OpenFile(name string, flag int, perm fs.FileMode) (*os.File, e
 
 // Lstat implements fs.ReadLinkFS. It follows a link that a source or a level is.
 func (s *Sources) Lstat(name string) (fs.FileInfo, error) {
-	p := s.places[filepath.ToSlash(name)]
+	p := s.nodes[filepath.ToSlash(name)]
 	switch {
 	case p != nil && p.local == "":
 		return bareLevel(name), nil

@@ -159,11 +159,11 @@ func (im *importer) missing(path string) bool {
 	return localfs.IsAbsent(err)
 }
 
-// cacheTag is the name of a file that marks directories of caches, and cacheMark
+// cacheTag is the name of a file that marks directories of caches, and cacheSignature
 // what it begins with: see bford.info/cachedir.
 const (
-	cacheTag  = "CACHEDIR.TAG"
-	cacheMark = "Signature: 8a477f597d28d172789f06886806bc55"
+	cacheTag       = "CACHEDIR.TAG"
+	cacheSignature = "Signature: 8a477f597d28d172789f06886806bc55"
 )
 
 // isCache reports whether a directory is marked as a cache.
@@ -173,12 +173,12 @@ func (im *importer) isCache(path string) bool {
 		return false
 	}
 	defer func() { _ = f.Close() }() // only read from
-	begin := make([]byte, len(cacheMark))
+	begin := make([]byte, len(cacheSignature))
 	for n := 0; n < len(begin); {
 		got, err := f.Read(begin[n:])
 		if n += got; err != nil || got == 0 {
 			break
 		}
 	}
-	return string(begin) == cacheMark
+	return string(begin) == cacheSignature
 }

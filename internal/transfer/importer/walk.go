@@ -73,7 +73,7 @@ func (im *importer) visit(ctx context.Context, dir *pending) ([]pending, error) 
 		return nil, err
 	}
 	dir.cache = !dir.partial && im.o.SkipCaches && im.isCache(dir.path)
-	below, err := im.visitPlaces(ctx, dir, k)
+	below, err := im.visitLayoutNodes(ctx, dir, k)
 	if err != nil {
 		return nil, err
 	}
@@ -81,9 +81,9 @@ func (im *importer) visit(ctx context.Context, dir *pending) ([]pending, error) 
 		im.listed(dir, k, false)
 		return below, ctx.Err()
 	}
-	hasPlaces := im.sources.at(dir.path) != nil
+	isLayoutNode := im.sources.at(dir.path) != nil
 	whole, err := im.list(ctx, dir.path, func(e *listed) error {
-		if hasPlaces && im.sources.at(transfer.Join(dir.path, e.name)) != nil {
+		if isLayoutNode && im.sources.at(transfer.Join(dir.path, e.name)) != nil {
 			im.checkNotShadowed(dir.path, e)
 			return nil // it was dispatched above
 		}

@@ -23,16 +23,15 @@ func Resolved(path string) string {
 	return path
 }
 
-// DirOf returns the directory that a path or a file: URL names, without links. It returns nothing
-// for any other place.
-func DirOf(place string) string {
-	u, err := url.Parse(fileurl.Slashed(place))
+// DirOf returns the directory that a path or a file: URL names, without links. It returns "" for any other URL.
+func DirOf(pathOrURL string) string {
+	u, err := url.Parse(fileurl.Slashed(pathOrURL))
 	if err == nil && u.Scheme == "file" {
-		place = fileurl.Path(u)
+		pathOrURL = fileurl.Path(u)
 	}
-	info, err := os.Stat(place)
+	info, err := os.Stat(pathOrURL)
 	if err != nil || !info.IsDir() {
 		return ""
 	}
-	return Resolved(place)
+	return Resolved(pathOrURL)
 }

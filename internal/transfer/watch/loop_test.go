@@ -20,7 +20,7 @@ type paths struct {
 
 func (p *paths) changes() <-chan change { return p.out }
 
-func (p *paths) note(c change) (bool, error) {
+func (p *paths) observe(c change) (bool, error) {
 	if c.path == p.moved {
 		return false, errStale
 	}
@@ -29,7 +29,7 @@ func (p *paths) note(c change) (bool, error) {
 
 func (p *paths) renew() error { p.renewed++; return nil }
 
-func (p *paths) mark() bool { return false }
+func (p *paths) touchMarker() bool { return false }
 
 // handled is a received batch and its arrival time.
 type handled struct {

@@ -80,7 +80,7 @@ func (t *tree) close() {
 	}
 }
 
-func (t *tree) mark() bool {
+func (t *tree) touchMarker() bool {
 	return t.marker != nil && t.watcher.Add(t.marker.path) == nil && t.marker.touch() == nil
 }
 
@@ -95,8 +95,8 @@ func (t *tree) renew() error {
 
 func (t *tree) changes() <-chan change { return t.out }
 
-// pump passes events on. A mount causes none, so it looks for new ones now and then, and
-// before a mark.
+// pump passes events on. A mount causes no event, so pump checks for new mounts now and then, and before a marker
+// event.
 func (t *tree) pump(w *fsnotify.Watcher, known *mounts, stop <-chan struct{}) {
 	send := func(c change) {
 		select {
@@ -120,7 +120,7 @@ func (t *tree) pump(w *fsnotify.Watcher, known *mounts, stop <-chan struct{}) {
 				return
 			}
 			if c, ok := t.translate(&e); ok {
-				if c.mark {
+				if c.isMarker {
 					sendMounts()
 				}
 				send(c)
@@ -169,7 +169,7 @@ func (t *tree) pumpErrors(w *fsnotify.Watcher, stop <-chan struct{}) {
 // translate turns an event into a change.
 func (t *tree) translate(e *fsnotify.Event) (c change, ok bool) {
 	if t.marker != nil && e.Name == t.marker.path {
-		return change{mark: true}, true
+		return change{isMarker: true}, true
 	}
 	rel, err := filepath.Rel(t.dir, e.Name)
 	if err != nil {
@@ -187,7 +187,7 @@ func (t *tree) translate(e *fsnotify.Event) (c change, ok bool) {
 	return c, true
 }
 
-func (t *tree) note(c change) (matters bool, err error) {
+func (t *tree) observe(c change) (matters bool, err error) {
 	known := t.directories[c.path]
 	if c.path == "." && (c.kind == left || c.kind == ended) {
 		return false, errGone

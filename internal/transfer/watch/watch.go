@@ -63,23 +63,23 @@ func Run(ctx context.Context, o Options, handle Func) error {
 type watched interface {
 	// changes yields paths as they change.
 	changes() <-chan change
-	// note takes a change into account, and reports whether it matters.
-	note(c change) (matters bool, err error)
+	// observe takes a change into account, and reports whether it matters.
+	observe(c change) (matters bool, err error)
 	// renew watches everything again.
 	renew() error
-	// mark triggers a marker event that arrives after everything that happened so far.
+	// touchMarker triggers a marker event that arrives after everything that happened so far.
 	// It returns false where it cannot.
-	mark() bool
+	touchMarker() bool
 }
 
 // change is something that happened at a path, or, when lost is set, that anything
 // may have happened. An err ends the watch.
 type change struct {
-	path string
-	kind kind
-	lost bool
-	mark bool
-	err  error
+	path     string
+	kind     kind
+	lost     bool
+	isMarker bool
+	err      error
 }
 
 // kind is what happened.
@@ -129,8 +129,8 @@ func (l *loop) run(ctx context.Context) error {
 		}
 		select {
 		case c := <-l.tree.changes():
-			if err := l.note(c); err != nil {
-				return errors.Join(err, l.settle())
+			if err := l.observe(c); err != nil {
+				return errors.Join(err, l.awaitBatch())
 			}
 		case <-rescan:
 			l.stale = true
@@ -157,15 +157,15 @@ func (l *loop) due() time.Time {
 	return l.next.due(l.options.Quiet, l.options.Most)
 }
 
-// note takes a change into account.
-func (l *loop) note(c change) error {
+// observe takes a change into account.
+func (l *loop) observe(c change) error {
 	if c.err != nil {
 		return c.err
 	}
 	var matters bool
 	var err error
 	if !c.lost {
-		matters, err = l.tree.note(c)
+		matters, err = l.tree.observe(c)
 	}
 	if c.lost || errors.Is(err, errStale) {
 		l.stale = true
@@ -219,26 +219,26 @@ func (l *loop) ended(o outcome) error {
 	return o.err
 }
 
-// settle waits for the batch under way.
-func (l *loop) settle() error {
+// awaitBatch waits for the batch under way.
+func (l *loop) awaitBatch() error {
 	if !l.busy {
 		return nil
 	}
 	return l.ended(<-l.done)
 }
 
-// markWait is how long to wait for a mark that is on its way.
-const markWait = 5 * time.Second
+// markerWait is how long to wait for a marker event that is on its way.
+const markerWait = 5 * time.Second
 
-// drain takes the changes that happened so far. Some may be in flight; the arrival of a
-// mark shows that none are left.
+// drain takes the changes that happened so far. Some may be in flight; the arrival of a marker event shows that
+// none are left.
 func (l *loop) drain() error {
-	marked := l.tree.mark()
-	late := time.NewTimer(markWait)
+	expectsMarker := l.tree.touchMarker()
+	late := time.NewTimer(markerWait)
 	defer late.Stop()
 	for !l.next.all {
 		var c change
-		if marked {
+		if expectsMarker {
 			select {
 			case c = <-l.tree.changes():
 			case <-late.C:
@@ -251,10 +251,10 @@ func (l *loop) drain() error {
 				return nil
 			}
 		}
-		if c.mark {
+		if c.isMarker {
 			return nil
 		}
-		if err := l.note(c); err != nil {
+		if err := l.observe(c); err != nil {
 			return err
 		}
 	}
@@ -263,7 +263,7 @@ func (l *loop) drain() error {
 
 // finish handles the remaining changes when the caller stops the watch.
 func (l *loop) finish(ctx context.Context) error {
-	err := l.settle()
+	err := l.awaitBatch()
 	if err == nil {
 		err = l.drain()
 	}
@@ -273,7 +273,7 @@ func (l *loop) finish(ctx context.Context) error {
 	if err := l.begin(context.WithoutCancel(ctx)); err != nil {
 		return err
 	}
-	if err := l.settle(); err != nil {
+	if err := l.awaitBatch(); err != nil {
 		return err
 	}
 	if !l.wait.IsZero() {

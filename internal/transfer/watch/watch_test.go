@@ -59,18 +59,18 @@ func (m model) apply(t *testing.T, dir string, b Batch) {
 
 // running is a watch of a directory.
 type running struct {
-	dir    string
-	known  model
-	marks  chan string // each mark that was handled
-	end    context.CancelFunc
-	result chan error
-	all    int // batches that cover everything
+	dir     string
+	known   model
+	markers chan string // each marker that was handled
+	end     context.CancelFunc
+	result  chan error
+	all     int // batches that cover everything
 }
 
 func start(t *testing.T, dir string) *running {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	r := &running{dir: dir, known: make(model), marks: make(chan string, 1000), end: cancel, result: make(chan error, 1)}
+	r := &running{dir: dir, known: make(model), markers: make(chan string, 1000), end: cancel, result: make(chan error, 1)}
 	options := Options{Dir: dir, Quiet: 5 * time.Millisecond, Most: 50 * time.Millisecond, Retry: time.Millisecond, Now: time.Now}
 	go func() {
 		r.result <- Run(ctx, options, func(_ context.Context, b Batch) ([]string, error) {
@@ -80,7 +80,7 @@ func start(t *testing.T, dir string) *running {
 			r.known.apply(t, dir, b)
 			for path := range r.known {
 				if strings.HasPrefix(path, "mark") {
-					r.marks <- path
+					r.markers <- path
 				}
 			}
 			return nil, nil
@@ -91,21 +91,21 @@ func start(t *testing.T, dir string) *running {
 }
 
 // reach makes a final change and waits until it, and thus every earlier one, has been handled.
-func (r *running) reach(t *testing.T, mark string) {
+func (r *running) reach(t *testing.T, markerName string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(r.dir, mark), []byte(mark), 0o666); err != nil {
+	if err := os.WriteFile(filepath.Join(r.dir, markerName), []byte(markerName), 0o666); err != nil {
 		t.Fatal(err)
 	}
 	for {
 		select {
-		case seen := <-r.marks:
-			if seen == mark {
+		case seen := <-r.markers:
+			if seen == markerName {
 				return
 			}
 		case err := <-r.result:
 			t.Fatalf("the watch ended: %v", err)
 		case <-time.After(time.Minute):
-			t.Fatalf("%s is not seen", mark)
+			t.Fatalf("%s is not seen", markerName)
 		}
 	}
 }
