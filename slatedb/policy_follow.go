@@ -43,7 +43,7 @@ func (p *Policy) follow(ctx context.Context, handle mirror.Handle) error {
 			return err
 		}
 		err := p.observeLatest(ctx, handle, p.state.view())
-		if p.noteLook(ctx, err) {
+		if p.recordPollResult(ctx, err) {
 			p.options.Logger.Warn("cannot follow the manifests; will try again", slog.Any("error", err))
 		}
 	}
@@ -62,8 +62,8 @@ func (p *Policy) doubtDatabase(ctx context.Context, handle mirror.Handle, own *f
 	}
 }
 
-// noteLook records for [Policy.Err] how a look for the newest manifest has ended.
-func (p *Policy) noteLook(ctx context.Context, err error) (failed bool) {
+// recordPollResult records for [Policy.Err] how a poll for the newest manifest has ended.
+func (p *Policy) recordPollResult(ctx context.Context, err error) (failed bool) {
 	if err == nil || errors.Is(err, ErrNoDatabase) || ctx.Err() != nil {
 		p.followErr.Store(nil)
 		return false
@@ -80,7 +80,7 @@ func (p *Policy) Warm(ctx context.Context, handle mirror.Handle) error {
 		return fmt.Errorf("%w: the root of the database is not known", objectstore.ErrInvalidOption)
 	}
 	err := p.observeLatest(ctx, handle, &policyView{})
-	p.noteLook(ctx, err)
+	p.recordPollResult(ctx, err)
 	return err
 }
 
@@ -88,7 +88,7 @@ func (p *Policy) Warm(ctx context.Context, handle mirror.Handle) error {
 // lost that one, or has other bytes for it, the database was deleted or made anew: SlateDB never changes
 // a manifest, nor deletes the newest.
 func (p *Policy) observeLatest(ctx context.Context, handle mirror.Handle, known *policyView) error {
-	if err := p.settleRoot(ctx, handle); err != nil {
+	if err := p.resolveRoot(ctx, handle); err != nil {
 		return err
 	}
 	from := Name{Root: p.state.view().root, Kind: KindManifest}
@@ -129,14 +129,14 @@ func (p *Policy) observeLatest(ctx context.Context, handle mirror.Handle, known 
 
 var errUnchanged = errors.New("the manifest is listed as when it was read")
 
-// settleRoot looks which of its possible roots the database has. Without a manifest that stays open.
-func (p *Policy) settleRoot(ctx context.Context, handle mirror.Handle) error {
-	root, err := firstWithManifest(ctx, handle.ListRemote, p.state.view().unsettled)
+// resolveRoot finds out which of the candidate roots the database has. Without a manifest the root stays unknown.
+func (p *Policy) resolveRoot(ctx context.Context, handle mirror.Handle) error {
+	root, err := firstWithManifest(ctx, handle.ListRemote, p.state.view().candidateRoots)
 	if errors.Is(err, ErrNoDatabase) {
 		return nil
 	}
 	if err == nil {
-		p.state.settle(root)
+		p.state.setRoot(root)
 	}
 	return err
 }

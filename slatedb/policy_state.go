@@ -35,8 +35,8 @@ type policyState struct {
 type policyView struct {
 	root, sstRoot objectstore.Path
 	rootKnown     bool
-	// unsettled has the roots that PolicyOptions.Root may stand for, until a manifest shows which.
-	unsettled []objectstore.Path
+	// candidateRoots has the roots that PolicyOptions.Root may stand for, until a manifest shows which.
+	candidateRoots []objectstore.Path
 	// newest is the newest manifest processed, nil before the first.
 	newest *Manifest
 	digest [sha256.Size]byte // of its bytes
@@ -57,7 +57,7 @@ func (s *policyState) init(root *objectstore.Path) {
 		roots := possibleRoots(*root)
 		v := s.view().at(roots[0])
 		if len(roots) > 1 {
-			v.unsettled = roots
+			v.candidateRoots = roots
 		}
 		s.current.Store(v)
 		close(s.rooted)
@@ -66,17 +66,17 @@ func (s *policyState) init(root *objectstore.Path) {
 
 func (s *policyState) view() *policyView { return s.current.Load() }
 
-// at returns the view with a root that is settled.
+// at returns the view with a known root.
 func (v *policyView) at(root objectstore.Path) *policyView {
 	next := *v
 	next.root, next.sstRoot = root, SSTRoot(root)
-	next.rootKnown, next.unsettled = true, nil
+	next.rootKnown, next.candidateRoots = true, nil
 	return &next
 }
 
 // admits reports whether a root may yet become the database's.
 func (v *policyView) admits(root objectstore.Path) bool {
-	return !v.rootKnown || slices.Contains(v.unsettled, root)
+	return !v.rootKnown || slices.Contains(v.candidateRoots, root)
 }
 
 // checkRoot returns ErrOtherRoot for a metadata object under another root than
@@ -90,17 +90,17 @@ func (s *policyState) checkRoot(path objectstore.Path) error {
 	return fmt.Errorf("%w: %q does not belong to the database under %q", ErrOtherRoot, string(path), string(v.root))
 }
 
-// recordRoot makes the root of a metadata object the database's, unless one is
-// settled already or the name shows none.
+// recordRoot makes the root of a metadata object the database's root, unless that is known already or the name
+// shows no root.
 func (s *policyState) recordRoot(path objectstore.Path) error {
 	name, ok := metadataName(path)
 	if ok && s.view().admits(name.Root) {
-		s.settle(name.Root)
+		s.setRoot(name.Root)
 	}
 	return s.checkRoot(path)
 }
 
-func (s *policyState) settle(root objectstore.Path) {
+func (s *policyState) setRoot(root objectstore.Path) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	v := s.view()

@@ -120,7 +120,7 @@ func (s *simulation) run() {
 	s.start()
 	defer s.stop(1)
 	s.quiet()
-	s.settle()
+	s.collectAndScan()
 	s.check()
 }
 
@@ -271,9 +271,9 @@ func (s *simulation) see() {
 	synctest.Wait()
 }
 
-// settle collects what can be collected and lets every machine see the latest
+// collectAndScan collects what can be collected and lets every machine see the latest
 // manifest and run its remote scan.
-func (s *simulation) settle() {
+func (s *simulation) collectAndScan() {
 	ctx := s.t.Context()
 	for range 2 {
 		sleepFor(s.options.CheckpointLifetime + s.options.MinAge)

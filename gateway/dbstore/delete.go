@@ -71,7 +71,7 @@ func (s *Store) removeKnown(ctx context.Context, path objectstore.Path, etag str
 		case err == nil:
 			s.removeEmptyParents(ctx, tree, s.in(path))
 		case isCode(err, stardust.CodeNotEmpty):
-			err = s.unmark(ctx, tree, record.Record, s.in(path))
+			err = s.deleteFolderObject(ctx, tree, record.Record, s.in(path))
 		}
 		if isStale(err) {
 			continue // it was written meanwhile: look again

@@ -96,7 +96,7 @@ func TestContentFromAnotherProgramHasNoOldMD5OrMetadata(t *testing.T) {
 
 func TestRcloneSyncsByChecksumAFileThatKeptItsSize(t *testing.T) {
 	rclone := need.Program(t, need.Rclone)
-	p := newPlace(t)
+	p := newProgramFixture(t)
 	p.more = []string{"RCLONE_CONFIG_R_TYPE=s3", "RCLONE_CONFIG_R_PROVIDER=Other", "RCLONE_CONFIG_R_ENV_AUTH=true", "RCLONE_CONFIG_R_ENDPOINT=" + p.url}
 	source := t.TempDir()
 	for _, content := range []string{"balance=100", "balance=999"} {

@@ -13,36 +13,36 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// attributeFolder says what S3 clients did to a directory; see [folderMark].
+// attributeFolder says what S3 clients did to a directory; see [folderState].
 const attributeFolder = "object-store/folder"
 
-// folderMark is the value of attributeFolder, as JSON.
-type folderMark string
+// folderState is the value of attributeFolder, as JSON.
+type folderState string
 
 const (
 	// folderPut is an object "a/".
-	folderPut folderMark = "true"
+	folderPut folderState = "true"
 	// folderDeleted was one, and goes with the last object in it.
-	folderDeleted folderMark = "false"
+	folderDeleted folderState = "false"
 	// folderEmptied is another program's, whose last object was deleted. It stays, but as no
 	// object: whoever deletes all that is listed expects nothing to be left.
-	folderEmptied folderMark = `"emptied"`
+	folderEmptied folderState = `"emptied"`
 )
 
-func markOf(tree stardust.Tree, directory stardust.Record) (folderMark, error) {
+func folderStateOf(tree stardust.Tree, directory stardust.Record) (folderState, error) {
 	value, has, err := attribute(tree, directory.Entity, attributeFolder)
 	if !has {
 		return "", err
 	}
 	text, err := value.MarshalJSON()
-	return folderMark(text), err
+	return folderState(text), err
 }
 
 // isObject reports whether a directory is the object "a/": it was put as that, or another
 // program left it empty.
 func isObject(tree stardust.Tree, directory stardust.Record) (bool, error) {
-	if mark, err := markOf(tree, directory); mark == folderPut || mark == folderEmptied || err != nil {
-		return mark == folderPut, err
+	if state, err := folderStateOf(tree, directory); state == folderPut || state == folderEmptied || err != nil {
+		return state == folderPut, err
 	}
 	has, err := hasChildren(tree, directory)
 	return !has && err == nil, err
@@ -125,8 +125,8 @@ func deepest(tree stardust.Tree, in string) (directory stardust.Record, missing 
 	return directory, nil, nil
 }
 
-// unmark deletes the object "a/" of a directory that has children, which stay.
-func (s *Store) unmark(ctx context.Context, tree stardust.Tree, directory stardust.Record, in string) error {
+// deleteFolderObject deletes the object "a/" of a directory that has children, which stay.
+func (s *Store) deleteFolderObject(ctx context.Context, tree stardust.Tree, directory stardust.Record, in string) error {
 	err := s.replace(ctx, tree, directory, written{Folder: json.RawMessage(folderDeleted)})
 	if err == nil {
 		s.removeEmpty(ctx, tree, in) // the last child may have gone meanwhile
@@ -144,11 +144,11 @@ func (s *Store) removeEmpty(ctx context.Context, tree stardust.Tree, dir string)
 		if err != nil {
 			return
 		}
-		mark, err := markOf(tree, record)
-		if has, _ := hasChildren(tree, record); has || err != nil || mark == folderPut || mark == folderEmptied {
+		state, err := folderStateOf(tree, record)
+		if has, _ := hasChildren(tree, record); has || err != nil || state == folderPut || state == folderEmptied {
 			return
 		}
-		if mark != folderDeleted && !s.madeOnTheWay(tree, record) {
+		if state != folderDeleted && !s.madeOnTheWay(tree, record) {
 			_ = s.replace(ctx, tree, record, map[string]json.RawMessage{attributeFolder: json.RawMessage(folderEmptied)})
 			return
 		}

@@ -18,8 +18,8 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
-// place is a database served over S3, and a directory of files, for a third-party program.
-type place struct {
+// programFixture is a database served over S3, and a directory of files, for a third-party program.
+type programFixture struct {
 	t    *testing.T
 	db   *stardust.DB
 	url  string
@@ -27,7 +27,7 @@ type place struct {
 	more []string // environment variables
 }
 
-func newPlace(t *testing.T) *place {
+func newProgramFixture(t *testing.T) *programFixture {
 	t.Helper()
 	db := openDB(t)
 	handler, err := dbstore.NewHandler(db, s3.Options{Credentials: map[string]string{"access": "secret"}})
@@ -41,11 +41,11 @@ func newPlace(t *testing.T) *place {
 			t.Error(err)
 		}
 	})
-	return &place{t: t, db: db, url: server.URL, dir: t.TempDir()}
+	return &programFixture{t: t, db: db, url: server.URL, dir: t.TempDir()}
 }
 
 // run runs a program, which must succeed, and returns its output.
-func (p *place) run(name string, args ...string) string {
+func (p *programFixture) run(name string, args ...string) string {
 	p.t.Helper()
 	cmd := exec.CommandContext(p.t.Context(), name, args...)
 	cmd.Dir = p.dir
@@ -59,7 +59,7 @@ func (p *place) run(name string, args ...string) string {
 }
 
 // check verifies every byte of the database.
-func (p *place) check() {
+func (p *programFixture) check() {
 	p.t.Helper()
 	if report, err := p.db.Check(p.t.Context(), nil); err != nil || report.Damaged > 0 {
 		p.t.Errorf("check: %+v, %v", report, err)
@@ -70,7 +70,7 @@ func (p *place) check() {
 // prunes, and restores everything.
 func TestResticKeepsItsRepositoryInADatabase(t *testing.T) {
 	restic := need.Program(t, need.Restic)
-	p := newPlace(t)
+	p := newProgramFixture(t)
 	p.more = []string{"RESTIC_REPOSITORY=s3:" + p.url + "/backups/restic", "RESTIC_PASSWORD=password", "RESTIC_CACHE_DIR=" + filepath.Join(p.dir, "cache")}
 	from := filepath.Join(p.dir, "from")
 	files := map[string][]byte{"a.txt": []byte("first"), "sub/empty": nil, "sub/ü b": noise.Bytes(1, 3<<20)}
@@ -108,7 +108,7 @@ func TestResticKeepsItsRepositoryInADatabase(t *testing.T) {
 // Litestream replicates an SQLite database as programs write it, and restores it.
 func TestLitestreamReplicatesIntoADatabase(t *testing.T) {
 	litestream, sqlite := need.Program(t, need.Litestream), need.Program(t, need.SQLite3)
-	p := newPlace(t)
+	p := newProgramFixture(t)
 	if _, err := p.db.Tree().Create(stardust.NewNode{Name: "replicas"}); err != nil {
 		t.Fatal(err)
 	}

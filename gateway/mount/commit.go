@@ -82,14 +82,14 @@ func (f *file) save(request context.Context) error {
 		return err
 	}
 	f.pending, f.edited, f.emptied, f.looks = change{}, false, false, 0
-	f.noteRevision()
+	f.refreshRevision()
 	if digest != nil {
 		f.meta.digest = *digest
 		f.who.content.Store(digest)
 	}
 	if f.written {
 		f.written = false
-		f.settle(base)
+		f.rebase(base)
 	}
 	return err
 }
@@ -102,8 +102,8 @@ func (f *file) freeze() (thaw func()) {
 	return func() { f.frozen.Store(nil) }
 }
 
-// noteRevision makes the change time that of the file's last commit. The caller holds mu.
-func (f *file) noteRevision() {
+// refreshRevision makes the change time that of the file's last commit. The caller holds mu.
+func (f *file) refreshRevision() {
 	if record, err := f.view.tree.Get(f.who.entity.Load()); err == nil {
 		f.meta.revision, f.meta.changed = record.Revision, time.Time{}
 	}
@@ -136,8 +136,8 @@ func (f *file) publish(request context.Context) (*stardust.Digest, *stardust.Rea
 	return &published.Digest, base, err
 }
 
-// settle makes what was committed the base of what comes next.
-func (f *file) settle(base *stardust.Reader) {
+// rebase makes what was committed the base of what comes next.
+func (f *file) rebase(base *stardust.Reader) {
 	if f.base != nil {
 		_ = f.base.Close() // it was read only
 	}

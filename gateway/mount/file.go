@@ -286,7 +286,7 @@ func (f *file) renamed() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.meta.changed = f.view.now(); !f.unsaved() {
-		f.noteRevision()
+		f.refreshRevision()
 	}
 }
 

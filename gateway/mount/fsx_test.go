@@ -115,7 +115,7 @@ func runFSX(seed string, paths []string) error {
 	return nil
 }
 
-func (x *exerciser) note(format string, args ...any) {
+func (x *exerciser) addLog(format string, args ...any) {
 	x.log = append(x.log, fmt.Sprintf(format, args...))
 }
 
@@ -145,19 +145,19 @@ func (x *exerciser) one() error {
 		return x.read(offset, length)
 	case n < 80:
 		size := x.random.Int64N(min(x.size+50_000, fsxMost))
-		x.note("truncate %d", size)
+		x.addLog("truncate %d", size)
 		x.size = size
 		return x.both(func(f *os.File) error { return f.Truncate(size) })
 	case n < 90:
 		return x.mapped(offset, length)
 	case n < 95:
-		x.note("sync")
+		x.addLog("sync")
 		return x.both((*os.File).Sync)
 	case n < 99:
-		x.note("reopen")
+		x.addLog("reopen")
 		return x.reopen(0)
 	}
-	x.note("empty")
+	x.addLog("empty")
 	x.size = 0
 	return x.reopen(os.O_TRUNC)
 }
@@ -196,7 +196,7 @@ func (x *exerciser) write(offset int64, length int) error {
 	if offset+int64(length) > fsxMost {
 		return nil
 	}
-	x.note("write %d at %d", length, offset)
+	x.addLog("write %d at %d", length, offset)
 	x.size = max(x.size, offset+int64(length))
 	p := x.bytes(length)
 	return x.both(func(f *os.File) error {
@@ -206,7 +206,7 @@ func (x *exerciser) write(offset int64, length int) error {
 }
 
 func (x *exerciser) read(offset int64, length int) error {
-	x.note("read %d at %d", length, offset)
+	x.addLog("read %d at %d", length, offset)
 	var got [2][]byte
 	for i, f := range x.files {
 		p := make([]byte, length)
@@ -229,7 +229,7 @@ func (x *exerciser) mapped(offset int64, length int) error {
 	if length == 0 {
 		return nil
 	}
-	x.note("mapped write %d at %d", length, offset)
+	x.addLog("mapped write %d at %d", length, offset)
 	p := x.bytes(length)
 	start := offset &^ 4095
 	for _, f := range x.files {

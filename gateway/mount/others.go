@@ -189,8 +189,8 @@ const goneDirectory = math.MaxInt64
 func (f *file) keepAside(digest *stardust.Digest, parent int64, name string) error {
 	suffix := ".conflict-" + strings.ToLower(rand.Text()[:8])
 	local := localname.Unescape(name)
-	if room := maxName - len(suffix); len(local) > room {
-		local = strings.ToValidUTF8(local[:room], "")
+	if maxStem := maxName - len(suffix); len(local) > maxStem {
+		local = strings.ToValidUTF8(local[:maxStem], "")
 	}
 	name = localname.Escape(local + suffix)
 	node := stardust.NewNode{Name: name, Parent: parent, Digest: digest, File: f.meta.kept()}

@@ -317,15 +317,15 @@ func (x forwards) attachBody(request *objectstore.S3Request) (release func(), er
 		return nil, err
 	}
 	request.S3Verbatim = x.verbatim(request.Header, p)
-	if x.query.Has("restore") && !staysInPlace(request.Body) {
+	if x.query.Has("restore") && !hasNoOutputLocation(request.Body) {
 		release()
 		return nil, s3err.OperationNotImplemented.New("a restore into another location")
 	}
 	return release, nil
 }
 
-// staysInPlace reports whether the body of a RestoreObject surely names no place for its output.
-func staysInPlace(body objectstore.Body) bool {
+// hasNoOutputLocation reports whether the body of a RestoreObject certainly has no OutputLocation element.
+func hasNoOutputLocation(body objectstore.Body) bool {
 	if !body.Replayable() {
 		return false
 	}

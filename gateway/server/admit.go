@@ -20,7 +20,7 @@ func (s *Server) connectionShare() admission.Share {
 }
 
 // serveAdmitted serves a request if no limit is reached. Otherwise it returns that limit, and has not answered.
-func (s *Server) serveAdmitted(w http.ResponseWriter, r *http.Request, n *note, forwarded bool) admission.Limit {
+func (s *Server) serveAdmitted(w http.ResponseWriter, r *http.Request, n *requestInfo, forwarded bool) admission.Limit {
 	leave, reached := s.gate.Admit(r)
 	if leave == nil {
 		return reached
@@ -44,7 +44,7 @@ func (s *Server) serveAdmitted(w http.ResponseWriter, r *http.Request, n *note, 
 }
 
 // refuseBusy answers a request for which there is no room, in its protocol.
-func (s *Server) refuseBusy(w http.ResponseWriter, r *http.Request, n *note, reached admission.Limit) {
+func (s *Server) refuseBusy(w http.ResponseWriter, r *http.Request, n *requestInfo, reached admission.Limit) {
 	s.gate.Refuse(w, r, reached, n.client, func(w http.ResponseWriter) {
 		switch {
 		case s.sites[0].isS3(r):

@@ -134,4 +134,6 @@ func (b revocableBody) Read(p []byte) (int, error) {
 }
 
 // client returns what the wrong guesses of a request's sender are counted under.
-func client(r *http.Request) string { return limitKey(cmp.Or(noteOf(r.Context()).client, peer(r))) }
+func client(r *http.Request) string {
+	return limitKey(cmp.Or(requestInfoOf(r.Context()).client, peer(r)))
+}

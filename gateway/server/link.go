@@ -17,8 +17,8 @@ import (
 
 // serveLink serves what a link shows: the page and the interface, for reading.
 func (s *Site) serveLink(w http.ResponseWriter, r *http.Request, rest string) {
-	note := noteOf(r.Context())
-	note.service, note.user = "link", "link"
+	info := requestInfoOf(r.Context())
+	info.service, info.user = "link", "link"
 	text, path, slash := strings.Cut(rest, "/")
 	if s.options.Accounts == nil {
 		s.refuse(w, r, http.StatusNotFound, "", "this server has no links")

@@ -15,26 +15,26 @@ import (
 	"github.com/stardustdb/stardust/gateway/internal/unread"
 )
 
-// note is what is known of a request when it ends. Only the goroutine that
+// requestInfo is what is known of a request when it ends. Only the goroutine that
 // serves the request uses it.
-type note struct {
+type requestInfo struct {
 	service string
 	user    string
 	client  string // the sender's address, also behind a proxy
 }
 
-type noteKey struct{}
+type requestInfoKey struct{}
 
-func noteOf(ctx context.Context) *note {
-	if n, ok := ctx.Value(noteKey{}).(*note); ok {
+func requestInfoOf(ctx context.Context) *requestInfo {
+	if n, ok := ctx.Value(requestInfoKey{}).(*requestInfo); ok {
 		return n
 	}
-	return new(note)
+	return new(requestInfo)
 }
 
 // LogAs names the sender in the log line of the request that a context belongs to. It is for the
 // S3 handler, which authenticates its requests itself: call it from that handler's goroutine.
-func LogAs(ctx context.Context, user string) { noteOf(ctx).user = user }
+func LogAs(ctx context.Context, user string) { requestInfoOf(ctx).user = user }
 
 // counted counts what is sent and stops sending to a client that has stopped reading.
 type counted struct {
@@ -59,8 +59,8 @@ func (c *counted) WriteHeader(status int) {
 	c.ResponseWriter.WriteHeader(status)
 }
 
-// begin notes the answer's status. net/http reads what is left of the body before it sends
-// the answer: a refusal must not wait for that, and nothing may wait for ever.
+// begin records the answer's status. net/http reads what is left of the body before it sends the answer: a refusal
+// must not wait for that, and nothing may wait for ever.
 func (c *counted) begin(status int) {
 	c.status = status
 	if status == http.StatusServiceUnavailable && c.Header().Get("Retry-After") == "" {
@@ -123,7 +123,7 @@ var linkSecret = regexp.MustCompile(linkPath + `[^/]{16,}`)
 
 // logRequest writes one line. It omits the query and headers, which may contain
 // secrets.
-func logRequest(log *slog.Logger, r *http.Request, n *note, c *counted, took time.Duration) {
+func logRequest(log *slog.Logger, r *http.Request, n *requestInfo, c *counted, took time.Duration) {
 	path := r.URL.Path
 	if n.service != "api" && n.service != "webdav" { // their paths are those of files
 		path = linkSecret.ReplaceAllLiteralString(path, linkPath+"…")

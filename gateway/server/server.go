@@ -177,10 +177,10 @@ func (s *Server) serve(server *http.Server, listener net.Listener) error {
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now() //nolint:forbidigo // measures, and the network knows no other clock
 	from, forwarded := proxies(s.options.TrustedProxies).client(r)
-	n := &note{service: "server", client: from}
+	n := &requestInfo{service: "server", client: from}
 	// A copy: net/http tells by the body of its own request whether the client still waits
 	// for 100 Continue.
-	r = r.WithContext(context.WithValue(r.Context(), noteKey{}, n))
+	r = r.WithContext(context.WithValue(r.Context(), requestInfoKey{}, n))
 	control := http.NewResponseController(w)
 	c := &counted{ResponseWriter: w, request: r, control: control, stall: s.options.Stall}
 	if r.Body != nil && r.Body != http.NoBody {
@@ -216,7 +216,7 @@ func (s *Server) ownPath(r *http.Request) string {
 	return r.URL.Path
 }
 
-func (s *Server) route(w http.ResponseWriter, r *http.Request, n *note) {
+func (s *Server) route(w http.ResponseWriter, r *http.Request, n *requestInfo) {
 	if s.open && !s.knows(r) {
 		s.sites[0].refuse(w, r, http.StatusForbidden, "host", "requests for the name "+r.Host+" are refused: add it with --host if it is this server's")
 		return

@@ -90,7 +90,7 @@ func (s *Site) logIn(w http.ResponseWriter, r *http.Request, login api.Login) {
 		s.refuseLogin(w, r, err)
 		return
 	}
-	noteOf(r.Context()).user = login.User
+	requestInfoOf(r.Context()).user = login.User
 	s.setCookie(w, r, s.sessions.start(user, s.options.Now()), int(sessionLife/time.Second))
 }
 

@@ -143,14 +143,14 @@ const (
 
 // ServeHTTP implements http.Handler.
 func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	note := noteOf(r.Context())
+	info := requestInfoOf(r.Context())
 	if s.options.Accounts != nil {
 		s.options.Accounts.Refresh()
 	}
 	// A signed request does not rely on the browser's login, so a cross-origin page may
 	// send it if the bucket's CORS configuration allows.
 	if s.isS3(r) {
-		note.service = "s3"
+		info.service = "s3"
 		inert.Protect(w.Header())
 		s.options.S3.ServeHTTP(w, r)
 		return
@@ -171,12 +171,12 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if path == api.SessionPath && s.api != nil {
-		note.service = "session"
+		info.service = "session"
 		s.serveSession(w, r)
 		return
 	}
 	if s.page != nil && isPage(path) {
-		note.service = "page"                                          // its files are no secret: what it shows comes through the API
+		info.service = "page"                                          // its files are no secret: what it shows comes through the API
 		if r.Method != http.MethodGet && r.Method != http.MethodHead { // a WebDAV client would take the page for an answer
 			w.Header().Set("Allow", "GET, HEAD")
 			s.refuse(w, r, http.StatusMethodNotAllowed, "", "this is the web page; WebDAV is under "+s.prefix+davPath+"/")
@@ -189,7 +189,7 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if g == nil {
 		return
 	}
-	note.user = g.Name
+	info.user = g.Name
 	s.route(w, s.revocable(r, g, c), path, g)
 }
 
@@ -212,16 +212,16 @@ func isPage(path string) bool {
 }
 
 func (s *Site) route(w http.ResponseWriter, r *http.Request, path string, g *grant.Grant) {
-	note := noteOf(r.Context())
+	info := requestInfoOf(r.Context())
 	if latest.IsNeeded(r) {
 		_ = s.db.Replica().BeforeDecision(r.Context()) // if this fails, so does the handler's first read
 	}
 	switch {
 	case strings.HasPrefix(path, "/v1/") && s.api != nil:
-		note.service = "api"
+		info.service = "api"
 		s.serve(s.api, w, r, path, g)
 	case s.dav != nil && within(path, davPath):
-		note.service = "webdav"
+		info.service = "webdav"
 		s.dav.ServeHTTP(w, r.WithContext(s.context(r.Context(), g)))
 	default:
 		s.refuse(w, r, http.StatusNotFound, "", "there is nothing at this path")

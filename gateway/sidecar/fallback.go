@@ -137,17 +137,17 @@ func (b arrivingBody) WriteN(w io.Writer, n int64) (written int64, err error) {
 // Put implements objectstore.Store.
 func (c *fallback) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	result, err := c.Mirror.Put(ctx, path, body, options)
-	return c.settle(path, result, err)
+	return c.acceptCommitted(path, result, err)
 }
 
 // CompleteMultipart implements objectstore.MultipartStore.
 func (c *fallback) CompleteMultipart(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
 	result, err := c.Mirror.CompleteMultipart(ctx, path, id, parts, options)
-	return c.settle(path, result, err)
+	return c.acceptCommitted(path, result, err)
 }
 
-// settle makes a success of a write whose local part failed.
-func (c *fallback) settle(path objectstore.Path, result *objectstore.PutResult, err error) (*objectstore.PutResult, error) {
+// acceptCommitted makes a success of a write whose local part failed.
+func (c *fallback) acceptCommitted(path objectstore.Path, result *objectstore.PutResult, err error) (*objectstore.PutResult, error) {
 	var local *mirror.WriteCommitted
 	committed := errors.As(err, &local)
 	if err == nil || committed {

@@ -68,8 +68,9 @@ type forWrite struct {
 	tagging bool // an object is written again, for its tags
 }
 
-// markCalls implements s3.Options.Extensions.
-func markCalls(r *http.Request, _ string, _ objectstore.Path) (e objectstore.Extensions) {
+// callExtensions implements s3.Options.Extensions. It flags the store calls of a GET with If-Range, and those of a
+// request that writes.
+func callExtensions(r *http.Request, _ string, _ objectstore.Path) (e objectstore.Extensions) {
 	if r.Method == http.MethodGet && r.Header["If-Range"] != nil {
 		return objectstore.WithExtension(e, ifRange{})
 	}

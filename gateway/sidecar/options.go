@@ -214,7 +214,7 @@ func (o *Options) endpoint(front *fallback, observe func(s3.Observation)) s3.Opt
 		CORSOrigins:           o.CORSOrigins,
 		MaxConcurrentRequests: o.MaxConcurrentRequests,
 		Now:                   o.Now, Logger: o.Logger, Observe: observe,
-		Upstream: bucketBehind(front), CheckDelete: front.checkDelete, Extensions: markCalls,
+		Upstream: bucketBehind(front), CheckDelete: front.checkDelete, Extensions: callExtensions,
 		Authorize: func(_ context.Context, access s3.Access) bool { return !access.Write || !o.ReadOnly },
 		// For an S3 bucket that a wrapper hides. Other stores would ignore the request for encryption.
 		ForwardStorage: strings.HasPrefix(o.Upstream.String(), "s3://"),

@@ -76,7 +76,7 @@ func (l *leveller) pass(list iter.Seq2[objectstore.ObjectMeta, error]) (offset s
 			return "", false
 		}
 		name, _, deep := strings.Cut(string(meta.Path)[len(l.prefix):], "/")
-		l.settle(string(meta.Path)[len(l.prefix):])
+		l.yieldReady(string(meta.Path)[len(l.prefix):])
 		switch {
 		case l.ended:
 			return "", false
@@ -98,9 +98,9 @@ func (l *leveller) pass(list iter.Seq2[objectstore.ObjectMeta, error]) (offset s
 	return "", false
 }
 
-// settle yields the waiting objects whose name no directory can have any more,
+// yieldReady yields the waiting objects whose name no directory can have any more,
 // now that rest has come.
-func (l *leveller) settle(rest string) {
+func (l *leveller) yieldReady(rest string) {
 	for !l.ended && len(l.waiting) > 0 {
 		after, longer := strings.CutPrefix(rest, l.waiting[len(l.waiting)-1].name)
 		if longer && after != "" && after[0] < '/' {

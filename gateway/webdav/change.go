@@ -19,18 +19,18 @@ import (
 
 var errIfFails = errors.New("the header If does not hold: the lock has ended, or the file has changed")
 
-// place returns the path by which locks know a name of the request.
-func (f *files) place(name string) string { return path.Join("/", f.grant.Path(name)) }
+// lockPath returns the path by which locks know a name of the request.
+func (f *files) lockPath(name string) string { return path.Join("/", f.grant.Path(name)) }
 
-// href is the reverse of place, as a URL. A path outside of the grant becomes its top.
-func (f *files) href(place string) string {
-	name, _ := f.grant.Relative(place)
+// href is the reverse of lockPath, as a URL. A path outside of the grant becomes the grant's top.
+func (f *files) href(lockPath string) string {
+	name, _ := f.grant.Relative(lockPath)
 	return escape((&url.URL{Path: f.handler.options.Prefix + name}).EscapedPath())
 }
 
-// exists reports whether a place has a node; in doubt it has.
-func (f *files) exists(place string) bool {
-	_, err := f.tree.Resolve(place)
+// exists reports whether there is a node at a lock path. In doubt it reports true.
+func (f *files) exists(lockPath string) bool {
+	_, err := f.tree.Resolve(lockPath)
 	return !errors.Is(err, stardust.StatusNotFound) && !errors.Is(err, stardust.StatusInvalidArgument)
 }
 
@@ -39,24 +39,24 @@ func (f *files) exists(place string) bool {
 func (f *files) changeOf(r *http.Request, name, destination string) (*change, error) {
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	c := &change{user: f.grant.Name, client: fmt.Sprintf("%q %q %q", f.grant.Name, host, r.UserAgent()), exists: f.exists}
-	add := func(place string, deep, ofDirectory bool) {
-		c.scopes = append(c.scopes, scope{place, !deep})
+	add := func(lockPath string, deep, ofDirectory bool) {
+		c.scopes = append(c.scopes, scope{lockPath, !deep})
 		if ofDirectory {
-			c.scopes = append(c.scopes, scope{path.Dir(place), true})
+			c.scopes = append(c.scopes, scope{path.Dir(lockPath), true})
 		}
 	}
-	place := f.place(name)
+	lockPath := f.lockPath(name)
 	switch r.Method {
 	case http.MethodPut, "MKCOL", "LOCK":
-		f.existed = f.exists(place)
-		add(place, false, !f.existed)
+		f.existed = f.exists(lockPath)
+		add(lockPath, false, !f.existed)
 	case "PROPPATCH":
-		add(place, false, false)
+		add(lockPath, false, false)
 	case http.MethodDelete, "MOVE":
-		add(place, true, true)
+		add(lockPath, true, true)
 	}
 	if destination != "" {
-		add(f.place(destination), true, !f.exists(f.place(destination)))
+		add(f.lockPath(destination), true, !f.exists(f.lockPath(destination)))
 	}
 	lists, err := parseIf(strings.Join(r.Header.Values("If"), " "))
 	if err != nil || len(lists) == 0 {
@@ -96,7 +96,7 @@ func (f *files) holds(list ifList, own string, c *change, held []lock, look look
 			is = record.Entity != 0 && strings.TrimPrefix(term.etag, "W/") == tag(record)
 		} else if i := slices.IndexFunc(held, func(one lock) bool { return one.Token == term.token }); i >= 0 && served {
 			// Clients name the locks of a destination or a directory without their URLs, too.
-			is = held[i].covers(f.place(name)) || list.resource == "" && c.touches(held[i].scope)
+			is = held[i].covers(f.lockPath(name)) || list.resource == "" && c.touches(held[i].scope)
 		}
 		if is == term.not {
 			return false
@@ -194,11 +194,11 @@ func (f *files) write(w http.ResponseWriter, r *http.Request, name, destination 
 	switch {
 	case !answer.succeeded:
 	case r.Method == http.MethodDelete:
-		err = h.locks.removed(f.place(name))
+		err = h.locks.removed(f.lockPath(name))
 	case r.Method == "MOVE":
-		err = h.locks.replaced(f.place(name), f.place(destination), c.client)
+		err = h.locks.replaced(f.lockPath(name), f.lockPath(destination), c.client)
 	case r.Method == "COPY":
-		err = h.locks.replaced("", f.place(destination), c.client)
+		err = h.locks.replaced("", f.lockPath(destination), c.client)
 	}
 	if err != nil {
 		h.options.Logger.Error("webdav: cannot save locks", "error", err)

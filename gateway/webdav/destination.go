@@ -56,8 +56,8 @@ func (h *Handler) namesOf(r *http.Request) (name, destination string, status int
 // library copies a directory into itself until the client disconnects, and removes the
 // old destination before it moves anything there, the source with it.
 func apart(r *http.Request, from, to string) bool {
-	place := func(name string) string { return strings.TrimSuffix(path.Clean("/"+name), "/") + "/" }
-	source, destination := place(from), place(to)
+	withSlashes := func(name string) string { return strings.TrimSuffix(path.Clean("/"+name), "/") + "/" }
+	source, destination := withSlashes(from), withSlashes(to)
 	if source != destination && r.Method == "COPY" && r.Header.Get("Depth") == "0" && strings.HasPrefix(destination, source) {
 		return true // of the directory alone
 	}

@@ -113,7 +113,7 @@ func (f *files) lock(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	locks, now := f.handler.locks, f.handler.locks.now()
-	one := lock{scope: scope{f.place(name), r.Header.Get("Depth") == "0"}, User: f.grant.Name, Account: &f.grant.Account, Ends: now.Add(lasts)}
+	one := lock{scope: scope{f.lockPath(name), r.Header.Get("Depth") == "0"}, User: f.grant.Name, Account: &f.grant.Account, Ends: now.Add(lasts)}
 	c, err := f.changeOf(r, name, "")
 	switch {
 	case err != nil:
@@ -162,7 +162,7 @@ func (f *files) unlock(w http.ResponseWriter, r *http.Request) {
 	token, ok := p.between("<", ">")
 	if !ok || !p.ends() {
 		http.Error(w, "the header Lock-Token must have a token between < and >", http.StatusBadRequest)
-	} else if err := f.handler.locks.unlock(token, f.grant.Name, scope{Root: f.place("")}); err != nil {
+	} else if err := f.handler.locks.unlock(token, f.grant.Name, scope{Root: f.lockPath("")}); err != nil {
 		f.refuseChange(w, err)
 	} else {
 		w.WriteHeader(http.StatusNoContent)
@@ -200,9 +200,9 @@ func (f *files) discovery() func(name string) string {
 		if len(byRoot) == 0 || f.grant.At != 0 {
 			return ""
 		}
-		place := f.place(name)
-		for at, below := place, ""; at != below; at, below = path.Dir(at), at {
-			if one := byRoot[at]; one != nil && one.covers(place) {
+		lockPath := f.lockPath(name)
+		for at, below := lockPath, ""; at != below; at, below = path.Dir(at), at {
+			if one := byRoot[at]; one != nil && one.covers(lockPath) {
 				return f.activeLock(one, now)
 			}
 		}

@@ -70,14 +70,14 @@ func (c *leasedCredential) GetToken(ctx context.Context, options policy.TokenReq
 	return token, err
 }
 
-// notedCredential notes tokens as secrets, and gives errors their kind.
-type notedCredential struct {
+// redactingCredential registers tokens as secrets to redact, and gives errors their kind.
+type redactingCredential struct {
 	inner   azcore.TokenCredential
 	secrets *redact.Secrets
 }
 
 // GetToken implements azcore.TokenCredential.
-func (c notedCredential) GetToken(ctx context.Context, options policy.TokenRequestOptions) (azcore.AccessToken, error) {
+func (c redactingCredential) GetToken(ctx context.Context, options policy.TokenRequestOptions) (azcore.AccessToken, error) {
 	var unanswered atomic.Bool
 	token, err := c.inner.GetToken(traceAnswers(ctx, &unanswered), options)
 	c.secrets.Add(token.Token)
@@ -99,11 +99,11 @@ func busy(status int) bool {
 // traceAnswers returns a context that notes whether its last request is without an answer that a
 // retry might bring. azidentity keeps only the text of such a failure.
 func traceAnswers(ctx context.Context, unanswered *atomic.Bool) context.Context {
-	note := func(err error) { unanswered.Store(err == nil || errors.Is(err, io.EOF) || wire.IsBroken(err)) }
+	recordOutcome := func(err error) { unanswered.Store(err == nil || errors.Is(err, io.EOF) || wire.IsBroken(err)) }
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn:              func(string) { unanswered.Store(true) },
-		DNSDone:              func(info httptrace.DNSDoneInfo) { note(info.Err) },
-		TLSHandshakeDone:     func(_ tls.ConnectionState, err error) { note(err) },
+		DNSDone:              func(info httptrace.DNSDoneInfo) { recordOutcome(info.Err) },
+		TLSHandshakeDone:     func(_ tls.ConnectionState, err error) { recordOutcome(err) },
 		GotFirstResponseByte: func() { unanswered.Store(false) },
 	})
 }

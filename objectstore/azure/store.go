@@ -70,7 +70,7 @@ func client(o Options, secrets *redact.Secrets) (_ *container.Client, err error)
 	case o.Anonymous:
 		return container.NewClientWithNoCredential(address, options)
 	case o.Credential != nil:
-		return container.NewClient(address, &leasedCredential{inner: notedCredential{o.Credential, secrets}}, options)
+		return container.NewClient(address, &leasedCredential{inner: redactingCredential{o.Credential, secrets}}, options)
 	case o.Key != "":
 		key, err := container.NewSharedKeyCredential(o.Account, o.Key)
 		if err != nil {

@@ -92,14 +92,14 @@ func (c *Collectors) Failure() error {
 // Refusals and throttling are answers too. Before the first, it is when the collectors were made.
 func (c *Collectors) LastAnswer() time.Time { return c.created.Add(time.Duration(c.answered.Load())) }
 
-func (c *Collectors) noteAnswer() { c.answered.Store(int64(time.Since(c.created))) }
+func (c *Collectors) recordAnswerTime() { c.answered.Store(int64(time.Since(c.created))) }
 
 // count counts a call that ended with err.
 func (c *Collectors) count(op string, err error) {
 	result := Result(err)
 	c.requests.WithLabelValues(op, result).Inc()
 	if result != "canceled" && result != "transient" && result != "error" || objectstore.IsThrottled(err) {
-		c.noteAnswer()
+		c.recordAnswerTime()
 	}
 	switch result {
 	case "canceled":

@@ -50,7 +50,7 @@ func (c *counted) Read(p []byte) (int, error) {
 	n, err := c.ReadCloser.Read(p)
 	if n > 0 {
 		c.bytes.Add(float64(n))
-		c.collectors.noteAnswer()
+		c.collectors.recordAnswerTime()
 	}
 	return n, err
 }

@@ -87,7 +87,7 @@ func (t *Table) fail(op string, path objectstore.Path, err error) error {
 // CreateMultipart implements objectstore.MultipartStore. It returns [ErrTooMany] when
 // the table is full of uploads that have not been idle long enough.
 func (t *Table) CreateMultipart(ctx context.Context, path objectstore.Path, options *objectstore.MultipartOptions) (string, error) {
-	if err := t.makeRoom(ctx, path); err != nil {
+	if err := t.evictIdleIfFull(ctx, path); err != nil {
 		return "", err
 	}
 	upload, err := t.PutMultipart(ctx, path, options)
@@ -105,8 +105,8 @@ func (t *Table) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 	return u.id, nil
 }
 
-// makeRoom aborts one upload at rest for too long when the table is full.
-func (t *Table) makeRoom(ctx context.Context, path objectstore.Path) error {
+// evictIdleIfFull aborts one upload at rest for too long when the table is full.
+func (t *Table) evictIdleIfFull(ctx context.Context, path objectstore.Path) error {
 	t.mu.Lock()
 	var oldest *namedUpload
 	if len(t.byID) >= t.options.Limit {

@@ -50,7 +50,7 @@ type content struct {
 	err               error
 }
 
-func (c *content) note(err error) error {
+func (c *content) recordError(err error) error {
 	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Status != stardust.StatusCanceled {
 		c.err = err
 	}
@@ -59,7 +59,7 @@ func (c *content) note(err error) error {
 
 func (c *content) Read(p []byte) (int, error) {
 	n, err := c.SectionReader.Read(p)
-	return n, c.note(err)
+	return n, c.recordError(err)
 }
 
 // writeN writes at most limit bytes from the position on.
@@ -108,7 +108,7 @@ func (s *sender) ReadFrom(from io.Reader) (int64, error) {
 		if c, ok := part.R.(*content); ok {
 			n, err := c.writeN(s, part.N)
 			part.N -= n
-			return n, c.note(err)
+			return n, c.recordError(err)
 		}
 	}
 	return io.Copy(struct{ io.Writer }{s}, from)

@@ -21,9 +21,9 @@ const (
 // quarter as many tables as bytes. The few more are for tiny buffers. Bytes of
 // vectors and strings may be shared a little: a writer may pool equal strings.
 const (
-	spareTables = 16
+	extraTables = 16
 	byteFactor  = 4
-	spareBytes  = 4096
+	extraBytes  = 4096
 )
 
 // Verify checks that buf is a FlatBuffer without size prefix whose root is the
@@ -36,8 +36,8 @@ func Verify(buf []byte, root *Table) error {
 	}
 	v := verifier{
 		buf:    buf,
-		tables: len(buf)/offsetSize + spareTables,
-		bytes:  byteFactor*uint64(len(buf)) + spareBytes,
+		tables: len(buf)/offsetSize + extraTables,
+		bytes:  byteFactor*uint64(len(buf)) + extraBytes,
 	}
 	at, err := v.follow(0)
 	if err == nil {
