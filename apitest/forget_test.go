@@ -638,10 +638,10 @@ func TestAnInterruptedHistoryKeepsEarlierReleasesFromForgetting(t *testing.T) {
 	for _, directory := range []string{"/a", "/c"} {
 		report, err := x.db.Purge(t.Context(), []string{directory}, nil)
 		x.must(errors.Join(err, x.db.SetRetention(t.Context(), nil)))
-		note, err := x.db.Replica().Annotation(t.Context(), "stardust/retention", latest(t, x.db))
+		annotation, err := x.db.Replica().Annotation(t.Context(), "stardust/retention", latest(t, x.db))
 		want := directory == "/c"
-		if err != nil || report.BarsOldReleases != want || bytes.Contains(note.Value, []byte("needsRelease0.8")) != want {
-			t.Errorf("%s: %+v, policy %s, %v", directory, report, note.Value, err)
+		if err != nil || report.BarsOldReleases != want || bytes.Contains(annotation.Value, []byte("needsRelease0.8")) != want {
+			t.Errorf("%s: %+v, policy %s, %v", directory, report, annotation.Value, err)
 		}
 	}
 }

@@ -87,16 +87,16 @@ func (f *formatsFile) copied(at uint64, extents string) {
 	}
 }
 
-// note reads a note at rest and returns the previous log's mark.
-func (f *formatsFile) note(at uint64) []byte {
-	note := f.data[at : at+512]
-	if f.u32(at) != castagnoli(note[4:]) {
+// controlRecord reads a control record at rest and returns the previous WAL's position.
+func (f *formatsFile) controlRecord(at uint64) []byte {
+	record := f.data[at : at+512]
+	if f.u32(at) != castagnoli(record[4:]) {
 		f.t.Errorf("note at %d: checksum", at)
 	}
-	if string(note[384:392]) != "SDnote\x00\x02" || f.u64(at+392) == 0 || !bytes.Equal(note[400:432], make([]byte, 32)) {
-		f.t.Errorf("note at %d: % x", at, note[384:432])
+	if string(record[384:392]) != "SDnote\x00\x02" || f.u64(at+392) == 0 || !bytes.Equal(record[400:432], make([]byte, 32)) {
+		f.t.Errorf("note at %d: % x", at, record[384:432])
 	}
-	return note[432:456]
+	return record[432:456]
 }
 
 // tables takes SQLite's database out of the extents, checks every page and opens
@@ -311,7 +311,7 @@ func TestTheFormatIsAsDocumented(t *testing.T) {
 		}
 	}
 	f.copied(f.trailer, extents)
-	head, tail := f.note(8192), f.note(f.trailer+4096)
+	head, tail := f.controlRecord(8192), f.controlRecord(f.trailer+4096)
 	if pid := f.u64(8192 + 4); pid != 0 {
 		t.Errorf("process %d has a file at rest", pid)
 	}
@@ -649,9 +649,9 @@ func TestTheEncryptedFormatIsAsDocumented(t *testing.T) {
 	for _, slot := range []uint64{0, 4096, f.trailer} {
 		f.sum('s', slot, slot+4048)
 	}
-	for _, note := range []uint64{8192, f.trailer + 4096} {
-		f.note(note)
-		f.sum('n', note+4, note+456)
+	for _, recordOffset := range []uint64{8192, f.trailer + 4096} {
+		f.controlRecord(recordOffset)
+		f.sum('n', recordOffset+4, recordOffset+456)
 	}
 	plain := formatsFile{t: t}
 	packed, short := 0, 0

@@ -150,9 +150,9 @@ func TestSideFilesBelongToTheOwnerOfTheDatabase(t *testing.T) {
 	}
 	put(t, openAt(t, path, withObjects()), "file", []byte("text"))
 	for _, suffix := range []string{"-wal", "-shm"} {
-		var side syscall.Stat_t
-		if err := syscall.Stat(path+suffix, &side); err != nil || side.Uid != want {
-			t.Errorf("%s belongs to %d, want %d: %v", suffix, side.Uid, want, err)
+		var auxiliary syscall.Stat_t
+		if err := syscall.Stat(path+suffix, &auxiliary); err != nil || auxiliary.Uid != want {
+			t.Errorf("%s belongs to %d, want %d: %v", suffix, auxiliary.Uid, want, err)
 		}
 	}
 }
@@ -165,9 +165,9 @@ func TestSideFilesHaveTheModeOfTheDatabaseWhateverTheUmask(t *testing.T) {
 	}
 	put(t, openAt(t, path, withObjects()), "file", []byte("text"))
 	for _, suffix := range []string{"-wal", "-shm"} {
-		side, err := os.Stat(path + suffix)
-		if err != nil || side.Mode().Perm() != 0o666 {
-			t.Errorf("%s: %v, %v", suffix, side, err)
+		auxiliary, err := os.Stat(path + suffix)
+		if err != nil || auxiliary.Mode().Perm() != 0o666 {
+			t.Errorf("%s: %v, %v", suffix, auxiliary, err)
 		}
 	}
 }

@@ -202,13 +202,13 @@ func TestPathHistoriesAreWhatEachRevisionShows(t *testing.T) {
 		db := openInRole(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 		tree, random := db.Tree(), rand.New(rand.NewPCG(seed, 0))
 		name := func() string { return string(rune('a' + random.IntN(3))) }
-		place := func() string { return path.Join([]string{name(), name(), name()}[random.IntN(3):]...) }
+		randomPath := func() string { return path.Join([]string{name(), name(), name()}[random.IntN(3):]...) }
 		for step := range 150 {
-			node, err := tree.Resolve(place())
+			node, err := tree.Resolve(randomPath())
 			into, _ := tree.Resolve(name()) // or else the root
 			switch {
 			case err != nil || step%4 == 0:
-				node, err = tree.Put(place(), strings.NewReader(fmt.Sprint(step)), &stardust.PutOptions{Parents: true})
+				node, err = tree.Put(randomPath(), strings.NewReader(fmt.Sprint(step)), &stardust.PutOptions{Parents: true})
 			case step%4 == 1:
 				err = tree.RemoveAll(node.Entity)
 			default:

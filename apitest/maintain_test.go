@@ -265,9 +265,9 @@ func TestAnEraseRecordsOnlyWhatItAdds(t *testing.T) {
 	}
 	for i := range 20 {
 		x.put(fmt.Sprint(i), nil)
-		note, err := x.db.Replica().Annotation(t.Context(), "stardust/purged", erase(fmt.Sprint(i)))
-		if err != nil || len(note.Value) == 0 || len(note.Value) > 60 {
-			t.Fatalf("%s, %v", note.Value, err)
+		annotation, err := x.db.Replica().Annotation(t.Context(), "stardust/purged", erase(fmt.Sprint(i)))
+		if err != nil || len(annotation.Value) == 0 || len(annotation.Value) > 60 {
+			t.Fatalf("%s, %v", annotation.Value, err)
 		}
 	}
 	x.aDayLater()

@@ -159,14 +159,14 @@ func TestThePastStaysAsItWas(t *testing.T) {
 	create(t, f.db, `[{name dir} {name file.txt digest {#sha256 "`+f.digest.String()+`"}}
 		{name inner.txt under 1 digest {#sha256 "`+f.digest.String()+`"}} {name empty}]`)
 	past := map[int64]string{0: treeText(t, mustAsOf(t, f.db, 0))}
-	note := func() {
+	remember := func() {
 		snapshot, err := f.db.Snapshot()
 		if err != nil {
 			t.Fatal(err)
 		}
 		past[snapshot.Revision()] = treeText(t, snapshot.Objects())
 	}
-	note()
+	remember()
 	for _, write := range []func() error{
 		func() error { return f.update(f.file, f.other.String()) },
 		func() error { return document(f.objects.Move(f.inner, f.empty, "in", 0, false)) },
@@ -180,7 +180,7 @@ func TestThePastStaysAsItWas(t *testing.T) {
 		if err := write(); err != nil {
 			t.Fatal(err)
 		}
-		note()
+		remember()
 	}
 	if err := f.db.Close(); err != nil {
 		t.Fatal(err)

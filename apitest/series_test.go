@@ -123,13 +123,13 @@ func (j *jobs) try(_ any, err error) {
 	}
 }
 
-func (j *jobs) note(words ...any) {
+func (j *jobs) addTrace(words ...any) {
 	j.trace = append(j.trace, fmt.Sprint(time.Unix(j.clock.Load(), 0).UTC(), " ", words))
 }
 
 // write makes a run, or a client's commit if the options are nil, and returns its last revision.
 func (j *jobs) write(options *stardust.RunOptions, path, content string) int64 {
-	j.note("write", content, path, options)
+	j.addTrace("write", content, path, options)
 	put := func(ctx context.Context) error {
 		_, err := j.db.Tree().WithContext(ctx).Put(path, strings.NewReader(content), &stardust.PutOptions{Parents: true})
 		return err
@@ -145,7 +145,7 @@ func (j *jobs) write(options *stardust.RunOptions, path, content string) int64 {
 }
 
 func (j *jobs) move(path, name string) {
-	j.note("move", path, name)
+	j.addTrace("move", path, name)
 	node, err := j.db.Tree().Resolve(path)
 	if err == nil {
 		_, err = j.db.Tree().Move(node.Entity, 0, name, 0, false)
@@ -182,7 +182,7 @@ func (j *jobs) disturb(random *rand.Rand) {
 	case 0:
 		j.write(nil, oneOf(random, file, "/home/secret"), unique)
 	case 1:
-		j.note("remove", file)
+		j.addTrace("remove", file)
 		node, err := j.db.Tree().Resolve(file)
 		if err == nil {
 			err = j.db.Tree().Remove(node.Entity, 0)
@@ -198,10 +198,10 @@ func (j *jobs) disturb(random *rand.Rand) {
 		j.write(&stardust.RunOptions{Series: "another", Host: "one", Stepwise: true}, file, unique)
 	case 6:
 		pattern := oneOf(random, "secret", "/former")
-		j.note("purge", pattern)
+		j.addTrace("purge", pattern)
 		j.try(j.db.Purge(j.Context(), []string{pattern}, nil))
 	default:
-		j.note("forget")
+		j.addTrace("forget")
 		j.must(j.db.Forget(j.Context(), &j.rules))
 	}
 }

@@ -101,7 +101,7 @@ func (r *backupRun) first(p *backupProgram) step {
 	return step{
 		before: func() error { return errors.Join(p.empty(), warmPages(r.source.path)) },
 		work:   p.runs("", p.add(p.stored.path, r.source.path)),
-		after:  p.noteSize,
+		after:  p.recordSize,
 	}
 }
 

@@ -25,7 +25,7 @@ type backupProgram struct {
 }
 
 func backupPrograms() []*backupProgram {
-	ours := restic.ourSide()
+	ours := restic.stardustPeer()
 	ours.add = func(r, source string) []string { return []string{"import", r, source, "--delete", "--preserve", "all"} }
 	encryptedBorg := borg
 	encryptedBorg.encrypted, encryptedBorg.env = true, []string{"BORG_PASSPHRASE=" + passphrase}
@@ -77,9 +77,9 @@ func (p *backupProgram) empty() error {
 	return errors.Join(os.RemoveAll(p.stored.home), os.CopyFS(p.stored.home, os.DirFS(p.stored.home+".empty")))
 }
 
-// noteSize notes the size of the repository. Ours includes the index of imports, since restic and
-// kopia keep that knowledge in theirs.
-func (p *backupProgram) noteSize() error {
+// recordSize records the size of the repository. Stardust's size includes the index of imports, since restic and
+// kopia keep that knowledge in their repositories.
+func (p *backupProgram) recordSize() error {
 	counted := p.stored.path
 	if p.name == "stardust" {
 		counted = p.stored.home

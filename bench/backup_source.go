@@ -31,9 +31,9 @@ func (b *bench) backupSources() ([]backupSource, error) {
 	if err != nil {
 		return nil, err
 	}
-	settled := time.After(2 * time.Second) // an import does not trust the times of fresh files
-	syncDisks()                            // or the disk would be busy during the first turns
-	<-settled
+	aged := time.After(2 * time.Second) // an import does not trust the times of fresh files
+	syncDisks()                         // or the disk would be busy during the first turns
+	<-aged
 	return []backupSource{tree, random, text}, nil
 }
 

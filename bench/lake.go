@@ -72,17 +72,17 @@ func lakeQueries(b *bench) error {
 	b.figures.begin("ms for a query; requests; those for data", "sidecar", "direct")
 	for _, query := range queries {
 		var counts [2]string
-		side := func(i int, endpoint string) step {
+		queryStep := func(i int, endpoint string) step {
 			return step{work: func() error {
 				_, err := worker.Do(query[1], slatenode.Args{"endpoint": endpoint})
 				counts[i] = fmt.Sprintf("%d; %d", requests.Swap(0), ofData.Swap(0))
 				return err
 			}}
 		}
-		if err := side(1, direct).work(); err != nil { // it loads the libraries
+		if err := queryStep(1, direct).work(); err != nil { // it loads the libraries
 			return err
 		}
-		took, err := turns(b.ctx, b.rounds, side(0, through), side(1, direct))
+		took, err := turns(b.ctx, b.rounds, queryStep(0, through), queryStep(1, direct))
 		if err != nil {
 			return err
 		}

@@ -52,7 +52,7 @@ func mountTree(b *bench) error {
 	if err != nil {
 		return err
 	}
-	ours, err := b.store(restic.ourSide(), source)
+	ours, err := b.store(restic.stardustPeer(), source)
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ type night struct {
 type nightsRun struct {
 	b       *bench
 	program nightly
-	place   *nightlyPlace
+	machine *nightlyMachine
 	source  *nightlySource
 	server  *versitygw
 	proxy   *countingProxy
@@ -65,7 +65,7 @@ func (b *bench) runNights(p nightly, files int) error {
 	}
 	defer stop()
 	r := &nightsRun{b: b, program: p, server: server, proxy: proxy, source: newNightlySource(filepath.Join(b.dir, "source"), files)}
-	if r.place, err = b.newNightlyPlace(p, endpoint, r.source.dir); err != nil {
+	if r.machine, err = b.newNightlyMachine(p, endpoint, r.source.dir); err != nil {
 		return err
 	}
 	month := max(1, b.nights/12)
@@ -95,11 +95,11 @@ func (r *nightsRun) night() (n night, err error) {
 		return n, err
 	}
 	r.proxy.taken()
-	if err := r.place.run(r.program.upload(r.place)); err != nil {
+	if err := r.machine.run(r.program.upload(r.machine)); err != nil {
 		return n, err
 	}
 	n.upload = r.proxy.taken()
-	if err := r.place.run(r.program.expire(r.place)); err != nil {
+	if err := r.machine.run(r.program.expire(r.machine)); err != nil {
 		return n, err
 	}
 	n.whole, n.kept = n.upload.plus(r.proxy.taken()), float64(r.source.keptBytes())
@@ -109,7 +109,7 @@ func (r *nightsRun) night() (n night, err error) {
 
 // clone gets the latest backup as a new machine would, and compares it with the source.
 func (r *nightsRun) clone() (err error) {
-	fresh := *r.place
+	fresh := *r.machine
 	if fresh.home, err = os.MkdirTemp(r.b.dir, "clone-"); err != nil {
 		return err
 	}

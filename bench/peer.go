@@ -41,8 +41,8 @@ const (
 	borgCompression = "--compression=auto,zstd,1"
 )
 
-// ourSide returns Stardust's import as a peer that encrypts if p does.
-func (p peer) ourSide() peer {
+// stardustPeer returns Stardust's import as a peer that encrypts if p does.
+func (p peer) stardustPeer() peer {
 	ours := peer{
 		name: "stardust", encrypted: p.encrypted,
 		init: func(r string) []string { return []string{"create", r} },

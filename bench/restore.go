@@ -28,8 +28,8 @@ type restoreRun struct {
 	target   string
 }
 
-// restoreSide is one program's backup in the bucket.
-type restoreSide struct {
+// restoreProgram is one program's backup in the bucket.
+type restoreProgram struct {
 	*backupProgram
 	traffic traffic // of its last restore
 }
@@ -99,7 +99,7 @@ func (b *bench) startMinIO() (*versitygw, error) {
 }
 
 // backUp has a program back a source up to a new repository at a URL.
-func (r *restoreRun) backUp(p *backupProgram, url, source string) (_ *restoreSide, err error) {
+func (r *restoreRun) backUp(p *backupProgram, url, source string) (_ *restoreProgram, err error) {
 	p.env = slices.Concat(p.env, []string{
 		"AWS_ACCESS_KEY_ID=" + benchAccess, "AWS_SECRET_ACCESS_KEY=" + benchSecret, "AWS_REGION=" + benchRegion, "AWS_EC2_METADATA_DISABLED=true",
 	})
@@ -107,13 +107,13 @@ func (r *restoreRun) backUp(p *backupProgram, url, source string) (_ *restoreSid
 	if err := p.stored.create(); err != nil {
 		return nil, err
 	}
-	return &restoreSide{backupProgram: p}, p.stored.run(p.add(url, source))
+	return &restoreProgram{backupProgram: p}, p.stored.run(p.add(url, source))
 }
 
 func (r *restoreRun) measure(source backupSource) error {
-	programs, place := backupPrograms(), benchBucket+"/"+filepath.Base(source.path)
-	ours, errOurs := r.backUp(programs[0], "s3://"+place+"/ours?endpoint="+r.endpoint, source.path)
-	theirs, errTheirs := r.backUp(programs[1], "s3:"+r.endpoint+"/"+place+"/theirs", source.path)
+	programs, prefix := backupPrograms(), benchBucket+"/"+filepath.Base(source.path)
+	ours, errOurs := r.backUp(programs[0], "s3://"+prefix+"/ours?endpoint="+r.endpoint, source.path)
+	theirs, errTheirs := r.backUp(programs[1], "s3:"+r.endpoint+"/"+prefix+"/theirs", source.path)
 	if err := errors.Join(errOurs, errTheirs); err != nil {
 		return err
 	}
@@ -137,16 +137,16 @@ func (r *restoreRun) measure(source backupSource) error {
 	return err
 }
 
-func (r *restoreRun) restoring(side *restoreSide, source backupSource) step {
-	s := (&backupRun{source: source, target: r.target}).restore(side.backupProgram)
+func (r *restoreRun) restoring(program *restoreProgram, source backupSource) step {
+	s := (&backupRun{source: source, target: r.target}).restore(program.backupProgram)
 	return step{
 		before: func() error {
 			r.proxy.taken()
-			return errors.Join(os.RemoveAll(side.stored.home), os.Mkdir(side.stored.home, 0o700), s.before())
+			return errors.Join(os.RemoveAll(program.stored.home), os.Mkdir(program.stored.home, 0o700), s.before())
 		},
 		work: s.work,
 		after: func() error {
-			side.traffic = r.proxy.taken()
+			program.traffic = r.proxy.taken()
 			return s.after()
 		},
 	}

@@ -128,7 +128,7 @@ func scaleName(i int) string { return fmt.Sprintf("%05d/%07d", i/scaleDirectory,
 
 // pushedFiles returns a database of so many files, and the URL of the directory that it was pushed to.
 func (b *bench) pushedFiles(files int) (r *repository, url string, err error) {
-	r = &repository{b: b, peer: peer{}.ourSide()}
+	r = &repository{b: b, peer: peer{}.stardustPeer()}
 	if err := r.create(); err != nil {
 		return nil, "", err
 	}

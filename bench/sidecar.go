@@ -34,34 +34,34 @@ func sidecarReads(b *bench) error {
 		return err
 	}
 	defer stop()
-	sides, err := b.sides(url)
+	routes, err := b.readRoutes(url)
 	if err != nil {
 		return err
 	}
 	defer func() {
-		for _, s := range sides {
+		for _, s := range routes {
 			_ = s.stop() // after a failure; the case's directory is removed anyway
 		}
 	}()
-	for _, rows := range []func(*farBucket, []*side) error{b.coldRange, b.coldFooters, b.coldWhole, b.coldPeeks, b.coldCopy, b.coldCrowd, b.warmRanges} {
-		if err := rows(bucket, sides); err != nil {
+	for _, rows := range []func(*farBucket, []*readRoute) error{b.coldRange, b.coldFooters, b.coldWhole, b.coldPeeks, b.coldCopy, b.coldCrowd, b.warmRanges} {
+		if err := rows(bucket, routes); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// coldTurns has the sides work in turns, each time with an empty cache.
-func (b *bench) coldTurns(rounds int, sides []*side, work func(i int, s *side) error) ([]series, error) {
-	steps := make([]step, len(sides))
-	for i, s := range sides {
+// coldTurns runs the work on each route in turn, each time with an empty cache.
+func (b *bench) coldTurns(rounds int, routes []*readRoute, work func(i int, s *readRoute) error) ([]series, error) {
+	steps := make([]step, len(routes))
+	for i, s := range routes {
 		steps[i] = step{before: s.start, work: func() error { return work(i, s) }, after: s.stop}
 	}
 	return turns(b.ctx, min(rounds, maxColdRounds), steps...)
 }
 
-// bySide shows a figure of each side.
-func bySide(format string, count int, figure func(side int) float64) string {
+// byRoute formats one figure for each route.
+func byRoute(format string, count int, figure func(route int) float64) string {
 	var parts []string
 	for i, name := range []string{"direct", "sidecar", "rclone"}[:count] {
 		parts = append(parts, name+" "+fmt.Sprintf(format, figure(i)))
@@ -69,10 +69,10 @@ func bySide(format string, count int, figure func(side int) float64) string {
 	return strings.Join(parts, ", ")
 }
 
-func (b *bench) coldRange(_ *farBucket, sides []*side) error {
+func (b *bench) coldRange(_ *farBucket, routes []*readRoute) error {
 	const length = 64 << 10
-	firsts := make([][]float64, len(sides))
-	_, err := b.coldTurns(b.rounds, sides, func(i int, s *side) error {
+	firsts := make([][]float64, len(routes))
+	_, err := b.coldTurns(b.rounds, routes, func(i int, s *readRoute) error {
 		for n := range coldRanges {
 			first, err := s.get(fmt.Sprint("range", n), b.size/2, length)
 			if err != nil {
@@ -86,15 +86,15 @@ func (b *bench) coldRange(_ *farBucket, sides []*side) error {
 		b.add(row{
 			what:  fmt.Sprintf("first byte of a cold range of %s in %s, time of direct", bytesText(length), bytesText(b.size)),
 			ratio: median(ratios(firsts[1], firsts[0])), bar: 1.2, atMost: true,
-			details: bySide("%.1f ms", len(sides), func(i int) float64 { return 1e3 * median(firsts[i]) }),
+			details: byRoute("%.1f ms", len(routes), func(i int) float64 { return 1e3 * median(firsts[i]) }),
 		})
 	}
 	return err
 }
 
-func (b *bench) coldFooters(bucket *farBucket, sides []*side) error {
+func (b *bench) coldFooters(bucket *farBucket, routes []*readRoute) error {
 	size := bucket.sizes["footer0"]
-	downloaded, err := b.downloaded(bucket, sides, func(s *side) error {
+	downloaded, err := b.downloaded(bucket, routes, func(s *readRoute) error {
 		for n := range footers {
 			if _, err := s.get(fmt.Sprint("footer", n), size-footerSize, footerSize); err != nil {
 				return err
@@ -106,14 +106,14 @@ func (b *bench) coldFooters(bucket *farBucket, sides []*side) error {
 		b.add(row{
 			what:  fmt.Sprintf("footers of %d cold objects of %s, bytes downloaded of bytes read", footers, bytesText(size)),
 			ratio: downloaded[1] / (footers * footerSize), bar: 4, atMost: true,
-			details: megabytesBySide(downloaded),
+			details: megabytesByRoute(downloaded),
 		})
 	}
 	return err
 }
 
-func (b *bench) coldWhole(_ *farBucket, sides []*side) error {
-	took, err := b.coldTurns(b.rounds, sides, func(_ int, s *side) error {
+func (b *bench) coldWhole(_ *farBucket, routes []*readRoute) error {
+	took, err := b.coldTurns(b.rounds, routes, func(_ int, s *readRoute) error {
 		_, err := s.get("whole", -1, b.size)
 		return err
 	})
@@ -121,15 +121,15 @@ func (b *bench) coldWhole(_ *farBucket, sides []*side) error {
 		b.add(row{
 			what:  "cold sequential read of " + bytesText(b.size) + ", time of direct",
 			ratio: median(ratios(took[1].wall, took[0].wall)), bar: 1.1, atMost: true,
-			details: bySide("%.0f MB/s", len(sides), func(i int) float64 { return took[i].rate(b.size) }),
+			details: byRoute("%.0f MB/s", len(routes), func(i int) float64 { return took[i].rate(b.size) }),
 		})
 	}
 	return err
 }
 
-func (b *bench) warmRanges(bucket *farBucket, sides []*side) error {
+func (b *bench) warmRanges(bucket *farBucket, routes []*readRoute) error {
 	const requests = 1000
-	caches, size := sides[1:], bucket.sizes["warm"]
+	caches, size := routes[1:], bucket.sizes["warm"]
 	if len(caches) < 2 {
 		return nil
 	}
@@ -146,7 +146,7 @@ func (b *bench) warmRanges(bucket *farBucket, sides []*side) error {
 			return err
 		}
 	}
-	before := bucket.settled()
+	before := bucket.sentOnceIdle()
 	for _, length := range []int64{4 << 10, 64 << 10} {
 		took, err := turns(b.ctx, 3*b.rounds,
 			step{work: func() error { return clients[0].reads(requests, length, size) }},

@@ -104,8 +104,8 @@ func (f *farBucket) ReadAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// settled returns the bytes sent so far, once no more are being sent.
-func (f *farBucket) settled() int64 {
+// sentOnceIdle returns the bytes sent so far, once no more are being sent.
+func (f *farBucket) sentOnceIdle() int64 {
 	for {
 		sent := f.sent.Load()
 		if <-time.After(15 * farLatency); f.sent.Load() == sent {

@@ -44,10 +44,10 @@ func sidecarCPU(b *bench) error {
 	}
 	defer stop()
 	var clients [2][]float64
-	reading := func(side int, url string) step {
+	reading := func(route int, url string) step {
 		return step{work: func() error {
 			took, err := timedCommand(b.command(os.Args[0], clientFlag, url+"/"+benchBucket+"/"+string(readPath)))
-			clients[side] = append(clients[side], took.cpu.Seconds())
+			clients[route] = append(clients[route], took.cpu.Seconds())
 			return err
 		}}
 	}
@@ -56,9 +56,9 @@ func sidecarCPU(b *bench) error {
 		return err
 	}
 	cells := []string{"a warm range of 4 KiB"}
-	for side, both := range took {
+	for route, both := range took {
 		for round := range both.cpu {
-			both.cpu[round] -= clients[side][round]
+			both.cpu[round] -= clients[route][round]
 		}
 		cells = append(cells, fmt.Sprintf("%.1f", median(both.cpu)*1e6/rangeRequests))
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// side is one way to read a farBucket: directly, or through a cache in a process of its own.
-type side struct {
+// readRoute is one way to read a farBucket: directly, or through a cache in a process of its own.
+type readRoute struct {
 	b *bench
 	// command returns the program and its arguments; nil reads directly.
 	command func(address, dir string) []string
@@ -23,14 +23,14 @@ type side struct {
 	client  http.Client
 }
 
-// sides returns the bucket itself, the sidecar and, if it is installed, rclone.
-func (b *bench) sides(bucket string) ([]*side, error) {
+// readRoutes returns the bucket itself, the sidecar and, if it is installed, rclone.
+func (b *bench) readRoutes(bucket string) ([]*readRoute, error) {
 	ours, err := b.ourProgram()
 	if err != nil {
 		return nil, err
 	}
 	folder := "/" + benchBucket + "/" + farFolder + "/"
-	sides := []*side{{b: b, url: bucket, folder: folder}, {b: b, folder: folder, command: func(address, dir string) []string {
+	routes := []*readRoute{{b: b, url: bucket, folder: folder}, {b: b, folder: folder, command: func(address, dir string) []string {
 		return []string{
 			ours, "mirror", "serve", "--anonymous", "--listen", address, "--dir", dir, "--bucket", benchBucket, "--policy", "lru", "--limit", "1TiB",
 			"--upstream", "s3://" + benchBucket + "?path-style=true&region=" + benchRegion + "&endpoint=" + bucket,
@@ -39,9 +39,9 @@ func (b *bench) sides(bucket string) ([]*side, error) {
 	rclone := filepath.Join("bin", "rclone") // Debian's has no S3 server
 	if _, err := exec.LookPath(rclone); err != nil {
 		b.lacks("rclone")
-		return sides, nil //nolint:nilerr // the table says so
+		return routes, nil //nolint:nilerr // the table says so
 	}
-	return append(sides, &side{b: b, folder: "/" + farFolder + "/", command: func(address, dir string) []string {
+	return append(routes, &readRoute{b: b, folder: "/" + farFolder + "/", command: func(address, dir string) []string {
 		return []string{
 			rclone, "serve", "s3", ":s3:" + benchBucket, "--addr", address, "--vfs-cache-mode", "full", "--cache-dir", dir, "--config", "",
 			"--s3-provider", "Other", "--s3-endpoint", bucket, "--use-server-modtime", "--etag-hash", "",
@@ -51,7 +51,7 @@ func (b *bench) sides(bucket string) ([]*side, error) {
 
 // start starts the cache with an empty directory, and makes a first request, so that
 // connections and names are in place.
-func (s *side) start() error {
+func (s *readRoute) start() error {
 	s.client = http.Client{Transport: &http.Transport{ReadBufferSize: 256 << 10}}
 	if s.command != nil {
 		address, err := freeAddress(s.b.ctx)
@@ -77,7 +77,7 @@ func (s *side) start() error {
 }
 
 // stop ends the cache, if it runs, and removes its directory.
-func (s *side) stop() error {
+func (s *readRoute) stop() error {
 	s.client.CloseIdleConnections()
 	if s.process == nil {
 		return nil
@@ -90,7 +90,7 @@ func (s *side) stop() error {
 
 // get reads length bytes of an object from an offset on, or all of it if the offset is negative,
 // and returns the time to the first byte.
-func (s *side) get(name string, offset, length int64) (first time.Duration, err error) {
+func (s *readRoute) get(name string, offset, length int64) (first time.Duration, err error) {
 	request, err := http.NewRequestWithContext(s.b.ctx, http.MethodGet, s.url+s.folder+name, nil)
 	if err != nil {
 		return 0, err

@@ -20,24 +20,24 @@ const (
 	slowReaders = 50
 )
 
-// downloaded returns the bytes that the bucket sends while each side, with an empty cache, does some work.
-func (b *bench) downloaded(bucket *farBucket, sides []*side, work func(*side) error) ([]float64, error) {
-	bytes := make([]float64, len(sides))
-	_, err := b.coldTurns(1, sides, func(i int, s *side) error {
-		before := bucket.settled()
+// downloaded returns the bytes that the bucket sends while the work runs on each route, with an empty cache.
+func (b *bench) downloaded(bucket *farBucket, routes []*readRoute, work func(*readRoute) error) ([]float64, error) {
+	bytes := make([]float64, len(routes))
+	_, err := b.coldTurns(1, routes, func(i int, s *readRoute) error {
+		before := bucket.sentOnceIdle()
 		err := work(s)
-		bytes[i] = float64(bucket.settled() - before)
+		bytes[i] = float64(bucket.sentOnceIdle() - before)
 		return err
 	})
 	return bytes, err
 }
 
-func megabytesBySide(bytes []float64) string {
-	return bySide("%.1f MB", len(bytes), func(i int) float64 { return bytes[i] / 1e6 })
+func megabytesByRoute(bytes []float64) string {
+	return byRoute("%.1f MB", len(bytes), func(i int) float64 { return bytes[i] / 1e6 })
 }
 
-func (b *bench) coldPeeks(bucket *farBucket, sides []*side) error {
-	bytes, err := b.downloaded(bucket, sides, func(s *side) error {
+func (b *bench) coldPeeks(bucket *farBucket, routes []*readRoute) error {
+	bytes, err := b.downloaded(bucket, routes, func(s *readRoute) error {
 		for n := range peeks {
 			if err := s.peek(fmt.Sprint("peek", n)); err != nil {
 				return err
@@ -49,14 +49,14 @@ func (b *bench) coldPeeks(bucket *farBucket, sides []*side) error {
 		b.add(row{
 			what: fmt.Sprintf("%s of each of %d cold objects of %s by whole GETs that are closed early, MiB downloaded for each beyond direct",
 				bytesText(peekSize), peeks, bytesText(peekObject)),
-			ratio: max(0, bytes[1]-bytes[0]) / peeks / (1 << 20), bar: 1, atMost: true, details: megabytesBySide(bytes),
+			ratio: max(0, bytes[1]-bytes[0]) / peeks / (1 << 20), bar: 1, atMost: true, details: megabytesByRoute(bytes),
 		})
 	}
 	return err
 }
 
 // peek asks for a whole object, reads its first bytes and closes the connection.
-func (s *side) peek(name string) error {
+func (s *readRoute) peek(name string) error {
 	request, err := http.NewRequestWithContext(s.b.ctx, http.MethodGet, s.url+s.folder+name, nil)
 	if err != nil {
 		return err
@@ -72,8 +72,8 @@ func (s *side) peek(name string) error {
 	return nil
 }
 
-func (b *bench) coldCopy(bucket *farBucket, sides []*side) error {
-	bytes, err := b.downloaded(bucket, sides, func(s *side) error {
+func (b *bench) coldCopy(bucket *farBucket, routes []*readRoute) error {
+	bytes, err := b.downloaded(bucket, routes, func(s *readRoute) error {
 		var ranges errgroup.Group
 		ranges.SetLimit(copyAtOnce)
 		for from := int64(0); from < b.size; from += copyRange {
@@ -87,15 +87,15 @@ func (b *bench) coldCopy(bucket *farBucket, sides []*side) error {
 	if err == nil {
 		b.add(row{
 			what:  fmt.Sprintf("cold copy of %s by %d ranges at once, bytes downloaded of direct", bytesText(b.size), copyAtOnce),
-			ratio: bytes[1] / bytes[0], bar: 1.2, atMost: true, details: megabytesBySide(bytes),
+			ratio: bytes[1] / bytes[0], bar: 1.2, atMost: true, details: megabytesByRoute(bytes),
 		})
 	}
 	return err
 }
 
-func (b *bench) coldCrowd(bucket *farBucket, sides []*side) error {
-	gets := make([]float64, len(sides))
-	_, err := b.coldTurns(1, sides, func(i int, s *side) error {
+func (b *bench) coldCrowd(bucket *farBucket, routes []*readRoute) error {
+	gets := make([]float64, len(routes))
+	_, err := b.coldTurns(1, routes, func(i int, s *readRoute) error {
 		before := bucket.slowGets.Load()
 		var readers errgroup.Group
 		for range slowReaders {
@@ -105,14 +105,14 @@ func (b *bench) coldCrowd(bucket *farBucket, sides []*side) error {
 			})
 		}
 		err := readers.Wait()
-		bucket.settled()
+		bucket.sentOnceIdle()
 		gets[i] = float64(bucket.slowGets.Load() - before)
 		return err
 	})
 	if err == nil {
 		b.add(row{
 			what:  fmt.Sprintf("%d readers of one cold object whose first byte takes %v, GETs", slowReaders, farSlowLatency),
-			ratio: gets[1], bar: 1, atMost: true, details: bySide("%.0f", len(sides), func(i int) float64 { return gets[i] }),
+			ratio: gets[1], bar: 1, atMost: true, details: byRoute("%.0f", len(routes), func(i int) float64 { return gets[i] }),
 		})
 	}
 	return err

@@ -16,8 +16,8 @@ import (
 // rustRows is how many rows of 1,000 bytes each database has.
 const rustRows = 250_000
 
-// rustSide is a SlateDB 0.18 that reads in one way, and the directory of its copies.
-type rustSide struct {
+// rustReader is a SlateDB 0.18 that reads in one way, and the directory of its copies.
+type rustReader struct {
 	*slatenode.Worker
 	dir          string
 	open         slatenode.Args
@@ -39,29 +39,29 @@ func slateRust(b *bench) error {
 		return err
 	}
 	defer upstream.close()
-	var sides []rustSide
+	var readers []rustReader
 	for _, way := range []string{"crate", "http", "own_mirror"} {
-		side, err := b.startRust(program, upstream, way, way)
+		reader, err := b.startRust(program, upstream, way, way)
 		if err != nil {
 			return err
 		}
-		defer func() { _ = side.stop() }() // the database is closed below
-		sides = append(sides, side)
-		err = cmp.Or(side.do("load", slatenode.Args{"rows": rustRows}), side.reopen(), side.do("scan", slatenode.Args{"count": rustRows, "ahead": 1 << 20}))
+		defer func() { _ = reader.stop() }() // the database is closed below
+		readers = append(readers, reader)
+		err = cmp.Or(reader.do("load", slatenode.Args{"rows": rustRows}), reader.reopen(), reader.do("scan", slatenode.Args{"count": rustRows, "ahead": 1 << 20}))
 		if err != nil {
 			return err
 		}
 	}
 	syncDisks() // dirty pages cannot be dropped
-	if err := b.rustReads(sides); err != nil {
+	if err := b.rustReads(readers); err != nil {
 		return err
 	}
-	for _, side := range sides {
-		if err := side.do("close", nil); err != nil {
+	for _, reader := range readers {
+		if err := reader.do("close", nil); err != nil {
 			return err
 		}
 	}
-	return b.rustRanges(sides[2])
+	return b.rustRanges(readers[2])
 }
 
 // buildRust builds the program that runs a SlateDB, and returns its path.
@@ -72,30 +72,30 @@ func (b *bench) buildRust() (string, error) {
 }
 
 // startRust starts a SlateDB and opens a database, whose SSTs are then local.
-func (b *bench) startRust(program string, upstream *slateUpstream, way, root string) (side rustSide, err error) {
+func (b *bench) startRust(program string, upstream *slateUpstream, way, root string) (reader rustReader, err error) {
 	endpoint, bucket := upstream.url, slowBucket
-	side.dir, side.closeSidecar = filepath.Join(b.dir, "sidecar-"+root), func() error { return nil }
+	reader.dir, reader.closeSidecar = filepath.Join(b.dir, "sidecar-"+root), func() error { return nil }
 	if way != "own_mirror" {
 		bucket = benchBucket
-		endpoint, side.closeSidecar, err = b.openSidecar(upstream, objectstore.Path(root))
+		endpoint, reader.closeSidecar, err = b.openSidecar(upstream, objectstore.Path(root))
 		if err != nil {
-			return side, err
+			return reader, err
 		}
 	}
-	side.open = slatenode.Args{"bucket": bucket, "root": root, "way": way, "dir": side.dir}
+	reader.open = slatenode.Args{"bucket": bucket, "root": root, "way": way, "dir": reader.dir}
 	options := &slatenode.Options{Command: []string{program}, Endpoint: endpoint, Access: benchAccess, Secret: benchSecret, Limit: nodeLimit}
-	side.Worker, err = slatenode.Start(b.ctx, options)
+	reader.Worker, err = slatenode.Start(b.ctx, options)
 	if err != nil {
-		return side, errors.Join(err, side.closeSidecar())
+		return reader, errors.Join(err, reader.closeSidecar())
 	}
-	if err := side.do("open", side.open); err != nil {
-		return side, errors.Join(err, side.stop())
+	if err := reader.do("open", reader.open); err != nil {
+		return reader, errors.Join(err, reader.stop())
 	}
-	return side, nil
+	return reader, nil
 }
 
 // stop closes the database, ends the processes, and removes the directory.
-func (s rustSide) stop() error {
+func (s rustReader) stop() error {
 	err := s.do("close", nil)
 	s.Stop()
 	return errors.Join(err, s.closeSidecar(), os.RemoveAll(s.dir))
@@ -103,12 +103,12 @@ func (s rustSide) stop() error {
 
 // reopen opens the database anew, so that its store remembers nothing. A few gets bring the SSTs'
 // indexes and filters back into the block cache.
-func (s rustSide) reopen() error {
+func (s rustReader) reopen() error {
 	gets := slatenode.Args{"rows": rustRows, "count": 60, "callers": 1}
 	return cmp.Or(s.do("close", nil), s.do("open", s.open), s.do("get", gets))
 }
 
-func (s rustSide) do(op string, args slatenode.Args) error {
+func (s rustReader) do(op string, args slatenode.Args) error {
 	_, err := s.Do(op, args)
 	return err
 }
@@ -125,7 +125,7 @@ func (b *bench) dropPages(dir string) error {
 	return err
 }
 
-func (b *bench) rustReads(sides []rustSide) error {
+func (b *bench) rustReads(readers []rustReader) error {
 	b.figures.begin("µs for a row", "with the crate", "sidecar alone", "SlateDB's mirror")
 	for _, c := range []struct {
 		what, op string
@@ -144,33 +144,33 @@ func (b *bench) rustReads(sides []rustSide) error {
 		{"cold page cache: scan, reading 1 MiB ahead", "scan", rustRows, slatenode.Args{"ahead": 1 << 20}, true, 0},
 	} {
 		c.args["rows"], c.args["count"] = rustRows, c.count
-		steps := make([]step, len(sides))
-		for i, side := range sides {
-			steps[i].work = func() error { return side.do(c.op, c.args) }
-			steps[i].before = func() error { return warmPages(side.dir) } // a virtual machine may give idle pages back
+		steps := make([]step, len(readers))
+		for i, reader := range readers {
+			steps[i].work = func() error { return reader.do(c.op, c.args) }
+			steps[i].before = func() error { return warmPages(reader.dir) } // a virtual machine may give idle pages back
 			if c.cold {
-				steps[i].before = func() error { return b.dropPages(side.dir) }
+				steps[i].before = func() error { return b.dropPages(reader.dir) }
 			}
 		}
 		if err := b.summarize(c.what, c.bar, c.count, steps...); err != nil {
 			return err
 		}
 	}
-	return b.rustFirstGets(sides)
+	return b.rustFirstGets(readers)
 }
 
 // rustFirstGets times gets of blocks that nobody has read before, as most are in a large database.
-func (b *bench) rustFirstGets(sides []rustSide) error {
+func (b *bench) rustFirstGets(readers []rustReader) error {
 	const count = 250
-	steps := make([]step, len(sides))
-	for i, side := range sides {
-		steps[i].before = func() error { return cmp.Or(side.reopen(), b.dropPages(side.dir)) }
-		steps[i].work = func() error { return side.do("get", slatenode.Args{"rows": rustRows, "count": count, "callers": 1}) }
+	steps := make([]step, len(readers))
+	for i, reader := range readers {
+		steps[i].before = func() error { return cmp.Or(reader.reopen(), b.dropPages(reader.dir)) }
+		steps[i].work = func() error { return reader.do("get", slatenode.Args{"rows": rustRows, "count": count, "callers": 1}) }
 	}
 	return b.summarize("cold page cache: first get after opening", 0.95, count, steps...)
 }
 
-func (b *bench) rustRanges(theirs rustSide) error {
+func (b *bench) rustRanges(theirs rustReader) error {
 	ours, err := b.openLocalObject("go", &mirror.KeepAll{WithoutWarming: true}, true)
 	if err != nil {
 		return err

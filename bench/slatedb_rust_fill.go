@@ -29,7 +29,7 @@ func slateFills(b *bench) error {
 	defer upstream.close()
 	var loads, warms []step
 	for _, way := range []string{"crate", "own_mirror"} {
-		var node rustSide
+		var node rustReader
 		root := "filled-" + way
 		start := func() (err error) {
 			node, err = b.startRust(program, upstream, way, root)

@@ -16,8 +16,8 @@ import (
 // example is a block of Go in the manual: the body of a function that returns an error, and
 // may use the parameters in [signature].
 type example struct {
-	place string // the page and the line on which the code begins
-	code  string
+	position string // the page and the line on which the code begins
+	code     string
 }
 
 const signature = "func(ctx context.Context, db *stardust.DB, store objectstore.Store, address string) error"
@@ -75,7 +75,7 @@ func TestGoExamplesOfTheREADMEAndTheManualRun(t *testing.T) {
 		}
 		cmd.Dir, cmd.Stderr = t.TempDir(), &stderr
 		if got, err := cmd.Output(); err != nil || string(got) != want.String() {
-			t.Errorf("%s printed %q, want %q: %v\n%s", e.place, got, want.String(), err, &stderr)
+			t.Errorf("%s printed %q, want %q: %v\n%s", e.position, got, want.String(), err, &stderr)
 		}
 	}
 }
@@ -105,7 +105,7 @@ func program(examples []example) string {
 	var body, imports strings.Builder
 	fmt.Fprintf(&body, "%s\nvar examples = []%s{\n", frame, signature)
 	for _, e := range examples {
-		fmt.Fprintf(&body, "%s { {\n//line %s\n%s}\nreturn nil },\n", signature, e.place, e.code)
+		fmt.Fprintf(&body, "%s { {\n//line %s\n%s}\nreturn nil },\n", signature, e.position, e.code)
 	}
 	code := regexp.MustCompile(`// .*`).ReplaceAllString(body.String(), "")
 	const module = "github.com/stardustdb/stardust"

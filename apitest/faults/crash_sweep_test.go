@@ -629,8 +629,8 @@ func (w *worker) hook(op container.Op, do func() error) error {
 	if _, err := w.journal.Write(encodeOp(op)); err != nil {
 		return err
 	}
-	const headNote = 2 * container.PageSize
-	if op.Kind == container.OpSync || op.Kind == container.OpWrite && !op.WAL && op.Offset == headNote {
+	const headControlRecord = 2 * container.PageSize
+	if op.Kind == container.OpSync || op.Kind == container.OpWrite && !op.WAL && op.Offset == headControlRecord {
 		w.moment()
 	}
 	return nil

@@ -413,7 +413,7 @@ func mishaps() []mishap {
 		}
 		return err
 	}
-	removeSides := func(dir string) {
+	removeAuxiliaryFiles := func(dir string) {
 		_ = os.Remove(filepath.Join(dir, "db-wal"))
 		_ = os.Remove(filepath.Join(dir, "db-shm"))
 	}
@@ -422,7 +422,7 @@ func mishaps() []mishap {
 		{"removed", func(dir string) error { return os.Remove(filepath.Join(dir, "db")) }, "", false},
 		{"replaced", func(dir string) error { return rename(dir, "db", "old", "../backup", "db") }, "old", true},
 		{"replaced with its side files", func(dir string) error {
-			removeSides(dir)
+			removeAuxiliaryFiles(dir)
 			return rename(dir, "db", "old", "../backup", "db")
 		}, "old", true},
 		{"its directory replaced", func(dir string) error {

@@ -265,10 +265,10 @@ func (r *stepsRun) putWithOldChunk() { r.put(append(twoChunks(r.seed), r.small()
 func (r *stepsRun) putAt(name string, content []byte) {
 	record, err := r.db.Tree().WriteFile(name, content, nil)
 	r.must(err)
-	r.note(name, content, record.Revision)
+	r.recordPut(name, content, record.Revision)
 }
 
-func (r *stepsRun) note(name string, content []byte, revision int64) {
+func (r *stepsRun) recordPut(name string, content []byte, revision int64) {
 	r.latest[name] = content
 	r.contents = append(r.contents, content)
 	if r.trees[revision] == nil { // a put of the same bytes makes no revision
@@ -286,7 +286,7 @@ func (r *stepsRun) nameByDigest() {
 	}
 	r.must(err)
 	if err == nil {
-		r.note(name, content, made[0].Revision)
+		r.recordPut(name, content, made[0].Revision)
 	}
 }
 

@@ -185,14 +185,14 @@ func maintains(s *stage) {
 	ctx, stop := context.WithCancel(context.Background())
 	var upkeep sync.WaitGroup
 	upkeep.Go(func() { s.maintain(ctx) })
-	s.noteSizes(" at the start")
+	s.recordSizes(" at the start")
 	s.beside(func() { inCrowd(16, versions, func(o *object) { s.put(o) }) })
-	s.noteSizes(" at the end")
+	s.recordSizes(" at the end")
 	stop()
 	upkeep.Wait()
 }
 
-func (s *stage) noteSizes(when string) {
+func (s *stage) recordSizes(when string) {
 	var file, log syscall.Stat_t
 	check(syscall.Stat(filepath.Join(s.dir, "db"), &file))
 	check(syscall.Stat(filepath.Join(s.dir, "db-wal"), &log))

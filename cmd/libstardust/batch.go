@@ -56,7 +56,7 @@ func (b *batch) incomplete() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for path := range b.unfinished {
-		return cmp.Or(b.err, b.edits.Err(), place{path: path}.refuse("", "the file was begun in this batch, and not finished"))
+		return cmp.Or(b.err, b.edits.Err(), objectPath{path: path}.refuse("", "the file was begun in this batch, and not finished"))
 	}
 	return b.err
 }
@@ -82,7 +82,7 @@ func stardust_db_batch(handle C.stardust_db, cancel C.stardust_cancel, into *C.s
 }
 
 // inBatch checks the arguments that edits share, and calls add.
-func inBatch(handle C.stardust_batch, path *C.stardust_const_char, flags, allowed C.stardust_flags, add func(*batch, place) error) C.stardust_result {
+func inBatch(handle C.stardust_batch, path *C.stardust_const_char, flags, allowed C.stardust_flags, add func(*batch, objectPath) error) C.stardust_result {
 	b, err := get[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
@@ -122,9 +122,9 @@ func libstardust_batch_write_file(handle C.stardust_batch, path *C.stardust_cons
 	if err != nil {
 		return fail(err)
 	}
-	p, badPlace := b.of.at(path, flags, C.STARDUST_EXCLUSIVE|C.STARDUST_AT_ONCE)
+	p, badPath := b.of.at(path, flags, C.STARDUST_EXCLUSIVE|C.STARDUST_AT_ONCE)
 	source, badData := view(data, length)
-	if err := cmp.Or(badPlace, badData); err != nil {
+	if err := cmp.Or(badPath, badData); err != nil {
 		return b.outcome(err)
 	}
 	options := putOptions(flags, expected, entity)
@@ -154,7 +154,7 @@ func stardust_batch_create_file(handle C.stardust_batch, path *C.stardust_const_
 //export stardust_batch_create_file_if_entity
 func stardust_batch_create_file_if_entity(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, into *C.stardust_stream) C.stardust_result {
 	var w *fileWriter
-	result := inBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p place) (err error) {
+	result := inBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p objectPath) (err error) {
 		if into == nil {
 			return isNull("stream")
 		}
@@ -175,12 +175,12 @@ func stardust_batch_create_file_if_entity(handle C.stardust_batch, path *C.stard
 	if result != 0 {
 		return result
 	}
-	return hand(into, &stream{content: w, of: w.place.of})
+	return hand(into, &stream{content: w, of: w.target.of})
 }
 
 //export stardust_batch_write_published
 func stardust_batch_write_published(handle C.stardust_batch, path, digest *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
-	return inBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p place) error {
+	return inBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p objectPath) error {
 		content, err := stardust.ParseDigest(C.GoString(digest))
 		if err != nil {
 			return err
@@ -191,12 +191,12 @@ func stardust_batch_write_published(handle C.stardust_batch, path, digest *C.sta
 
 //export stardust_batch_make_directory
 func stardust_batch_make_directory(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags) C.stardust_result {
-	return inBatch(handle, path, flags, mkdirFlags, func(b *batch, p place) error { return b.edits.Mkdir(p.path, mkdirOptions(flags)) })
+	return inBatch(handle, path, flags, mkdirFlags, func(b *batch, p objectPath) error { return b.edits.Mkdir(p.path, mkdirOptions(flags)) })
 }
 
 //export stardust_batch_move
 func stardust_batch_move(handle C.stardust_batch, from, to *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
-	return inBatch(handle, from, flags, C.STARDUST_EXCLUSIVE, func(b *batch, source place) error {
+	return inBatch(handle, from, flags, C.STARDUST_EXCLUSIVE, func(b *batch, source objectPath) error {
 		target, err := b.of.at(to, 0, 0)
 		if err != nil {
 			return err
@@ -212,14 +212,14 @@ func stardust_batch_remove(handle C.stardust_batch, path *C.stardust_const_char,
 
 //export stardust_batch_remove_if_entity
 func stardust_batch_remove_if_entity(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
-	return inBatch(handle, path, flags, deleteFlags, func(b *batch, p place) error {
+	return inBatch(handle, path, flags, deleteFlags, func(b *batch, p objectPath) error {
 		return b.edits.Delete(p.path, deleteOptions(flags, expected, entity))
 	})
 }
 
 //export stardust_batch_patch
 func stardust_batch_patch(handle C.stardust_batch, path *C.stardust_const_char, patch C.stardust_document, expected C.int64_t) C.stardust_result {
-	return inBatch(handle, path, 0, 0, func(b *batch, p place) error {
+	return inBatch(handle, path, 0, 0, func(b *batch, p objectPath) error {
 		given, err := borrow(patch, false)
 		if err != nil {
 			return err
@@ -230,12 +230,12 @@ func stardust_batch_patch(handle C.stardust_batch, path *C.stardust_const_char, 
 
 //export stardust_batch_require
 func stardust_batch_require(handle C.stardust_batch, path *C.stardust_const_char, revision C.int64_t) C.stardust_result {
-	return inBatch(handle, path, 0, 0, func(b *batch, p place) error { return b.edits.Require(p.path, int64(revision)) })
+	return inBatch(handle, path, 0, 0, func(b *batch, p objectPath) error { return b.edits.Require(p.path, int64(revision)) })
 }
 
 //export stardust_batch_require_free
 func stardust_batch_require_free(handle C.stardust_batch, path *C.stardust_const_char) C.stardust_result {
-	return inBatch(handle, path, 0, 0, func(b *batch, p place) error { return b.edits.RequireFree(p.path) })
+	return inBatch(handle, path, 0, 0, func(b *batch, p objectPath) error { return b.edits.RequireFree(p.path) })
 }
 
 //export stardust_batch_commit

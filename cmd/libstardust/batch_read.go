@@ -14,7 +14,7 @@ import (
 
 // readBatch checks the arguments that a batch's reads share, and calls read. Unlike that of an
 // edit, an error does not end the batch by itself.
-func readBatch(handle C.stardust_batch, path *C.stardust_const_char, read func(*batch, place) (C.stardust_result, error)) C.stardust_result {
+func readBatch(handle C.stardust_batch, path *C.stardust_const_char, read func(*batch, objectPath) (C.stardust_result, error)) C.stardust_result {
 	b, err := get[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
@@ -34,7 +34,7 @@ func readBatch(handle C.stardust_batch, path *C.stardust_const_char, read func(*
 
 //export stardust_batch_stat
 func stardust_batch_stat(handle C.stardust_batch, path *C.stardust_const_char) C.stardust_result {
-	return readBatch(handle, path, func(b *batch, p place) (C.stardust_result, error) {
+	return readBatch(handle, path, func(b *batch, p objectPath) (C.stardust_result, error) {
 		info, err := b.edits.Stat(p.path)
 		if err != nil {
 			return 0, err
@@ -45,7 +45,7 @@ func stardust_batch_stat(handle C.stardust_batch, path *C.stardust_const_char) C
 
 //export stardust_batch_attributes
 func stardust_batch_attributes(handle C.stardust_batch, path *C.stardust_const_char) C.stardust_result {
-	return readBatch(handle, path, func(b *batch, p place) (C.stardust_result, error) {
+	return readBatch(handle, path, func(b *batch, p objectPath) (C.stardust_result, error) {
 		attributes, err := b.edits.Attributes(p.path)
 		if err != nil {
 			return 0, err
@@ -69,7 +69,7 @@ func pageSize(limit C.size_t) int {
 
 //export stardust_batch_list_page
 func stardust_batch_list_page(handle C.stardust_batch, path, after *C.stardust_const_char, limit C.size_t) C.stardust_result {
-	return readBatch(handle, path, func(b *batch, p place) (C.stardust_result, error) {
+	return readBatch(handle, path, func(b *batch, p objectPath) (C.stardust_result, error) {
 		nodes, err := firstNodes(b.edits.ListPage(p.path, C.GoString(after), pageSize(limit)), 0)
 		if err != nil {
 			return 0, err
@@ -80,7 +80,7 @@ func stardust_batch_list_page(handle C.stardust_batch, path, after *C.stardust_c
 
 //export stardust_batch_glob
 func stardust_batch_glob(handle C.stardust_batch, pattern *C.stardust_const_char) C.stardust_result {
-	return readBatch(handle, pattern, func(b *batch, p place) (C.stardust_result, error) {
+	return readBatch(handle, pattern, func(b *batch, p objectPath) (C.stardust_result, error) {
 		matches, err := b.edits.Glob(p.path)
 		if err != nil {
 			return 0, err
@@ -107,7 +107,7 @@ func stardust_batch_peek(handle C.stardust_batch, path *C.stardust_const_char, i
 	if into == nil || content == nil {
 		return fail(isNull("node or stream"))
 	}
-	return readBatch(handle, path, func(b *batch, p place) (C.stardust_result, error) {
+	return readBatch(handle, path, func(b *batch, p objectPath) (C.stardust_result, error) {
 		file, err := b.edits.Peek(p.path)
 		if isAbsent(err) {
 			*into, *content = C.stardust_node{}, 0
@@ -126,7 +126,7 @@ func stardust_batch_open_file(handle C.stardust_batch, path *C.stardust_const_ch
 	if into == nil {
 		return fail(isNull("stream"))
 	}
-	return readBatch(handle, path, func(b *batch, p place) (C.stardust_result, error) {
+	return readBatch(handle, path, func(b *batch, p objectPath) (C.stardust_result, error) {
 		file, err := b.edits.OpenFile(p.path)
 		if err != nil {
 			return 0, err
@@ -140,19 +140,19 @@ func libstardust_batch_read_file(handle C.stardust_batch, path *C.stardust_const
 	if into == nil {
 		return fail(isNull("version"))
 	}
-	room, err := view(buffer, length)
+	destination, err := view(buffer, length)
 	if err != nil {
 		return fail(err)
 	}
-	return readBatch(handle, path, func(b *batch, p place) (C.stardust_result, error) {
+	return readBatch(handle, path, func(b *batch, p objectPath) (C.stardust_result, error) {
 		file, err := b.edits.OpenFile(p.path)
 		if err != nil {
 			return 0, err
 		}
 		defer file.Close()
 		r := file.Info.Record
-		if r.Size <= int64(len(room)) {
-			_, err = io.ReadFull(file, room[:r.Size])
+		if r.Size <= int64(len(destination)) {
+			_, err = io.ReadFull(file, destination[:r.Size])
 		}
 		if err == nil {
 			into.size, into.revision = C.int64_t(r.Size), C.int64_t(r.Revision)

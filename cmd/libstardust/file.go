@@ -31,7 +31,7 @@ func stardust_snapshot_open_file(handle C.stardust_snapshot, path *C.stardust_co
 	return p.open(into)
 }
 
-func (p place) open(into *C.stardust_stream) C.stardust_result {
+func (p objectPath) open(into *C.stardust_stream) C.stardust_result {
 	if into == nil {
 		return fail(isNull("stream"))
 	}
@@ -96,15 +96,15 @@ func libstardust_snapshot_read_file(handle C.stardust_snapshot, path *C.stardust
 	return fail(p.read(buffer, length, into))
 }
 
-func (p place) read(buffer C.uintptr_t, length C.size_t, into *C.stardust_version) error {
+func (p objectPath) read(buffer C.uintptr_t, length C.size_t, into *C.stardust_version) error {
 	if into == nil {
 		return isNull("version")
 	}
-	room, err := view(buffer, length)
+	destination, err := view(buffer, length)
 	if err != nil {
 		return err
 	}
-	r, err := p.tree().ReadInto(p.path, room)
+	r, err := p.tree().ReadInto(p.path, destination)
 	if err == nil || errors.Is(err, io.ErrShortBuffer) {
 		into.size, into.revision = C.int64_t(r.Size), C.int64_t(r.Revision)
 		return nil

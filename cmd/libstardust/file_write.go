@@ -35,7 +35,7 @@ func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char
 	return p.of.run(func() C.stardust_result { return p.write(source, flags, expected, entity) })
 }
 
-func (p place) write(source []byte, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
+func (p objectPath) write(source []byte, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
 	var written stardust.Record
 	var err error
 	options := putOptions(flags, expected, entity)
@@ -48,7 +48,7 @@ func (p place) write(source []byte, flags C.stardust_flags, expected, entity C.i
 }
 
 // putError gives the refusal of a put the codes of the other calls by path.
-func (p place) putError(err error, expected C.int64_t) error {
+func (p objectPath) putError(err error, expected C.int64_t) error {
 	if expected != 0 && errors.Is(err, stardust.StatusNotFound) {
 		return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeStaleRevision, Message: asError(err).Message}
 	}
@@ -90,7 +90,7 @@ func stardust_db_create_file_if_entity(handle C.stardust_db, path *C.stardust_co
 	return fail(isNull("stream"))
 }
 
-func (p place) create(flags C.stardust_flags, expected, entity C.int64_t, into *C.stardust_stream) C.stardust_result {
+func (p objectPath) create(flags C.stardust_flags, expected, entity C.int64_t, into *C.stardust_stream) C.stardust_result {
 	options := putOptions(flags, expected, entity)
 	var w *fileWriter
 	err := p.tree().CheckPut(p.path, options)
@@ -111,13 +111,13 @@ func (p place) create(flags C.stardust_flags, expected, entity C.int64_t, into *
 }
 
 // newUpload returns the writer of a whole file.
-func (p place) newUpload(finish func(*stardust.Upload) (*stardust.Document, error)) (*fileWriter, error) {
+func (p objectPath) newUpload(finish func(*stardust.Upload) (*stardust.Document, error)) (*fileWriter, error) {
 	u, err := p.tree().Waiting().Upload()
-	return &fileWriter{place: p, ctx: p.of.ctx, upload: u, store: finish}, err
+	return &fileWriter{target: p, ctx: p.of.ctx, upload: u, store: finish}, err
 }
 
 // newAppend returns a writer whose bytes wait in a spool. Unless it is shared, it fails if the file changes meanwhile.
-func (p place) newAppend(options *stardust.PutOptions, shared bool) (*fileWriter, error) {
+func (p objectPath) newAppend(options *stardust.PutOptions, shared bool) (*fileWriter, error) {
 	old, err := p.resolveFile()
 	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
 		return nil, err
@@ -126,7 +126,7 @@ func (p place) newAppend(options *stardust.PutOptions, shared bool) (*fileWriter
 	if !shared {
 		appends.RequireUnchanged(options, old)
 	}
-	w := &fileWriter{place: p, add: func(more *io.SectionReader) (*stardust.Document, error) {
+	w := &fileWriter{target: p, add: func(more *io.SectionReader) (*stardust.Document, error) {
 		written, err := p.of.appender.Append(p.of.ctx, p.path, more, *options)
 		return nodeDocument(written, p.putError(err, expected))
 	}}

@@ -27,10 +27,10 @@ import (
 // rewrite, and the finish uploads them again, which stores only the chunks that have changed.
 // The bytes of an append wait in a spool.
 type fileWriter struct {
-	place place
-	ctx   context.Context //nolint:containedctx // that of the place's tree
-	size  atomic.Int64
-	batch *stardust.Batch // that it will be added to, or nil
+	target objectPath
+	ctx    context.Context //nolint:containedctx // that of the target's tree
+	size   atomic.Int64
+	batch  *stardust.Batch // that it will be added to, or nil
 
 	mu      sync.Mutex
 	upload  *stardust.Upload
@@ -53,7 +53,7 @@ func (w *fileWriter) use(call func() error) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.err == nil && w.place.of.closed.Load() {
+	if w.err == nil && w.target.of.closed.Load() {
 		w.err = refused(stardust.StatusClosed, "the database is closed")
 	}
 	if w.err == nil {
@@ -81,10 +81,10 @@ func (w *fileWriter) Write(p []byte) (n int, err error) {
 // edit is use for a call on the rewrite, of some bytes at an offset.
 func (w *fileWriter) edit(offset int64, length int, call func() error) error {
 	if w.spool != nil {
-		return w.place.refuse("", "an append changes only the end of its file")
+		return w.target.refuse("", "an append changes only the end of its file")
 	}
 	if offset < 0 || offset > math.MaxInt64/2-int64(length) {
-		return w.place.refuse("", "the offset is negative or too large")
+		return w.target.refuse("", "the offset is negative or too large")
 	}
 	return w.use(func() (err error) {
 		if w.rewrite == nil {
@@ -102,7 +102,7 @@ func (w *fileWriter) edit(offset int64, length int, call func() error) error {
 func (w *fileWriter) beginRewrite() (err error) {
 	if w.Size() > 0 {
 		name := rand.Text()
-		w.base = w.place.tree().WithContext(payload.Rewriting(w.ctx)).NewBatch(nil)
+		w.base = w.target.tree().WithContext(payload.Rewriting(w.ctx)).NewBatch(nil)
 		_ = w.base.PutUpload(name, w.upload, nil) // the next call returns its error
 		w.written, err = w.base.OpenFile(name)
 	}
@@ -110,7 +110,7 @@ func (w *fileWriter) beginRewrite() (err error) {
 		return err
 	}
 	cipher := seal.NewKey().Files()
-	w.rewrite, err = rewrite.New(w.place.of.dir, cipher, w.written, w.Size())
+	w.rewrite, err = rewrite.New(w.target.of.dir, cipher, w.written, w.Size())
 	if errors.Is(err, fs.ErrPermission) { // a guest need not be allowed to make files there
 		w.rewrite, err = rewrite.New(os.TempDir(), cipher, w.written, w.Size())
 	}
@@ -167,7 +167,7 @@ func (w *fileWriter) finish() (_ *stardust.Document, err error) {
 	}
 	if w.rewrite != nil {
 		_ = w.upload.Close() // always nil
-		w.upload, err = w.place.tree().Waiting().Upload()
+		w.upload, err = w.target.tree().Waiting().Upload()
 		if err == nil {
 			_, err = w.upload.ReadFrom(io.NewSectionReader(w.rewrite, 0, w.Size()))
 		}
@@ -207,5 +207,5 @@ func (w *fileWriter) Read([]byte) (int, error)       { return 0, w.noPosition() 
 func (w *fileWriter) Seek(int64, int) (int64, error) { return 0, w.noPosition() }
 
 func (w *fileWriter) noPosition() error {
-	return w.place.refuse("", "the stream writes a file, and has no position; read and write it at offsets")
+	return w.target.refuse("", "the stream writes a file, and has no position; read and write it at offsets")
 }

@@ -35,11 +35,11 @@ func (k kind) String() string {
 	return [1 << kindBits]string{"nothing", "a database", "a document", "a stream", "a snapshot", "a hold", "a cancel handle", "a result", "a batch", "a job", "a retry"}[k&(1<<kindBits-1)]
 }
 
-// object is what a handle may stand for. Its kind doesn't depend on its value.
-// It embeds its place in the table, which saves an allocation for each handle.
+// object is what a handle may refer to. Its kind doesn't depend on its value. It embeds its table entry, which
+// saves an allocation for each handle.
 type object interface {
 	kind() kind
-	place() *entry
+	tableEntry() *entry
 }
 
 // handles maps numbers to objects, and looks one up without a lock. A number is a
@@ -76,13 +76,13 @@ type slot struct {
 	generation atomic.Uint64
 }
 
-// entry is an object's place in the table. Objects embed it.
+// entry is an object's entry in the handle table. Objects embed it.
 type entry struct {
 	handle uint64
 	object object
 }
 
-func (e *entry) place() *entry { return e }
+func (e *entry) tableEntry() *entry { return e }
 
 func newHandles() *handles {
 	return &handles{first: 1<<8 + rand.Uint64N(generationMask/4)}
@@ -114,7 +114,7 @@ func (h *handles) put(o object) uint64 {
 	s := h.slot(index)
 	generation := s.generation.Add(1)
 	handle := generation<<(indexBits+kindBits) | index<<kindBits | uint64(o.kind())
-	e := o.place()
+	e := o.tableEntry()
 	e.handle, e.object = handle, o
 	s.entry.Store(e)
 	return handle

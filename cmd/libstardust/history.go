@@ -37,7 +37,7 @@ func stardust_db_history(handle C.stardust_db, path *C.stardust_const_char) C.st
 	return giveValue(versions, err)
 }
 
-func (p place) history() ([]version, error) {
+func (p objectPath) history() ([]version, error) {
 	if strings.Trim(p.path, "/") == "" {
 		return nil, p.refuse("", "the root has no versions")
 	}

@@ -50,7 +50,7 @@ func (d *database) run(call func() C.stardust_result) C.stardust_result {
 	j := &job{ended: make(chan struct{})}
 	var handle C.stardust_result
 	if hand(&handle, j) != 0 {
-		return noRoom
+		return tableFullResult
 	}
 	go func() {
 		j.end(call())

@@ -21,12 +21,12 @@ type nodes interface {
 }
 
 // inView is readBatch for the handle of a database, a snapshot or a batch.
-func inView(handle C.stardust_view, path *C.stardust_const_char, read func(nodes, place) error) C.stardust_result {
-	var p place
+func inView(handle C.stardust_view, path *C.stardust_const_char, read func(nodes, objectPath) error) C.stardust_result {
+	var p objectPath
 	var err error
 	switch kindOf(uint64(handle)) { //nolint:exhaustive // inDatabase refuses the rest
 	case kindBatch:
-		return readBatch(handle, path, func(b *batch, p place) (C.stardust_result, error) { return 0, read(b.edits, p) })
+		return readBatch(handle, path, func(b *batch, p objectPath) (C.stardust_result, error) { return 0, read(b.edits, p) })
 	case kindSnapshot:
 		p, err = inSnapshot(handle, path)
 	default:
@@ -46,7 +46,7 @@ func stardust_stat(handle C.stardust_view, path *C.stardust_const_char, flags C.
 	if err := checkFlags(flags, C.STARDUST_IF_EXISTS); err != nil {
 		return fail(err)
 	}
-	return inView(handle, path, func(view nodes, p place) error {
+	return inView(handle, path, func(view nodes, p objectPath) error {
 		info, err := view.Stat(p.path)
 		if flags != 0 && isAbsent(err) {
 			*into = C.stardust_node{}
@@ -95,11 +95,11 @@ func libstardust_list(handle C.stardust_view, path, after *C.stardust_const_char
 	if into == nil {
 		return fail(isNull("listing"))
 	}
-	room, badBuffer := view(buffer, length)
+	destination, badBuffer := view(buffer, length)
 	if err := cmp.Or(badBuffer, checkFlags(flags, C.STARDUST_NAMES)); err != nil {
 		return fail(err)
 	}
-	return inView(handle, path, func(view nodes, p place) error {
+	return inView(handle, path, func(view nodes, p objectPath) error {
 		children := p.tree().ListAfter(p.path, C.GoString(after))
 		edits, isBatch := view.(*stardust.Batch)
 		if isBatch {
@@ -124,7 +124,7 @@ func libstardust_list(handle C.stardust_view, path, after *C.stardust_const_char
 		}
 		into.count, into.size = count, C.size_t(len(structures)+len(names))
 		if into.size <= length {
-			copy(room[copy(room, structures):], names)
+			copy(destination[copy(destination, structures):], names)
 		}
 		return nil
 	})

@@ -16,8 +16,8 @@ import (
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// place is a path in a database or a snapshot.
-type place struct {
+// objectPath is a path in a database or a snapshot.
+type objectPath struct {
 	db      *stardust.DB
 	of      *database
 	objects stardust.Objects
@@ -25,30 +25,30 @@ type place struct {
 }
 
 // inDatabase checks the arguments that calls by path share.
-func inDatabase(handle C.stardust_db, path *C.stardust_const_char, flags, allowed C.stardust_flags) (place, error) {
+func inDatabase(handle C.stardust_db, path *C.stardust_const_char, flags, allowed C.stardust_flags) (objectPath, error) {
 	d, err := openDatabase(handle)
 	if err != nil {
-		return place{}, err
+		return objectPath{}, err
 	}
 	return d.at(path, flags, allowed)
 }
 
-func (d *database) at(path *C.stardust_const_char, flags, allowed C.stardust_flags) (place, error) {
+func (d *database) at(path *C.stardust_const_char, flags, allowed C.stardust_flags) (objectPath, error) {
 	if path == nil {
-		return place{}, isNull("path")
+		return objectPath{}, isNull("path")
 	}
-	return place{d.db, d, d.objects(), withoutDots(C.GoString(path))}, checkFlags(flags, allowed)
+	return objectPath{d.db, d, d.objects(), withoutDots(C.GoString(path))}, checkFlags(flags, allowed)
 }
 
-func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (place, error) {
+func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (objectPath, error) {
 	s, err := get[*snapshot](table, uint64(handle))
 	switch {
 	case err != nil:
-		return place{}, err
+		return objectPath{}, err
 	case path == nil:
-		return place{}, isNull("path")
+		return objectPath{}, isNull("path")
 	}
-	return place{s.of.db, s.of, s.view.Objects(), withoutDots(C.GoString(path))}, nil
+	return objectPath{s.of.db, s.of, s.view.Objects(), withoutDots(C.GoString(path))}, nil
 }
 
 // withoutDots drops each "." of a path, which programs write for the root or in front of a name.
@@ -65,21 +65,23 @@ func withoutDots(path string) string {
 	return strings.Join(names, "/")
 }
 
-func (p place) tree() stardust.Tree { return p.objects.Tree() }
+func (p objectPath) tree() stardust.Tree { return p.objects.Tree() }
 
-func (p place) refuse(code, why string) error {
+func (p objectPath) refuse(code, why string) error {
 	return &stardust.Error{Status: stardust.StatusInvalidArgument, Code: code, Message: "path " + tree.Quote(p.path) + ": " + why}
 }
 
-func (p place) isDirectory() error  { return p.refuse(stardust.CodeIsDirectory, "is a directory") }
-func (p place) notDirectory() error { return p.refuse(stardust.CodeNotDirectory, "is not a directory") }
+func (p objectPath) isDirectory() error { return p.refuse(stardust.CodeIsDirectory, "is a directory") }
+func (p objectPath) notDirectory() error {
+	return p.refuse(stardust.CodeNotDirectory, "is not a directory")
+}
 
-func (p place) resolve() (stardust.Record, error) {
+func (p objectPath) resolve() (stardust.Record, error) {
 	info, err := p.tree().Stat(p.path)
 	return info.Record, err
 }
 
-func (p place) resolveFile() (stardust.Record, error) {
+func (p objectPath) resolveFile() (stardust.Record, error) {
 	r, err := p.resolve()
 	if err == nil && r.Kind == stardust.KindDirectory {
 		err = p.isDirectory()
@@ -87,7 +89,7 @@ func (p place) resolveFile() (stardust.Record, error) {
 	return r, err
 }
 
-func (p place) resolveDirectory() (stardust.Record, error) {
+func (p objectPath) resolveDirectory() (stardust.Record, error) {
 	r, err := p.resolve()
 	if err == nil && r.Kind != stardust.KindDirectory {
 		err = p.notDirectory()
@@ -141,7 +143,7 @@ func stardust_snapshot_resolve(handle C.stardust_snapshot, path *C.stardust_cons
 	return fail(p.entity(into))
 }
 
-func (p place) entity(into *C.int64_t) error {
+func (p objectPath) entity(into *C.int64_t) error {
 	if into == nil {
 		return isNull("entity")
 	}
@@ -175,7 +177,7 @@ type datedNode struct {
 	Modified time.Time `json:"modified,omitzero"`
 }
 
-func (p place) stat() (datedNode, error) {
+func (p objectPath) stat() (datedNode, error) {
 	info, err := p.tree().Stat(p.path)
 	if err != nil {
 		return datedNode{}, err
@@ -183,7 +185,7 @@ func (p place) stat() (datedNode, error) {
 	return p.dated(&info)
 }
 
-func (p place) dated(info *stardust.FileInfo) (_ datedNode, err error) {
+func (p objectPath) dated(info *stardust.FileInfo) (_ datedNode, err error) {
 	r, modified := info.Record, info.ModTime()
 	year := modified.UTC().Year()
 	if year < 0 || year > 9999 { // RFC 3339 has four digits
@@ -212,7 +214,7 @@ func stardust_snapshot_list(handle C.stardust_snapshot, path, after *C.stardust_
 	return giveValue(p.list(C.GoString(after), uint64(limit)))
 }
 
-func (p place) list(after string, limit uint64) ([]node, error) {
+func (p objectPath) list(after string, limit uint64) ([]node, error) {
 	return firstNodes(p.tree().ListAfter(p.path, after), limit)
 }
 

@@ -44,14 +44,14 @@ func give(d *stardust.Document, err error) C.stardust_result {
 	}
 	handle := table.put(r)
 	if handle == 0 {
-		return noRoom
+		return tableFullResult
 	}
 	return C.stardust_result(handle)
 }
 
-// noRoom is the result of calls for which the table has no handle left. It is
+// tableFullResult is the result of calls for which the table has no handle left. It is
 // not in the table, and needs no release.
-const noRoom C.stardust_result = 1<<60 | C.stardust_result(kindResult)
+const tableFullResult C.stardust_result = 1<<60 | C.stardust_result(kindResult)
 
 // hand gives an object's handle to the caller.
 func hand[T ~uint64](into *T, o interface {
@@ -62,7 +62,7 @@ func hand[T ~uint64](into *T, o interface {
 	handle := table.put(o)
 	if handle == 0 {
 		o.discard()
-		return noRoom
+		return tableFullResult
 	}
 	*into = T(handle)
 	return 0
@@ -122,7 +122,7 @@ func (t *errorTexts) free() {
 
 //export libstardust_result_error
 func libstardust_result_error(handle C.stardust_result, into *C.stardust_error) C.stardust_status {
-	if handle == noRoom {
+	if handle == tableFullResult {
 		return plain(into, C.STARDUST_OUT_OF_MEMORY)
 	}
 	r, err := get[*result](table, uint64(handle))
@@ -172,7 +172,7 @@ func libstardust_result_take_document(handle C.stardust_result) C.stardust_docum
 
 //export libstardust_result_release
 func libstardust_result_release(handle C.stardust_result) C.stardust_status {
-	if handle == noRoom {
+	if handle == tableFullResult {
 		return C.STARDUST_OK
 	}
 	if kindOf(uint64(handle)) == kindJob {

@@ -34,7 +34,7 @@ func libstardust_db_atomically(handle C.stardust_db, build C.stardust_build_fn, 
 		b := newBatch(ctx, d, edits)
 		var lent C.stardust_batch
 		if hand(&lent, b) != 0 {
-			return errorOf(noRoom)
+			return errorOf(tableFullResult)
 		}
 		defer func() { _, _ = end[*batch](table, uint64(lent)) }() // build may have ended it
 		returned = C.stardust_run_build(build, own, lent)

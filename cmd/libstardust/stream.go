@@ -84,11 +84,11 @@ func libstardust_stream_write_at(handle C.stardust_stream, data C.uintptr_t, len
 	if err != nil {
 		return fail(err)
 	}
-	source, err := w.place.of.keep(data, length)
+	source, err := w.target.of.keep(data, length)
 	if err != nil {
 		return fail(err)
 	}
-	return w.place.of.run(func() C.stardust_result { return fail(w.writeAt(source, int64(offset))) })
+	return w.target.of.run(func() C.stardust_result { return fail(w.writeAt(source, int64(offset))) })
 }
 
 //export stardust_stream_truncate
@@ -97,7 +97,7 @@ func stardust_stream_truncate(handle C.stardust_stream, size C.int64_t) C.stardu
 	if err != nil {
 		return fail(err)
 	}
-	return w.place.of.run(func() C.stardust_result { return fail(w.truncate(int64(size))) })
+	return w.target.of.run(func() C.stardust_result { return fail(w.truncate(int64(size))) })
 }
 
 func openWriter(handle C.stardust_stream) (*fileWriter, error) {

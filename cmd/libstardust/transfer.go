@@ -90,7 +90,7 @@ func stardust_db_import_path(handle C.stardust_db, from, into *C.stardust_const_
 }
 
 // directoryToFill returns the entity of a directory, which it makes if it is missing.
-func (p place) directoryToFill() (int64, error) {
+func (p objectPath) directoryToFill() (int64, error) {
 	r, err := p.resolveDirectory()
 	if errors.Is(err, stardust.StatusNotFound) {
 		r, err = p.tree().Mkdir(p.path, &stardust.MkdirOptions{Parents: true})

@@ -148,9 +148,9 @@ func nextAfterCheck(ctx context.Context, db *stardust.DB, file string, report *s
 	case len(report.DamagedPayloads) == 0 || open.IsBucket(origin):
 		return mend
 	}
-	for _, place := range append(pushed, origin) {
-		if open.IsBucket(place) || place != "" && open.Exists(place) {
-			return mend + " " + ui.ShellWord(open.Redacted(place))
+	for _, remote := range append(pushed, origin) {
+		if open.IsBucket(remote) || remote != "" && open.Exists(remote) {
+			return mend + " " + ui.ShellWord(open.Redacted(remote))
 		}
 	}
 	return mend + ", followed by a backup or a directory with the original files if there is one"

@@ -85,13 +85,13 @@ type difference struct {
 }
 
 func newDifference(d *history.Difference) *difference {
-	side := func(entry *stardust.Entry) *node {
+	nodeFor := func(entry *stardust.Entry) *node {
 		if entry == nil {
 			return nil
 		}
 		return new(newNode(cleanPath(entry.Path), entry.Record))
 	}
-	out := &difference{Change: d.Action, Path: d.Path(), Before: side(d.Before), After: side(d.After), Attributes: d.Attributes}
+	out := &difference{Change: d.Action, Path: d.Path(), Before: nodeFor(d.Before), After: nodeFor(d.After), Attributes: d.Attributes}
 	if d.Action == history.Moved {
 		out.From = d.Before.Path
 	}
@@ -102,7 +102,7 @@ func (d *difference) print(e *env, size *sizes, asJSON bool) error {
 	if asJSON {
 		return e.PrintJSON(d)
 	}
-	line := mark(d.Change) + " "
+	line := actionSign(d.Change) + " "
 	if d.From != "" {
 		line += e.Name(d.From) + " -> "
 	}

@@ -28,7 +28,7 @@ import (
 type forget struct {
 	stardust.ForgetOptions
 	file        string           // without credentials
-	places      []stardust.Place // as they were before
+	remotes     []stardust.Place // as they were before
 	paths       []purged
 	endSeries   []string
 	revision    revision
@@ -272,7 +272,7 @@ func (f *forget) forgetOrEnd(ctx context.Context, db *stardust.DB, o *stardust.F
 	return db.Forget(ctx, o)
 }
 
-// checkNames refuses an unknown series or place, before a policy is saved.
+// checkNames refuses an unknown series or remote, before a policy is saved.
 func (f *forget) checkNames(ctx context.Context, db *stardust.DB) error {
 	if f.endSeries == nil && f.DetachFrom == "" {
 		return nil
@@ -320,7 +320,7 @@ func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
 	if err := f.checkOthers(ctx, s.DB); err != nil {
 		return err
 	}
-	if err := f.readPlaces(ctx, s.DB); err != nil {
+	if err := f.readRemotes(ctx, s.DB); err != nil {
 		return err
 	}
 	options, err := f.options(s.DB)
@@ -490,55 +490,56 @@ func matchesOthers(ctx context.Context, db *stardust.DB, pattern, exact string) 
 	return err == nil, err
 }
 
-// readPlaces reads the file's places, and finds REMOTE among them. Those of a bucket's cache are not the user's.
-func (f *forget) readPlaces(ctx context.Context, db *stardust.DB) (err error) {
+// readRemotes reads the file's remotes, and finds REMOTE among them. The remotes of a bucket's cache are not the
+// user's.
+func (f *forget) readRemotes(ctx context.Context, db *stardust.DB) (err error) {
 	if !f.inBucket {
-		f.places, err = db.Places(ctx)
+		f.remotes, err = db.Places(ctx)
 	}
 	if f.DetachFrom != "" {
-		f.DetachFrom = recordedName(f.places, f.DetachFrom)
+		f.DetachFrom = recordedName(f.remotes, f.DetachFrom)
 	}
 	return err
 }
 
-// recordedName returns the name under which a file knows a place that the user has typed, or else
-// that text. The place need not exist any more.
-func recordedName(places []stardust.Place, text string) string {
+// recordedName returns the name under which a file knows a remote that the user has typed, or else the typed text.
+// The remote need not exist any more.
+func recordedName(remotes []stardust.Place, text string) string {
 	spellings := []string{text}
 	typed, err := open.FindRemote(text)
 	if err == nil {
 		name, _ := typed.Absolute() // or it matches none
 		spellings = append(spellings, name)
 	}
-	for _, place := range places {
-		same := func(name string) bool { return strings.TrimSuffix(name, "/") == strings.TrimSuffix(place.Name, "/") }
+	for _, remote := range remotes {
+		same := func(name string) bool { return strings.TrimSuffix(name, "/") == strings.TrimSuffix(remote.Name, "/") }
 		if slices.ContainsFunc(spellings, same) {
-			return place.Name
+			return remote.Name
 		}
 	}
 	return text
 }
 
-// describePlace says what a place is to the file.
-func describePlace(e *env, place stardust.Place) string {
-	text := e.Name(open.Redacted(place.Name))
-	if place.Origin {
+// describeRemote returns a remote's name, whether it is the origin, and the revision that is retained for it.
+func describeRemote(e *env, remote stardust.Place) string {
+	text := e.Name(open.Redacted(remote.Name))
+	if remote.Origin {
 		text += " (the origin)"
 	}
-	if place.Revision != 0 {
-		text += fmt.Sprintf(", for which revision %d stays", place.Revision)
+	if remote.Revision != 0 {
+		text += fmt.Sprintf(", for which revision %d stays", remote.Revision)
 	}
 	return text
 }
 
-// detaches reports whether the command makes the file forget a place.
-func (f *forget) detaches(place stardust.Place) bool {
-	return f.Detach && (f.DetachFrom == "" || f.DetachFrom == place.Name)
+// detaches reports whether the command detaches the file from a remote.
+func (f *forget) detaches(remote stardust.Place) bool {
+	return f.Detach && (f.DetachFrom == "" || f.DetachFrom == remote.Name)
 }
 
 // noticeOrigin tells of an origin that could not be detached.
 func (f *forget) noticeOrigin(ctx context.Context, e *env, db *stardust.DB) {
-	if !slices.ContainsFunc(f.places, func(p stardust.Place) bool { return p.Origin && f.detaches(p) }) {
+	if !slices.ContainsFunc(f.remotes, func(p stardust.Place) bool { return p.Origin && f.detaches(p) }) {
 		return
 	}
 	keep, err := bucketdb.Kept(ctx, db)
@@ -547,13 +548,13 @@ func (f *forget) noticeOrigin(ctx context.Context, e *env, db *stardust.DB) {
 	}
 }
 
-func (f *forget) printPlaces(e *env) {
-	for _, place := range f.places {
+func (f *forget) printRemotes(e *env) {
+	for _, remote := range f.remotes {
 		switch {
-		case f.detaches(place):
-			e.Println(f.tense("Detached from ", "Would detach from ") + e.Name(open.Redacted(place.Name)) + ".")
+		case f.detaches(remote):
+			e.Println(f.tense("Detached from ", "Would detach from ") + e.Name(open.Redacted(remote.Name)) + ".")
 		case f.DryRun:
-			e.Println("Place: " + describePlace(e, place) + ".")
+			e.Println("Place: " + describeRemote(e, remote) + ".")
 		}
 	}
 }

@@ -101,7 +101,7 @@ func (f *fsck) check(ctx context.Context, e *env, at open.Remote) error {
 		return nil
 	})
 	if cache.HasReplicas() && (f.mends || e.AcceptMissingLog) {
-		_ = at.InBucket(ctx, &e.Opener, nil, func(store objectstore.Store) error { return f.settleLost(ctx, e, cache, store) })
+		_ = at.InBucket(ctx, &e.Opener, nil, func(store objectstore.Store) error { return f.resolveLostCommits(ctx, e, cache, store) })
 	}
 	file := f.repair
 	if f.mends && file == "" && cache != nil {
@@ -151,7 +151,7 @@ func (f *fsck) run(ctx context.Context, e *env, at open.Remote, db *stardust.DB)
 			done, err = bucketdb.Repair(ctx, db, store, options)
 		}
 		if err == nil && done.Found != done.Left && onlyLost(done.Left) { // only the mended log can take them
-			err = f.settleLost(ctx, e, options.Cache, store)
+			err = f.resolveLostCommits(ctx, e, options.Cache, store)
 			if err == nil {
 				done.Left, err = bucketdb.Check(ctx, store, options)
 			}
@@ -241,8 +241,8 @@ func fscked(r *bucketdb.CheckReport, read bool) string {
 	return text + ", all there; --read reads them back."
 }
 
-// settleLost sends or gives up the commits that only the cache has. The check finds those that are left.
-func (f *fsck) settleLost(ctx context.Context, e *env, cache *bucketdb.Cache, store objectstore.Store) error {
+// resolveLostCommits sends or gives up the commits that only the cache has. The check finds those that are left.
+func (f *fsck) resolveLostCommits(ctx context.Context, e *env, cache *bucketdb.Cache, store objectstore.Store) error {
 	if f.mends {
 		report, err := cache.Resend(ctx, store)
 		f.resent = append(f.resent, report)

@@ -70,7 +70,7 @@ func runGet(ctx context.Context, e *env, s *open.Session, path, local string, re
 		_, err := content(e.Out, nil)
 		return err
 	}
-	directory, name, err := localPlace(local, localname.Unescape(r.Name))
+	directory, name, err := localDestination(local, localname.Unescape(r.Name))
 	if err != nil {
 		return err
 	}
@@ -95,10 +95,10 @@ func runGet(ctx context.Context, e *env, s *open.Session, path, local string, re
 	return ui.Stopped(ctx, err, "no local file was written")
 }
 
-// localPlace returns where a file called name lands for LOCAL: in it if it is a
+// localDestination returns where a file called name lands for LOCAL: in it if it is a
 // directory, in the working directory if it is empty, otherwise under that
 // name.
-func localPlace(local, name string) (directory, file string, err error) {
+func localDestination(local, name string) (directory, file string, err error) {
 	directory, file = filepath.Split(local)
 	if info, err := os.Stat(local); local == "" || err == nil && info.IsDir() || strings.HasSuffix(local, string(filepath.Separator)) {
 		directory, file = local, name
@@ -136,7 +136,7 @@ func saveLocal(content contentFunc, b *ui.Bar, directory, name string, kept *att
 		return err
 	}
 	defer func() { _ = root.Close() }() // nothing was written through it
-	place := filepath.Join(directory, name)
+	destination := filepath.Join(directory, name)
 	old, err := root.Lstat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -144,9 +144,9 @@ func saveLocal(content contentFunc, b *ui.Bar, directory, name string, kept *att
 	case err != nil:
 		return err
 	case !system.IsRegular(old) && old.Mode().Type() != fs.ModeSymlink:
-		return ui.About(ui.Quote(place), errors.New("something that is not a file is in the way"))
+		return ui.About(ui.Quote(destination), errors.New("something that is not a file is in the way"))
 	case !replace:
-		return ui.About(ui.Quote(place), errors.New("already exists; --replace overwrites it"))
+		return ui.About(ui.Quote(destination), errors.New("already exists; --replace overwrites it"))
 	}
 	if err := localfs.RemoveTemporaries(root); err != nil {
 		return ui.About(ui.Quote(directory), err)
@@ -165,9 +165,9 @@ func saveLocal(content contentFunc, b *ui.Bar, directory, name string, kept *att
 		return content(w, nil)
 	}
 	if kept.Type == attributes.Symlink {
-		return ui.About(ui.Quote(place), localfs.SaveLink(root, name, kept, write))
+		return ui.About(ui.Quote(destination), localfs.SaveLink(root, name, kept, write))
 	}
-	return ui.About(ui.Quote(place), localfs.Save(root, name, old, kept, func(w io.Writer) error {
+	return ui.About(ui.Quote(destination), localfs.Save(root, name, old, kept, func(w io.Writer) error {
 		_, err := write(io.MultiWriter(w, b.Writer()))
 		return err
 	}))

@@ -94,7 +94,7 @@ other extended attributes, such as access lists).`,
 				}
 			}
 			if !cmd.Flags().Changed("into") {
-				noteSecondSource(e, args[1], argument(args, 2))
+				reportSecondSource(e, args[1], argument(args, 2))
 				return im.run(cmd.Context(), e, args[0], oneSource(args[1], cleanPath(argument(args, 2))))
 			}
 			return im.run(cmd.Context(), e, args[0], sourcesUnder(cleanPath(under), args[1:]))
@@ -346,16 +346,16 @@ func isRefusal(err error) bool {
 // paths: its bucket, and the cache of replicas. As with a database's file, an import never stores
 // them, and an export never changes them.
 func ownDirs(e *env, file string) (dirs []string) {
-	places := []string{e.Upstream}
+	locations := []string{e.Upstream}
 	if e.UsesBucket(file) {
-		places = append(places, file)
+		locations = append(locations, file)
 		cache, err := open.ReplicasDir()
 		if err == nil {
 			dirs = append(dirs, localfs.Resolved(cache))
 		}
 	}
-	for _, place := range places {
-		dir := open.LocalDir(place)
+	for _, location := range locations {
+		dir := open.LocalDir(location)
 		if dir != "" {
 			dirs = append(dirs, localfs.Resolved(dir))
 		}
@@ -387,9 +387,9 @@ func sourcesUnder(into string, locals []string) *sourceList {
 	return &sourceList{into: into, shared: true, sources: sources, err: err}
 }
 
-// noteSecondSource speaks up if PATH names something local besides DIR, as when both were
+// reportSecondSource speaks up if PATH names something local besides DIR, as when both were
 // meant to be imported.
-func noteSecondSource(e *env, dir, path string) {
+func reportSecondSource(e *env, dir, path string) {
 	source, err := os.Stat(dir)
 	other, missing := os.Stat(path)
 	if err != nil || missing != nil || os.SameFile(source, other) || cleanPath(path) == "" {

@@ -35,9 +35,9 @@ func newInfoCommand(e *env) *cobra.Command {
 				kept := readRetention(cmd.Context(), e, s.DB)
 				if e.UsesBucket(args[0]) {
 					kept.Places = nil
-					noteUnfinished(cmd.Context(), e, s.DB)
+					reportUnfinishedUploads(cmd.Context(), e, s.DB)
 				}
-				noteQuietSeries(e, kept.Series)
+				reportQuietSeries(e, kept.Series)
 				if asJSON {
 					return e.PrintJSON(struct {
 						stardust.Info
@@ -56,22 +56,22 @@ func newInfoCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-// noteUnfinished tells of the space in a bucket that no policy frees.
-func noteUnfinished(ctx context.Context, e *env, db *stardust.DB) {
+// reportUnfinishedUploads tells of the space in a bucket that no policy frees.
+func reportUnfinishedUploads(ctx context.Context, e *env, db *stardust.DB) {
 	size, _ := db.UnfinishedBytes(ctx) // damage is for a check to find
 	if size > 0 {
 		e.Notice("%s belong to unfinished uploads; stardust forget --unnamed frees that, once no machine is importing", ui.Size(size))
 	}
 }
 
-// noteQuietSeries keeps a job from passing for one that has stopped, if its newest run is older than a day.
-func noteQuietSeries(e *env, all []stardust.Series) {
+// reportQuietSeries keeps a job from passing for one that has stopped, if its newest run is older than a day.
+func reportQuietSeries(e *env, all []stardust.Series) {
 	if slices.ContainsFunc(all, func(s stardust.Series) bool { return e.Now().Sub(s.NewestTime) > 24*time.Hour }) {
 		e.Notice(unchangedJobs)
 	}
 }
 
-// retentionInfo is what info says about the stored policies, the jobs that they apply to, and the places.
+// retentionInfo is what info says about the stored policies, the jobs that they apply to, and the remotes.
 type retentionInfo struct {
 	Policies []policyInfo      `json:"policies,omitempty"`
 	Series   []stardust.Series `json:"series,omitempty"`
@@ -114,8 +114,8 @@ func (r *retentionInfo) print(e *env) {
 	for i := range r.Series {
 		e.Printf("%-14s %s\n", "series", describeSeries(e, &r.Series[i]))
 	}
-	for _, place := range r.Places {
-		e.Printf("%-14s %s\n", "place", describePlace(e, place))
+	for _, remote := range r.Places {
+		e.Printf("%-14s %s\n", "place", describeRemote(e, remote))
 	}
 }
 

@@ -142,7 +142,7 @@ func (h *logFlags) entry(e *env, entry *history.Entry) error {
 		if c.Kind == stardust.KindDirectory {
 			suffix = "/"
 		}
-		e.Println("    " + mark(c.Action) + " " + e.Name(c.Path) + suffix)
+		e.Println("    " + actionSign(c.Action) + " " + e.Name(c.Path) + suffix)
 	}
 	if more := changes.Total - len(show); more > 0 {
 		e.Printf("    and %d more; --all shows them\n", more)

@@ -55,7 +55,7 @@ FILE could. It says so; forget again then.
 			}
 			onlyRuns := false
 			err := e.WriteAlone(ctx, args[0], false, func(s *open.Session) error {
-				from, err := otherPlace(ctx, s.DB, args)
+				from, err := chooseRemote(ctx, s.DB, args)
 				if err != nil {
 					return err
 				}
@@ -129,7 +129,7 @@ func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOpt
 	var keys *stardust.DB // closed, but its key may open the bucket
 	err := e.ReadBeside(ctx, file, func(db *stardust.DB) (err error) {
 		keys = db
-		if from, err = otherPlace(ctx, db, args); err == nil && len(args) > 1 {
+		if from, err = chooseRemote(ctx, db, args); err == nil && len(args) > 1 {
 			pull.URL, err = from.Absolute()
 		}
 		return err

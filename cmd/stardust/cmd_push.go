@@ -73,9 +73,8 @@ more. If that does not succeed within --stop-timeout, the exit code is 1.`,
 	return cmd
 }
 
-// otherPlace returns the place that the second argument names, or that the
-// database came from, or was pushed to.
-func otherPlace(ctx context.Context, db *stardust.DB, args []string) (open.Remote, error) {
+// chooseRemote returns the remote that the second argument names, or that the database came from, or was pushed to.
+func chooseRemote(ctx context.Context, db *stardust.DB, args []string) (open.Remote, error) {
 	if len(args) < 2 {
 		origin, err := bucketdb.Origin(ctx, db)
 		if err != nil {
@@ -96,18 +95,18 @@ func otherPlace(ctx context.Context, db *stardust.DB, args []string) (open.Remot
 // wholeName is the length in bytes up to which bucketdb.Pushes returns a name as it was recorded.
 const wholeName = 400
 
-// onlyPush returns the place that a file was pushed to, if there is just one.
+// onlyPush returns the remote that a file was pushed to, if there is just one.
 func onlyPush(db *stardust.DB, file string) (open.Remote, error) {
-	places, err := bucketdb.Pushes(db)
+	remotes, err := bucketdb.Pushes(db)
 	switch {
 	case err != nil:
 		return open.Remote{}, err
-	case len(places) == 0, len(places) == 1 && (len(places[0]) > wholeName || !strings.ContainsAny(places[0], `/\`)):
+	case len(remotes) == 0, len(remotes) == 1 && (len(remotes[0]) > wholeName || !strings.ContainsAny(remotes[0], `/\`)):
 		return open.Remote{}, ui.Usagef("%s has no recorded origin; name a remote, such as s3://bucket/path", ui.Quote(file))
-	case len(places) > 1:
-		return open.Remote{}, ui.Usagef("%s was pushed to several places; name one of %q", ui.Quote(file), places)
+	case len(remotes) > 1:
+		return open.Remote{}, ui.Usagef("%s was pushed to several places; name one of %q", ui.Quote(file), remotes)
 	}
-	return open.FindRemote(places[0])
+	return open.FindRemote(remotes[0])
 }
 
 // pushing is a push command.
@@ -116,15 +115,15 @@ type pushing struct {
 	at    int64 // zero means the latest
 	json  bool
 	plain bool
-	// toOrigin says that nobody named the place, so it must have the database already.
+	// toOrigin says that nobody named the remote, so the remote must have the database already.
 	toOrigin bool
-	// place is the name under which the file records it.
-	place string
-	// record notes the place in the file, once.
+	// remoteName is the name under which the file records the remote.
+	remoteName string
+	// record records the remote in the file, once.
 	record func()
 }
 
-// carry runs a push. The place is recorded as soon as it has anything, since a push may be killed.
+// carry runs a push. The remote is recorded as soon as it has anything, since a push may be killed.
 func (p *pushing) carry(to open.Remote, push func(progress func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
 	return carry(p.env, "push", "Pushed", to, p.json, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 		report, err := push(func(done bucketdb.Progress) {
@@ -138,18 +137,18 @@ func (p *pushing) carry(to open.Remote, push func(progress func(bucketdb.Progres
 	})
 }
 
-// open calls fn with the file and the place that the arguments name.
+// open calls fn with the file and the remote that the arguments name.
 func (p *pushing) open(ctx context.Context, args []string, fn func(*stardust.DB, open.Remote) error) error {
 	p.toOrigin = len(args) < 2
 	return p.env.ReadBeside(ctx, args[0], func(db *stardust.DB) error {
-		to, err := otherPlace(ctx, db, args)
+		to, err := chooseRemote(ctx, db, args)
 		if err != nil {
 			return err
 		}
 		if to.File != "" && p.env.Keys.Encrypt {
 			return ui.Usagef("--encrypt is for a bucket; stardust clone %s %s --encrypt makes an encrypted file", ui.Quote(args[0]), ui.Quote(to.Text))
 		}
-		p.place, _ = to.Absolute() // RecordPush tells of a failure
+		p.remoteName, _ = to.Absolute() // RecordPush tells of a failure
 		p.record = sync.OnceFunc(func() { p.env.RecordPush(db, to) })
 		return fn(db, to)
 	})
@@ -167,7 +166,7 @@ func (p *pushing) once(ctx context.Context, args []string, at *revision) error {
 		}
 		return p.inBucket(ctx, db, to, func(store objectstore.Store) error {
 			return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
-				return bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{At: p.at, Place: p.place, Plain: p.plain, Progress: progress, Now: p.env.Now, Problem: p.env.Problem})
+				return bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{At: p.at, Place: p.remoteName, Plain: p.plain, Progress: progress, Now: p.env.Now, Problem: p.env.Problem})
 			})
 		})
 	})
@@ -254,7 +253,7 @@ func (p *pushing) follow(ctx context.Context, args []string, pace *following) er
 				return err
 			}
 			defer end()
-			options.Place, options.Plain = p.place, p.plain
+			options.Place, options.Plain = p.remoteName, p.plain
 			watch := options.Status
 			options.Status = func(s bucketdb.Status) {
 				watch(s)

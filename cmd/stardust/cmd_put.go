@@ -101,9 +101,9 @@ func (p *putting) run(ctx context.Context, e *env, file string, locals []string,
 		}
 		total += size
 	}
-	note := "nothing was stored"
+	outcome := "nothing was stored"
 	if len(locals) > 1 {
-		note = "the files stored so far are kept; run the same command again to continue"
+		outcome = "the files stored so far are kept; run the same command again to continue"
 	}
 	err := writeAsOneRun(ctx, e, file, true, p.runOptions(), func(ctx context.Context, s *open.Session) error {
 		if p.parents {
@@ -145,7 +145,7 @@ func (p *putting) run(ctx context.Context, e *env, file string, locals []string,
 		}
 		return nil
 	})
-	return ui.Stopped(ctx, err, note)
+	return ui.Stopped(ctx, err, outcome)
 }
 
 func (p *putting) runOptions() stardust.RunOptions {

@@ -187,7 +187,7 @@ func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions
 	if err := e.GiveKeys(ctx, options.Open); err != nil {
 		return nil, nil, err
 	}
-	place, err := r.to.Absolute()
+	remoteName, err := r.to.Absolute()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -200,7 +200,7 @@ func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions
 		return nil, nil, err
 	}
 	options.Follow = follow
-	options.Follow.Place = place
+	options.Follow.Place = remoteName
 	options.GC = &bucketdb.GCOptions{Grace: graceOf(r.gcKeep), KeepTombstones: r.gcTombstones, Problem: e.Problem, Now: e.Now}
 	options.GC.Planned = func(plan bucketdb.GCReport) {
 		if plan.Repacked > 0 {

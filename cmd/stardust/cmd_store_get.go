@@ -52,7 +52,7 @@ func printObject(ctx context.Context, e *env, store objectstore.Store, path obje
 
 // downloadObject writes an object to a local file, which appears complete or not at all.
 func downloadObject(ctx context.Context, e *env, store objectstore.Store, path objectstore.Path, local string, replace bool) error {
-	directory, name, err := localPlace(local, path.Base())
+	directory, name, err := localDestination(local, path.Base())
 	if err != nil {
 		return err
 	}

@@ -128,15 +128,15 @@ func (d *drawing) node(e *env, b *branch, r stardust.Record) (indent string, err
 	if d.json {
 		return "", e.PrintJSON(newNode(join(b.path, r.Name), r))
 	}
-	mark, below := "├── ", "│   "
+	branch, below := "├── ", "│   "
 	if !b.more {
-		mark, below = "└── ", "    "
+		branch, below = "└── ", "    "
 	}
 	name := e.Name(r.Name)
 	if isDirectory(r) {
-		e.Println(b.indent + mark + name + "/")
+		e.Println(b.indent + branch + name + "/")
 	} else {
-		e.Println(b.indent + mark + name + "  (" + d.format(e, r.Size) + ")")
+		e.Println(b.indent + branch + name + "  (" + d.format(e, r.Size) + ")")
 	}
 	return b.indent + below, nil
 }

@@ -54,11 +54,11 @@ func newVersionCommand(e *env) *cobra.Command {
 // thisBuild adds to the version what the Go toolchain noted of the checkout.
 func thisBuild() build {
 	b := build{Version: "v" + release.Version, Format: container.FormatVersion, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
-	noted, ok := debug.ReadBuildInfo()
+	buildInfo, ok := debug.ReadBuildInfo()
 	if !ok {
 		return b
 	}
-	for _, s := range noted.Settings {
+	for _, s := range buildInfo.Settings {
 		switch s.Key {
 		case "vcs.revision":
 			b.Revision = s.Value

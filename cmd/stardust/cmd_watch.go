@@ -265,11 +265,11 @@ func (w *watching) store(ctx context.Context, e *env, s *open.Session, b watch.B
 
 // inTree returns where paths in the watched directory go. The result is never nil, which would mean all.
 func (w *watching) inTree(paths []string) []string {
-	places := make([]string, len(paths))
+	treePaths := make([]string, len(paths))
 	for i, p := range paths {
-		places[i] = path.Join(transfer.LocalForm(w.into), p)
+		treePaths[i] = path.Join(transfer.LocalForm(w.into), p)
 	}
-	return places
+	return treePaths
 }
 
 // replaced reports whether another database (such as a backup) has replaced the one the

@@ -333,7 +333,7 @@ func (m *model) checkErased(names ...string) {
 
 // end lets every need end, and checks that what no rule keeps is then freed.
 func (m *model) end() {
-	m.note("the end")
+	m.addTrace("the end")
 	m.unpin()
 	m.must(m.people.Revoke())
 	m.pass(3 * 24 * time.Hour)

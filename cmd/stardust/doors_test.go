@@ -185,7 +185,7 @@ func (w *world) must(err error) {
 	}
 }
 
-func (w *world) note(format string, args ...any) {
+func (w *world) addTrace(format string, args ...any) {
 	w.trace = append(w.trace, w.now().Format(time.DateTime)+" "+fmt.Sprintf(format, args...))
 }
 
@@ -417,12 +417,12 @@ func (m *model) importFiles() {
 		m.imports++
 		args = append(args, "--time", fmt.Sprintf("2029-12-01T00:%02d:00Z", m.imports))
 	}
-	m.note("import %s %q", content, args[3:])
+	m.addTrace("import %s %q", content, args[3:])
 	m.write(job{oneRun: true, series: host + " into " + into}, []string{into}, func() { m.succeeds(args...) })
 }
 
 func (m *model) killImport() {
-	m.note("an import is killed")
+	m.addTrace("an import is killed")
 	killed := errors.New("killed")
 	options := &stardust.RunOptions{Host: "one", Destinations: []string{"/backups/home"}}
 	m.write(job{oneRun: true, unfinished: true}, options.Destinations, func() {
@@ -438,7 +438,7 @@ func (m *model) killImport() {
 
 func (m *model) putFile() {
 	to, content := pick(m, "/private/dump", "/private/dump", fmt.Sprint("/private/dump", m.contents)), m.content()
-	m.note("put %s %s", content, to)
+	m.addTrace("put %s %s", content, to)
 	m.write(job{oneRun: true, series: "puts to " + to, putPath: to}, []string{to}, func() {
 		m.succeeds("put", m.file, filepath.Join(m.local(files{"f": content}), "f"), to, "-p", "--host", "one")
 	})
@@ -448,14 +448,14 @@ func (m *model) putFile() {
 
 func (m *model) removeFiles() {
 	paths := []string{m.anyFile(), m.anyFile(), m.anyFile()}
-	m.note("rm %q", paths)
+	m.addTrace("rm %q", paths)
 	m.write(job{oneRun: true}, paths, func() { m.succeeds(append([]string{"rm", "-f", m.file}, paths...)...) })
 }
 
 func (m *model) writeOverHTTP() {
 	a, door, content := pick(m, m.accounts...), pick(m, "/v1/files", "/dav", "a rename"), m.content()
 	to, own := m.pathIn(a)
-	m.note("%s writes %s to %s by %s", a.name, content, to, door)
+	m.addTrace("%s writes %s to %s by %s", a.name, content, to, door)
 	var got answer
 	m.write(job{}, []string{to, to + "~"}, func() {
 		if !m.web(a, http.MethodPut, "/v1/directories"+path.Dir(own), "").ok() && path.Dir(own) != "/" {
@@ -473,7 +473,7 @@ func (m *model) writeOverHTTP() {
 func (m *model) writeOverS3() {
 	a, content, inParts := pick(m, m.accounts...), m.content(), m.random.IntN(3) == 0
 	to, _ := m.pathIn(a)
-	m.note("%s writes %s to %s over S3; in parts: %v", a.name, content, to, inParts)
+	m.addTrace("%s writes %s to %s over S3; in parts: %v", a.name, content, to, inParts)
 	var got answer
 	m.write(job{}, []string{to}, func() {
 		if !inParts {
@@ -495,7 +495,7 @@ func (m *model) writeOverS3() {
 func (m *model) writeOnMount() {
 	to, _ := m.pathIn(m.accounts[0])
 	content, suffix := m.content(), pick(m, "", "~")
-	m.note("the mount writes %s to %s", content, to+suffix)
+	m.addTrace("the mount writes %s to %s", content, to+suffix)
 	mounted := false
 	m.write(job{}, []string{to, to + "~"}, func() {
 		m.mounted(func(dir string) {
@@ -514,7 +514,7 @@ func (m *model) writeOnMount() {
 func (m *model) deleteFile() {
 	a, door := pick(m, m.accounts...), pick(m, "/v1/files", "/dav", "S3")
 	to, own := m.pathIn(a)
-	m.note("%s deletes %s by %s", a.name, to, door)
+	m.addTrace("%s deletes %s by %s", a.name, to, door)
 	m.write(job{}, []string{to}, func() {
 		if door == "S3" {
 			m.s3(a, http.MethodDelete, to, "")
@@ -530,7 +530,7 @@ func (m *model) deleteVersions() {
 	going := slices.DeleteFunc(slices.Concat(versions, markers), func(v objectVersion) bool {
 		return strings.HasSuffix(v.Key, "/") || m.random.IntN(2) == 0
 	})
-	m.note("%s deletes the versions %v", a.name, going)
+	m.addTrace("%s deletes the versions %v", a.name, going)
 	for _, v := range going {
 		var got answer
 		m.write(job{}, []string{v.Key}, func() { got = m.s3(a, http.MethodDelete, v.Key+"?versionId="+v.ID, "") })
@@ -548,7 +548,7 @@ func (m *model) moveDirectory() {
 	if within(from, to) || within(to, from) {
 		return
 	}
-	m.note("move %s to %s", from, to)
+	m.addTrace("move %s to %s", from, to)
 	owner := m.accounts[0]
 	m.write(job{}, []string{from, to}, func() {
 		m.web(owner, http.MethodDelete, "/v1/files"+to+"?recursive=true", "")
@@ -559,7 +559,7 @@ func (m *model) moveDirectory() {
 
 func (m *model) copyBucket() {
 	owner, to := m.accounts[0], "/archive"
-	m.note("copy /inbox, which has a lifecycle rule")
+	m.addTrace("copy /inbox, which has a lifecycle rule")
 	const rule = "<LifecycleConfiguration><Rule><Filter/><Status>Enabled</Status><Expiration><Days>9999</Days></Expiration></Rule></LifecycleConfiguration>"
 	m.write(job{}, []string{to}, func() {
 		m.s3(m.accounts[1], http.MethodPut, "/inbox?lifecycle=", rule)
@@ -573,7 +573,7 @@ func (m *model) copyBucket() {
 func (m *model) restore() {
 	a, from := pick(m, m.accounts...), pick(m, m.states...)
 	to, own := m.pathIn(a)
-	m.note("%s restores %s from %d", a.name, to, from.revision)
+	m.addTrace("%s restores %s from %d", a.name, to, from.revision)
 	known := maps.Clone(m.everIn[a.name])
 	var got answer
 	m.write(job{}, []string{to}, func() { got = m.post(a, "/v1/restore", map[string]any{"paths": []string{own}, "at": from.revision}) })
@@ -589,7 +589,7 @@ func (m *model) share() {
 		return
 	}
 	target := pick(m, slices.Sorted(maps.Keys(at.files))...)
-	m.note("share %s at %d", target, at.revision)
+	m.addTrace("share %s at %d", target, at.revision)
 	var made struct{ Path string }
 	got := m.post(m.accounts[0], "/v1/shares", map[string]any{"path": target, "at": at.revision})
 	m.must(json.Unmarshal([]byte(got.body), &made))
@@ -602,12 +602,12 @@ func (m *model) share() {
 
 func (m *model) tag() {
 	m.tagged = pick(m, m.states...).revision
-	m.note("tag %d", m.tagged)
+	m.addTrace("tag %d", m.tagged)
 	m.write(job{}, nil, func() { m.succeeds("tag", m.file, "kept", "--at", fmt.Sprint(m.tagged)) })
 }
 
 func (m *model) push() {
-	m.note("push")
+	m.addTrace("push")
 	m.write(job{}, nil, func() { m.succeeds("push", m.file, "file://"+m.dir+"/bucket?sync=false") })
 	m.pushed = m.latest()
 }
@@ -616,7 +616,7 @@ func (m *model) push() {
 func (m *model) pin() {
 	m.unpin()
 	m.pinned = pick(m, m.states...).revision
-	m.note("read %d", m.pinned)
+	m.addTrace("read %d", m.pinned)
 	db, err := stardust.Open(m.file, m.env().Options(true))
 	m.must(err)
 	m.unpin = func() { _ = db.Close() } // which ends the pin, and may be called again
@@ -627,7 +627,7 @@ func (m *model) pin() {
 }
 
 func (m *model) restart() {
-	m.note("the server is killed")
+	m.addTrace("the server is killed")
 	m.unpin()
 	m.pinned = 0
 	m.write(job{}, nil, m.kill)
@@ -639,7 +639,7 @@ func (m *model) anyRules() rules {
 
 func (m *model) forget() {
 	r := m.anyRules()
-	m.note("forget %+v", r)
+	m.addTrace("forget %+v", r)
 	stay := m.mustStay(r, r.within)
 	m.succeeds(append([]string{"forget", m.file}, r.flags()...)...)
 	m.checkPast(stay)
@@ -647,7 +647,7 @@ func (m *model) forget() {
 
 func (m *model) savePolicy() {
 	m.policy = m.anyRules()
-	m.note("save %+v", m.policy)
+	m.addTrace("save %+v", m.policy)
 	policy := &stardust.ForgetOptions{KeepLast: m.policy.last, KeepDaily: m.policy.daily, KeepWithin: m.policy.within}
 	m.write(job{}, nil, func() { m.must(m.db.SetRetention(m.Context(), policy)) })
 }
@@ -656,7 +656,7 @@ func (m *model) applyPolicy() {
 	if m.policy == (rules{}) {
 		m.savePolicy()
 	}
-	m.note("the server applies its policy")
+	m.addTrace("the server applies its policy")
 	stay := m.mustStay(m.policy, cmp.Or(m.policy.within, 24*time.Hour))
 	log := m.expire()
 	if m.checkPast(stay) && !strings.Contains(log, "forgot") {
@@ -666,7 +666,7 @@ func (m *model) applyPolicy() {
 
 func (m *model) purge() {
 	target := pick(m, m.anyFile(), "/backups/secret-etc")
-	m.note("purge %s", target)
+	m.addTrace("purge %s", target)
 	code, stdout, _ := m.command("forget", m.file, "--path", target, "--json")
 	var report struct{ Paths []string }
 	if code == 0 {

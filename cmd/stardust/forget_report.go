@@ -111,7 +111,7 @@ func (f *forget) print(e *env, s *open.Session, report *stardust.PurgeReport) {
 	for _, id := range f.endSeries {
 		e.Printf("%s the series %s; from now on, newer runs of any job can make its runs expire.\n", f.tense("Ended", "Would end"), e.Name(id))
 	}
-	f.printPlaces(e)
+	f.printRemotes(e)
 	if f.hasRules() || !f.given {
 		for _, series := range report.Series {
 			if f.In != "" && series.Rule == noRule && series.Kept == series.Runs {

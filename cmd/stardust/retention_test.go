@@ -500,20 +500,20 @@ func TestAFileIsDetachedFromOnePlace(t *testing.T) {
 	need.NoRace(t)
 	need.NotOnWindows(t, need.NoGuests)
 	w := newWorld(t, "detach")
-	places := []string{"file://" + w.dir + "/first", "file://" + w.dir + "/second", w.dir + "/usb.db"}
-	for i, place := range places {
+	remotes := []string{"file://" + w.dir + "/first", "file://" + w.dir + "/second", w.dir + "/usb.db"}
+	for i, remote := range remotes {
 		revision := w.importText("/home", fmt.Sprint(i))
-		w.do("push", place)
-		w.says(0, []string{"info", w.file}, fmt.Sprintf("%s, for which revision %d stays", place, revision))
+		w.do("push", remote)
+		w.says(0, []string{"info", w.file}, fmt.Sprintf("%s, for which revision %d stays", remote, revision))
 	}
 	w.importText("/home", "3")
 	w.must(os.RemoveAll(w.dir + "/second"))
-	w.says(0, w.forgetWith("--keep-last", "1", "-n"), places...)
-	w.says(1, w.forgetWith("--detach", "elsewhere"), places...)
-	w.says(0, w.forgetWith("--detach", places[1]), "Detached from "+places[1], "Nothing to forget")
+	w.says(0, w.forgetWith("--keep-last", "1", "-n"), remotes...)
+	w.says(1, w.forgetWith("--detach", "elsewhere"), remotes...)
+	w.says(0, w.forgetWith("--detach", remotes[1]), "Detached from "+remotes[1], "Nothing to forget")
 	w.do("forget", "--keep-last", "1")
 	w.keeps("/home/f", "0", "2", "3")
-	w.do("forget", "--keep-last", "1", "--detach", places[2])
+	w.do("forget", "--keep-last", "1", "--detach", remotes[2])
 	w.keeps("/home/f", "0", "3")
 	w.do("forget", "--detach")
 	w.do("forget", "--keep-last", "1")

@@ -201,8 +201,8 @@ func (r *revision) warn(db *stardust.DB, number int64, t *ui.Terminal) {
 
 // warnRescued says if a repair has brought a revision back, unless the command reads only where its run wrote.
 func (r *revision) warnRescued(db *stardust.DB, number int64, say func(string, ...any)) {
-	note, _ := db.Replica().Annotation(context.Background(), tree.AttributeRescuing, number) // damage is the command's to find
-	if note.Value == nil {
+	annotation, _ := db.Replica().Annotation(context.Background(), tree.AttributeRescuing, number) // damage is the command's to find
+	if annotation.Value == nil {
 		return
 	}
 	var destinations []string
@@ -232,10 +232,10 @@ func (r *revision) warnUnfinished(db *stardust.DB, number int64, say func(string
 	}
 	for len(runs) > 0 { // one line for the destinations of a run
 		last := runs[0].LastFinished
-		var places []string
+		var destinations []string
 		for _, run := range runs {
 			if run.LastFinished == last {
-				places = append(places, ui.Quote(run.Destination))
+				destinations = append(destinations, ui.Quote(run.Destination))
 			}
 		}
 		runs = slices.DeleteFunc(runs, func(run stardust.UnfinishedRun) bool { return run.LastFinished == last })
@@ -244,7 +244,7 @@ func (r *revision) warnUnfinished(db *stardust.DB, number int64, say func(string
 			advice = fmt.Sprintf("--at %d reads the last finished one", last)
 		}
 		say("warning: %s is revision %d, in the middle of a run into %s, so files may be missing; %s",
-			cmp.Or(r.text, history.Latest), number, strings.Join(places, ", "), advice)
+			cmp.Or(r.text, history.Latest), number, strings.Join(destinations, ", "), advice)
 	}
 }
 
@@ -332,10 +332,10 @@ func wroteTo(db *stardust.DB, t *stardust.Transaction, path string) bool {
 func isReplaced(db *stardust.DB, lost *stardust.Transaction, number int64) bool {
 	destinations := destinationsOf(lost)
 	for _, name := range (&tree.RunInfo{Destinations: destinations}).Attributes() {
-		note, _ := db.Replica().Annotation(context.Background(), name, number)
-		mark, _ := tree.ParseRunInfo(note.Value)
-		when, _ := db.RevisionTime(note.Revision)
-		if !mark.Finished || mark.Adds || !when.After(lost.Time) {
+		annotation, _ := db.Replica().Annotation(context.Background(), name, number)
+		runInfo, _ := tree.ParseRunInfo(annotation.Value)
+		when, _ := db.RevisionTime(annotation.Revision)
+		if !runInfo.Finished || runInfo.Adds || !when.After(lost.Time) {
 			return false
 		}
 	}

@@ -118,8 +118,8 @@ func (t *transferFlags) summarize(ctx context.Context, e *env, verb, where strin
 			r.Created, r.Updated, rare, r.Unchanged, r.Skipped, r.Failed, excluded)
 	}
 	if err != nil {
-		note := fmt.Sprintf("%s done so far; run the same command again to continue", ui.Files(done(r)))
-		return ui.Stopped(ctx, err, note)
+		outcome := fmt.Sprintf("%s done so far; run the same command again to continue", ui.Files(done(r)))
+		return ui.Stopped(ctx, err, outcome)
 	}
 	return nil
 }
@@ -135,14 +135,14 @@ func leftOut(r *stardust.TransferReport) error {
 // done returns how many files a transfer has done.
 func done(r *stardust.TransferReport) int64 { return r.Created + r.Updated + r.Moved + r.Unchanged }
 
-// changeLine is a change as log and diff print them. Place returns the path to print
-// for a path within the transfer.
-func changeLine(e *env, place func(string) string, c *stardust.TransferChange) string {
-	line := mark(history.Action(c.Action)) + " "
+// changeLine formats a change as log and diff print it. displayPath returns the path to print for a path within the
+// transfer.
+func changeLine(e *env, displayPath func(string) string, c *stardust.TransferChange) string {
+	line := actionSign(history.Action(c.Action)) + " "
 	if c.From != "" {
-		line += e.Name(place(c.From)) + " -> "
+		line += e.Name(displayPath(c.From)) + " -> "
 	}
-	line += e.Name(place(c.Path))
+	line += e.Name(displayPath(c.Path))
 	if c.Directory {
 		line += "/"
 	}
@@ -150,11 +150,11 @@ func changeLine(e *env, place func(string) string, c *stardust.TransferChange) s
 }
 
 // change returns the callback that prints changes in a dry run.
-func (t *transferFlags) change(e *env, place func(string) string, dry bool) func(stardust.TransferChange) {
+func (t *transferFlags) change(e *env, displayPath func(string) string, dry bool) func(stardust.TransferChange) {
 	if !dry || t.json {
 		return nil
 	}
-	return func(c stardust.TransferChange) { e.Println(changeLine(e, place, &c)) }
+	return func(c stardust.TransferChange) { e.Println(changeLine(e, displayPath, &c)) }
 }
 
 // outcome is a transfer's report as --json prints it.
@@ -313,8 +313,8 @@ func (p *preserve) noticeOmitted(e *env, omitted stardust.Omitted, again string)
 	}
 }
 
-// mark returns the sign that stands for an action before a path.
-func mark(action history.Action) string {
+// actionSign returns the sign that stands for an action before a path.
+func actionSign(action history.Action) string {
 	switch action {
 	case history.Created:
 		return "+"

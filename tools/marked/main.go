@@ -1,9 +1,9 @@
-// Command marked finds the tests that call one of package need's marks, such as NoRace. It
-// prints a pattern for "go test -run" or "-skip", and then their packages, a line each:
+// Command marked finds the tests that call one of package need's directives, such as NoRace. It prints a pattern
+// for "go test -run" or "-skip", and then their packages, a line each:
 //
 //	go test -run $(go run ./tools/marked AlsoEncrypted)
 //
-// It fails when no test has the mark, or when something other than a test calls it.
+// It fails when no test calls the directive, or when something other than a test calls it.
 package main
 
 import (
@@ -31,8 +31,8 @@ func main() {
 	fmt.Printf("^(%s)$\n%s\n", strings.Join(tests, "|"), strings.Join(packages, "\n"))
 }
 
-// find returns the names and the packages of the tests with a mark, sorted.
-func find(tree fs.FS, mark string) (tests, packages []string, err error) {
+// find returns the names and the packages of the tests that call a directive, sorted.
+func find(tree fs.FS, directive string) (tests, packages []string, err error) {
 	err = fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -46,14 +46,14 @@ func find(tree fs.FS, mark string) (tests, packages []string, err error) {
 		if err != nil {
 			return err
 		}
-		found, err := callers(name, source, mark)
+		found, err := callers(name, source, directive)
 		if len(found) > 0 {
 			tests, packages = append(tests, found...), append(packages, "./"+path.Dir(name))
 		}
 		return err
 	})
 	if err == nil && len(tests) == 0 {
-		err = fmt.Errorf("no test calls need.%s", mark)
+		err = fmt.Errorf("no test calls need.%s", directive)
 	}
 	slices.Sort(tests)
 	slices.Sort(packages)
@@ -61,27 +61,27 @@ func find(tree fs.FS, mark string) (tests, packages []string, err error) {
 }
 
 // callers returns the tests of a file that call need's function of a name.
-func callers(name string, source []byte, mark string) (tests []string, err error) {
+func callers(name string, source []byte, directive string) (tests []string, err error) {
 	file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
 	if err != nil {
 		return nil, err
 	}
 	for _, declaration := range file.Decls {
 		function, ok := declaration.(*ast.FuncDecl)
-		if !ok || !calls(function, mark) {
+		if !ok || !calls(function, directive) {
 			continue
 		}
 		if !strings.HasPrefix(function.Name.Name, "Test") {
-			return nil, fmt.Errorf("%s: %s calls need.%s, which only a test itself can", name, function.Name.Name, mark)
+			return nil, fmt.Errorf("%s: %s calls need.%s, which only a test itself can", name, function.Name.Name, directive)
 		}
 		tests = append(tests, function.Name.Name)
 	}
 	return tests, nil
 }
 
-func calls(function *ast.FuncDecl, mark string) bool {
+func calls(function *ast.FuncDecl, directive string) bool {
 	for node := range ast.Preorder(function) {
-		if selector, ok := node.(*ast.SelectorExpr); ok && selector.Sel.Name == mark {
+		if selector, ok := node.(*ast.SelectorExpr); ok && selector.Sel.Name == directive {
 			if from, ok := selector.X.(*ast.Ident); ok && from.Name == "need" {
 				return true
 			}

@@ -17,16 +17,16 @@ func TestMarksAreFoundInTestsAlone(t *testing.T) {
 	if err != nil || !slices.Equal(tests, []string{"TestA", "TestB"}) || !slices.Equal(packages, []string{"./.", "./b"}) {
 		t.Errorf("%v in %v, %v", tests, packages, err)
 	}
-	for _, mark := range []string{"Long", "Misspelled"} {
-		if _, _, err := find(tree, mark); err == nil {
-			t.Errorf("%s: no error", mark)
+	for _, directive := range []string{"Long", "Misspelled"} {
+		if _, _, err := find(tree, directive); err == nil {
+			t.Errorf("%s: no error", directive)
 		}
 	}
 }
 
 func TestTheProjectsOwnMarksCanBeListed(t *testing.T) {
-	for _, mark := range []string{"NoRace", "BeforeRelease", "AlsoEncrypted", "Long"} {
-		if _, _, err := find(os.DirFS("../.."), mark); err != nil {
+	for _, directive := range []string{"NoRace", "BeforeRelease", "AlsoEncrypted", "Long"} {
+		if _, _, err := find(os.DirFS("../.."), directive); err != nil {
 			t.Error(err)
 		}
 	}

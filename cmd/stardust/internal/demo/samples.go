@@ -140,11 +140,11 @@ func (p *samples) edit() error {
 }
 
 func (p *samples) write(name string, data []byte) error {
-	place := filepath.Join(p.dir, filepath.FromSlash(name))
-	if err := os.MkdirAll(filepath.Dir(place), 0o777); err != nil {
+	localPath := filepath.Join(p.dir, filepath.FromSlash(name))
+	if err := os.MkdirAll(filepath.Dir(localPath), 0o777); err != nil {
 		return err
 	}
-	return os.WriteFile(place, data, 0o666)
+	return os.WriteFile(localPath, data, 0o666)
 }
 
 // bytes returns how many bytes the files have by now.

@@ -63,12 +63,12 @@ func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.
 func (o *Opener) openReplica(ctx context.Context, db *Database, at Remote, raw objectstore.Store, from bucketdb.StoreFunc, options *stardust.Options) error {
 	log := o.ServiceLogger()
 	var plain atomic.Bool
-	noting := func(ctx context.Context, file *stardust.DB) (objectstore.Store, error) {
+	recordingEncryption := func(ctx context.Context, file *stardust.DB) (objectstore.Store, error) {
 		store, err := from(ctx, file)
 		plain.Store(!isEncrypted(store))
 		return store, err
 	}
-	r, err := bucketdb.OpenReplica(ctx, noting, bucketdb.ReplicaOptions{
+	r, err := bucketdb.OpenReplica(ctx, recordingEncryption, bucketdb.ReplicaOptions{
 		Cache: *at.Cache(raw), Path: db.File, Database: *options, OpenFile: o.openAsking, Timeout: o.Outage.silence(),
 		Problem: func(err error) { log.Warn("bucket", "error", err) },
 		Warning: func(err error) { o.Warn("warning: %s", ui.Explain(at.WithChoices(err))) },

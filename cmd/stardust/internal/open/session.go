@@ -205,10 +205,10 @@ func closeFailure(file string, err error) error {
 }
 
 // OnFullDisk says which disk is full.
-func OnFullDisk(place string, err error) error {
+func OnFullDisk(location string, err error) error {
 	var e *stardust.Error
 	if errors.As(err, &e) && e.Code == stardust.CodeNoSpace {
-		return ui.About(ui.Quote(place), err)
+		return ui.About(ui.Quote(location), err)
 	}
 	return err
 }

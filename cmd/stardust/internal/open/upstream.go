@@ -296,7 +296,7 @@ func (o *Opener) writeUpstream(ctx context.Context, file string, options *stardu
 		return nil, err
 	}
 	db := &Database{File: file, ends: []func() error{end}}
-	if err := o.checkNewSide(ctx, store, file, options); err != nil {
+	if err := o.checkCreation(ctx, store, file, options); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	if err := o.openReplica(ctx, db, Remote{Text: o.Upstream}, store, o.unlocking(store), options); err != nil {
@@ -321,8 +321,8 @@ func (o *Opener) upstreamFailure(file string, err error) error {
 	return AboutStore(o.Upstream, err)
 }
 
-// checkNewSide refuses to make the file, or the database at --upstream, against what the flags say.
-func (o *Opener) checkNewSide(ctx context.Context, store objectstore.Store, file string, options *stardust.Options) error {
+// checkCreation refuses to make the file, or the database at --upstream, against what the flags say.
+func (o *Opener) checkCreation(ctx context.Context, store objectstore.Store, file string, options *stardust.Options) error {
 	encrypts := options.Encryption.Required()
 	if !o.Keys.Given() && !o.NoCreate && !encrypts {
 		return nil
@@ -361,7 +361,7 @@ func (o *Opener) audit(ctx context.Context, db *bucketdb.Replica) error {
 	return nil
 }
 
-// RecordPush notes a place in the file, so that push and pull remember it.
+// RecordPush records a remote in the file, so that push and pull remember it.
 func (o *Opener) RecordPush(db *stardust.DB, to Remote) {
 	name, err := to.Absolute()
 	if err == nil {

@@ -56,19 +56,19 @@ func IsSilent(err error) bool {
 
 // stoppedError is an interruption, with what the person should know about it.
 type stoppedError struct {
-	note string
-	err  error
+	outcome string
+	err     error
 }
 
-func (s *stoppedError) Error() string { return s.note }
+func (s *stoppedError) Error() string { return s.outcome }
 func (s *stoppedError) Unwrap() error { return s.err }
 
-// Stopped adds a note to err when ctx was interrupted.
-func Stopped(ctx context.Context, err error, note string) error {
+// Stopped adds outcome, which says what became of the work, to err when ctx was interrupted.
+func Stopped(ctx context.Context, err error, outcome string) error {
 	if err == nil || ctx.Err() == nil {
 		return err
 	}
-	return &stoppedError{note, err}
+	return &stoppedError{outcome, err}
 }
 
 // ExitCode returns the exit code that an error means.
@@ -93,12 +93,12 @@ func Complaint(code int, err error) string {
 	if code != ExitInterrupted {
 		return Explain(err)
 	}
-	// The innermost note knows most.
-	note := "unfinished work was discarded"
+	// The innermost outcome is the most specific.
+	outcome := "unfinished work was discarded"
 	for s := (*stoppedError)(nil); errors.As(err, &s); err = s.err {
-		note = s.note
+		outcome = s.outcome
 	}
-	return "interrupted; " + note
+	return "interrupted; " + outcome
 }
 
 // The exit codes.
