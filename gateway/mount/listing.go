@@ -100,7 +100,7 @@ func (l *listing) begin() {
 // node, which stays in memory until the kernel forgets it.
 const maxDescribed = 4096
 
-// Lookup implements fs.FileLookuper. Only a listing of the past has attributes; see places.go.
+// Lookup implements fs.FileLookuper. Only a listing of the past has attributes; see paths.go.
 func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -87,7 +87,7 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 			DisableSplice:     true,                    // reads are answered from memory
 			Logger:            slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		},
-		// No EntryTimeout: see places.go.
+		// No EntryTimeout: see paths.go.
 		AttrTimeout: &second, NullPermissions: true,
 		UID: s.uid, GID: s.gid,
 		RootStableAttr: &fs.StableAttr{Ino: number(0, 0)},

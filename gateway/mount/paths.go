@@ -43,7 +43,7 @@ func (v *view) pathOf(entity int64) (string, error) {
 	return "/" + strings.Join(names, "/"), err
 }
 
-// see notes where a file is that a program is about to change.
+// see records the path of a file that a program is about to change.
 func (f *file) see() {
 	f.view.renaming.RLock()
 	defer f.view.renaming.RUnlock()
