@@ -17,37 +17,37 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// reader reads bytes of a local copy at offsets within the object.
-type reader interface {
-	// readAt fills p, which lies within the object, or fails.
+// copyReader reads bytes of a local copy at offsets within the object.
+type copyReader interface {
+	// readAt fills p completely, or fails. The range must lie within the object.
 	readAt(p []byte, off int64) error
 	close() error
 }
 
-// body is what a local Get returns: a Body over a reader, in one allocation
-// with the result, since both are made on every read.
+// localBody is the Body of a Get that is served from a local copy. It embeds the GetResult, so that each read needs
+// one allocation for both.
 //
-// It is an io.ReadSeeker, an io.ReaderAt and an io.WriterTo besides; offsets
-// count from the first byte of the range that was asked for.
-type body struct {
-	reader reader
-	start  int64 // of the object
-	size   int64 // of the body
-	at     int64 // of the body
+// It also implements io.ReadSeeker, io.ReaderAt and io.WriterTo. Offsets count from the first byte of the requested
+// range.
+type localBody struct {
+	reader copyReader
+	start  int64 // object offset of the body's first byte
+	size   int64 // length of the body in bytes
+	offset int64 // position of the next Read, relative to start
 	closed atomic.Bool
 	result objectstore.GetResult
 }
 
-func (b *body) Read(p []byte) (int, error) {
-	n, err := b.ReadAt(p[:min(int64(len(p)), max(0, b.size-b.at))], b.at)
-	b.at += int64(n)
+func (b *localBody) Read(p []byte) (int, error) {
+	n, err := b.ReadAt(p[:min(int64(len(p)), max(0, b.size-b.offset))], b.offset)
+	b.offset += int64(n)
 	if err == nil && n == 0 && len(p) > 0 {
 		err = io.EOF
 	}
 	return n, err
 }
 
-func (b *body) ReadAt(p []byte, off int64) (int, error) {
+func (b *localBody) ReadAt(p []byte, off int64) (int, error) {
 	switch {
 	case b.closed.Load():
 		return 0, os.ErrClosed
@@ -68,11 +68,11 @@ func (b *body) ReadAt(p []byte, off int64) (int, error) {
 	return len(p), end
 }
 
-func (b *body) Seek(offset int64, whence int) (int64, error) {
+func (b *localBody) Seek(offset int64, whence int) (int64, error) {
 	switch whence {
 	case io.SeekStart:
 	case io.SeekCurrent:
-		offset += b.at
+		offset += b.offset
 	case io.SeekEnd:
 		offset += b.size
 	default:
@@ -81,14 +81,14 @@ func (b *body) Seek(offset int64, whence int) (int64, error) {
 	if offset < 0 {
 		return 0, fmt.Errorf("%w: seek to %d", os.ErrInvalid, offset)
 	}
-	b.at = offset
+	b.offset = offset
 	return offset, nil
 }
 
-// WriteTo copies in large pieces; io.Copy uses it.
-func (b *body) WriteTo(w io.Writer) (written int64, err error) {
-	buffer := make([]byte, min(source.CopySize, max(0, b.size-b.at)))
-	for b.at < b.size {
+// WriteTo implements io.WriterTo, so that io.Copy uses a large buffer.
+func (b *localBody) WriteTo(w io.Writer) (written int64, err error) {
+	buffer := make([]byte, min(source.CopyBufferSize, max(0, b.size-b.offset)))
+	for b.offset < b.size {
 		n, err := b.Read(buffer)
 		if n > 0 {
 			m, err := w.Write(buffer[:n])
@@ -104,73 +104,73 @@ func (b *body) WriteTo(w io.Writer) (written int64, err error) {
 	return written, nil
 }
 
-func (b *body) Close() error {
+func (b *localBody) Close() error {
 	if b.closed.Swap(true) {
 		return nil
 	}
 	return b.reader.close()
 }
 
-// plainReader reads an open file, unchecked.
-type plainReader struct {
+// uncheckedReader reads the open file of a local copy without verifying checksums.
+type uncheckedReader struct {
 	m    *Mirror
-	h    *local.OpenFile
+	file *local.OpenFile
 	path objectstore.Path
 }
 
-func (r *plainReader) readAt(p []byte, off int64) error {
-	err := r.m.local.Files.Read(r.h, p, off)
+func (r *uncheckedReader) readAt(p []byte, off int64) error {
+	err := r.m.local.Files.Read(r.file, p, off)
 	if err == nil {
 		return nil
 	}
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		r.m.discard(r.path, reason{cause: truncated, of: r.h.Entry})
+		r.m.discard(r.path, discardReason{cause: causeTruncated, entry: r.file.Entry})
 	}
-	r.m.local.Tally.Errors.Add(1)
-	return r.m.fail("read", r.path, local.Fail("read the local copy", r.path, err))
+	r.m.local.ErrorCounts.IOErrors.Add(1)
+	return r.m.wrapError("read", r.path, local.WrapError("read the local copy", r.path, err))
 }
 
-func (r *plainReader) close() error { return r.m.local.Files.Release(r.h) }
+func (r *uncheckedReader) close() error { return r.m.local.Files.Release(r.file) }
 
-// plainBody is everything that a read without verification needs, in one
-// allocation. With a file of the operating system it is an objectstore.FileBody.
-type plainBody struct {
-	body
+// uncheckedBody combines the body and the reader of an unverified read in one allocation. If the file is an
+// *os.File, uncheckedBody serves as an objectstore.FileBody.
+type uncheckedBody struct {
+	localBody
 	file   *os.File
-	reader plainReader
+	reader uncheckedReader
 }
 
 // File implements objectstore.FileBody.
-func (b *plainBody) File() *os.File {
-	// Whoever sends the file cannot tell us that it ended early. A seek within a regular file
-	// can't fail.
-	if size, _ := b.file.Seek(0, io.SeekEnd); size < b.reader.h.Entry.Size {
-		b.reader.m.discard(b.reader.path, reason{cause: truncated, of: b.reader.h.Entry})
+func (b *uncheckedBody) File() *os.File {
+	// Check for truncation here, because the caller that sends the file cannot report an early end to the mirror. A
+	// seek within a regular file cannot fail.
+	if size, _ := b.file.Seek(0, io.SeekEnd); size < b.reader.file.Entry.Size {
+		b.reader.m.discard(b.reader.path, discardReason{cause: causeTruncated, entry: b.reader.file.Entry})
 	}
 	_, _ = b.file.Seek(b.start, io.SeekStart)
 	return b.file
 }
 
-// openBody returns the result of a read of [start, end) of the local copy of path
-// that h is open on. The result's Body owns h. version is the one that the caller has named, if any.
+// openBody returns the result of reading the range [start, end) from h, an open file of the local copy of path. The
+// result's Body takes ownership of h. version is the version id that the caller requested, or empty.
 func (m *Mirror) openBody(ctx context.Context, path objectstore.Path, version string, h *local.OpenFile, start, end int64) *objectstore.GetResult {
 	if m.options.Verify || m.options.DiskTimeout > 0 {
 		return m.openVerified(ctx, path, version, h, start, end)
 	}
-	b := &plainBody{reader: plainReader{m, h, path}}
-	b.body.reader, b.start, b.size = &b.reader, start, end-start
-	describe(&b.result, path, h.Entry, start, end)
+	b := &uncheckedBody{reader: uncheckedReader{m, h, path}}
+	b.localBody.reader, b.start, b.size = &b.reader, start, end-start
+	fillResult(&b.result, path, h.Entry, start, end)
 	if file, ok := h.File.(vfs.OSFile); ok {
 		b.file = file.File()
 		b.result.Body = b
 	} else {
-		b.result.Body = &b.body
+		b.result.Body = &b.localBody
 	}
 	return &b.result
 }
 
-// describe fills in a GetResult without a Body.
-func describe(result *objectstore.GetResult, path objectstore.Path, e *local.Entry, start, end int64) {
+// fillResult sets all fields of result except Body, from the index entry e and the range [start, end).
+func fillResult(result *objectstore.GetResult, path objectstore.Path, e *local.Entry, start, end int64) {
 	result.Meta = e.Meta(path)
 	result.Start, result.End, result.Headers = start, end, e.Headers()
 	if e.Attributes != nil {
@@ -178,32 +178,33 @@ func describe(result *objectstore.GetResult, path objectstore.Path, e *local.Ent
 	}
 }
 
-// verifiedReader reads an open file, and with Options.Verify checks every block that it touches. Damage
-// is a miss: the copy is dropped, and the read goes on without it (body.go). So does a read that
-// meets a stalled disk, but its copy stays.
+// verifiedReader reads the open file of a local copy, and with Options.Verify checks every block that it touches.
+// If the copy is damaged, the copy is dropped, and the read continues through a fallbackReader. A read that hits a
+// stalled disk falls back too, but the copy is retained.
 type verifiedReader struct {
 	m       *Mirror
-	ctx     context.Context //nolint:containedctx // that of the Get whose body this is
+	ctx     context.Context //nolint:containedctx // the context of the Get that returned this body
 	path    objectstore.Path
-	version string // GetOptions.Version of the read
-	end     int64  // of the read
+	version string // the version id that the caller requested, or empty
+	end     int64  // object offset at which the read ends
 
-	mu     sync.RWMutex
-	h      *local.OpenFile // nil after damage, and after close
-	rest   *damagedRest    // nil before damage
-	closed bool
+	mu       sync.RWMutex
+	file     *local.OpenFile // nil after damage was found, and after close
+	fallback *fallbackReader // nil until damage is found
+	closed   bool
 }
 
-// verifiedBody is a body over a verifiedReader, in one allocation.
+// verifiedBody combines a localBody and its verifiedReader in one allocation.
 type verifiedBody struct {
-	body
+	localBody
 	reader verifiedReader
 }
 
+// openVerified is like openBody, but the Body falls back to the remote if the copy is damaged or the disk stalls.
 func (m *Mirror) openVerified(ctx context.Context, path objectstore.Path, version string, h *local.OpenFile, start, end int64) *objectstore.GetResult {
-	b := &verifiedBody{reader: verifiedReader{m: m, ctx: ctx, path: path, version: version, end: end, h: h}}
-	b.body.reader, b.start, b.size = &b.reader, start, end-start
-	describe(&b.result, path, h.Entry, start, end)
+	b := &verifiedBody{reader: verifiedReader{m: m, ctx: ctx, path: path, version: version, end: end, file: h}}
+	b.localBody.reader, b.start, b.size = &b.reader, start, end-start
+	fillResult(&b.result, path, h.Entry, start, end)
 	b.result.Body = b
 	return &b.result
 }
@@ -211,7 +212,7 @@ func (m *Mirror) openVerified(ctx context.Context, path objectstore.Path, versio
 func (r *verifiedReader) readAt(p []byte, off int64) error {
 	var damage error
 	r.mu.RLock()
-	h := r.h
+	h := r.file
 	if h != nil {
 		damage = r.m.local.Files.Read(h, p, off)
 	}
@@ -219,34 +220,34 @@ func (r *verifiedReader) readAt(p []byte, off int64) error {
 	if h != nil && damage == nil {
 		return nil
 	}
-	rest := r.leaveCopy(damage)
+	rest := r.switchToFallback(damage)
 	if rest == nil {
-		return r.m.fail("read", r.path, draft.ErrClosedBody)
+		return r.m.wrapError("read", r.path, draft.ErrClosedBody)
 	}
 	if err := rest.readAt(p, off); err != nil {
-		bump(&r.m.counters.HealFailures, 1)
-		return r.m.fail("read", r.path, fmt.Errorf("the local copy is damaged, and the remote cannot take its place: %w", err))
+		addToCounter(&r.m.counters.HealFailures, 1)
+		return r.m.wrapError("read", r.path, fmt.Errorf("the local copy is damaged, and the remote cannot take its place: %w", err))
 	}
 	if h != nil && !errors.Is(damage, ErrDiskStalled) {
-		bump(&r.m.counters.Heals, 1)
+		addToCounter(&r.m.counters.Heals, 1)
 	}
 	return nil
 }
 
-// leaveCopy drops the damaged copy, once, and returns what is read in its place. It returns nil
-// if the body is closed.
-func (r *verifiedReader) leaveCopy(damage error) *damagedRest {
+// switchToFallback drops the damaged copy on its first call, and returns the fallbackReader that replaces the copy.
+// It returns nil if the body is closed.
+func (r *verifiedReader) switchToFallback(damage error) *fallbackReader {
 	r.mu.Lock()
-	h := r.h
-	r.h = nil
+	h := r.file
+	r.file = nil
 	if h != nil {
-		r.rest = r.m.newDamagedRest(r.ctx, r.path, r.version, h.Entry, r.end, damage)
+		r.fallback = r.m.newFallbackReader(r.ctx, r.path, r.version, h.Entry, r.end, damage)
 	}
-	rest, closed := r.rest, r.closed
+	rest, closed := r.fallback, r.closed
 	r.mu.Unlock()
 	if h != nil {
-		_ = r.m.local.Files.Discard(h) // first, since an open file keeps its space
-		r.m.discard(r.path, damaged(h.Entry, damage))
+		_ = r.m.local.Files.Discard(h) // close first, since an open file still occupies disk space
+		r.m.discard(r.path, damagedReason(h.Entry, damage))
 	}
 	if closed {
 		return nil
@@ -256,8 +257,8 @@ func (r *verifiedReader) leaveCopy(damage error) *damagedRest {
 
 func (r *verifiedReader) close() error {
 	r.mu.Lock()
-	h, rest := r.h, r.rest
-	r.h, r.closed = nil, true
+	h, rest := r.file, r.fallback
+	r.file, r.closed = nil, true
 	r.mu.Unlock()
 	if rest != nil {
 		rest.close()
@@ -268,128 +269,133 @@ func (r *verifiedReader) close() error {
 	return r.m.local.Files.Release(h)
 }
 
-// damagedRest goes on with a read whose copy is damaged, in the same version. It takes its bytes from
-// the first of these that has them:
+// fallbackReader continues a read whose local copy is damaged, without changing the object version. It takes the
+// bytes from the first of these sources that has them:
 //
-//  1. the copy that has replaced the damaged one;
-//  2. the path's draft, which it shares with other readers and with the download;
-//  3. a GET of its own, which needs nothing of the disk.
+//  1. the copy that has replaced the damaged copy;
+//  2. the path's draft, which is shared with other readers and with the download;
+//  3. a GET of its own, which does not use the disk.
 //
-// None of them waits for the path's turn: a write that holds it may be waiting for this read.
-type damagedRest struct {
+// No source waits for the path lock, because a write that holds the lock may be waiting for this read.
+type fallbackReader struct {
 	m      *Mirror
-	ctx    context.Context //nolint:containedctx // that of the Get whose body this is
+	ctx    context.Context //nolint:containedctx // the context of the Get that returned this body
 	cancel context.CancelFunc
 	path   objectstore.Path
-	entry  *local.Entry // of the damaged copy
+	entry  *local.Entry // the index entry of the damaged copy
 
-	busy     chan struct{} // has an element while the fields below are in use
-	copy     *local.OpenFile
-	draft    *draft.Reader
-	taken    draft.Span // what the caller has got from draft
-	takenSum uint32     // the CRC32C of that
-	alone    bool       // sharing has failed
-	remote   source.Reader
+	readLock      chan struct{} // a mutex in the form of a channel; guards the fields below
+	newCopy       *local.OpenFile
+	draft         *draft.Reader
+	draftBytes    draft.Span // the byte range that the caller has received from draft
+	draftBytesCRC uint32     // the CRC32C of the bytes in draftBytes
+	isRemoteOnly  bool       // neither a new copy nor a draft could serve the read
+	remote        source.Reader
 }
 
-func (m *Mirror) newDamagedRest(ctx context.Context, path objectstore.Path, id string, e *local.Entry, end int64, damage error) *damagedRest {
+func (m *Mirror) newFallbackReader(ctx context.Context, path objectstore.Path, id string, e *local.Entry, end int64, damage error) *fallbackReader {
 	ctx, cancel := context.WithCancel(ctx)
-	version := source.Version{Remote: m.witness, Object: e.Meta(path), ID: id, Stall: m.options.StallTimeout}
-	return &damagedRest{
-		m: m, ctx: ctx, cancel: cancel, path: path, entry: e, busy: make(chan struct{}, 1),
-		remote: source.Reader{Version: version, End: end, Cause: local.Fail("read the local copy", path, damage)},
+	version := source.Version{Remote: m.comparingRemote, Object: e.Meta(path), ID: id, StallTimeout: m.options.StallTimeout}
+	return &fallbackReader{
+		m: m, ctx: ctx, cancel: cancel, path: path, entry: e, readLock: make(chan struct{}, 1),
+		remote: source.Reader{Version: version, End: end, Cause: local.WrapError("read the local copy", path, damage)},
 	}
 }
 
-func (r *damagedRest) readAt(p []byte, off int64) error {
-	r.busy <- struct{}{}
-	defer func() { <-r.busy }()
-	if !r.alone && r.ctx.Err() == nil {
+func (r *fallbackReader) readAt(p []byte, off int64) error {
+	r.readLock <- struct{}{}
+	defer func() { <-r.readLock }()
+	if !r.isRemoteOnly && r.ctx.Err() == nil {
 		done, err := r.readShared(p, off)
 		if done || err != nil {
 			return err
 		}
-		r.alone = true
-		r.leaveShared()
+		r.isRemoteOnly = true
+		r.closeShared()
 	}
 	return r.readRemote(p, off)
 }
 
-// readShared fills p from the new copy or the draft, and reports false if the remote must do that.
-func (r *damagedRest) readShared(p []byte, off int64) (done bool, _ error) {
-	if r.copy == nil && (r.draft == nil || r.taken.To != off) {
-		r.findShared(off)
+// readShared fills p from the new local copy or from the draft. It returns false if the caller must read from the
+// remote instead.
+func (r *fallbackReader) readShared(p []byte, off int64) (done bool, _ error) {
+	if r.newCopy == nil && (r.draft == nil || r.draftBytes.To != off) {
+		r.openShared(off)
 	}
 	switch {
-	case r.copy != nil:
-		damage := r.m.local.Files.Read(r.copy, p, off)
+	case r.newCopy != nil:
+		damage := r.m.local.Files.Read(r.newCopy, p, off)
 		if damage != nil {
-			r.m.discard(r.path, damaged(r.copy.Entry, damage))
+			r.m.discard(r.path, damagedReason(r.newCopy.Entry, damage))
 		}
 		return damage == nil, nil
 	case r.draft != nil:
 		_, err := io.ReadFull(r.draft, p)
-		if errors.Is(err, draft.ErrTakenBack) {
-			return false, r.checkTaken(err)
+		if errors.Is(err, draft.ErrRolledBack) {
+			return false, r.recheckDraftBytes(err)
 		}
 		if err == nil {
-			r.taken.To += int64(len(p))
-			r.takenSum = crc32.Update(r.takenSum, local.Castagnoli(), p)
+			r.draftBytes.To += int64(len(p))
+			r.draftBytesCRC = crc32.Update(r.draftBytesCRC, local.Castagnoli(), p)
 		}
 		return err == nil, nil
 	}
 	return false, nil
 }
 
-// checkTaken reads again what the caller has got from a draft that now doubts its bytes. It returns
-// that doubt if they differ. Mostly it was only another's connection that broke at its end.
-func (r *damagedRest) checkTaken(doubt error) error {
+// recheckDraftBytes is called after the draft has invalidated bytes that the caller may already have received. It
+// reads those bytes from the remote, and returns rollbackErr if they differ. Usually they match, because another
+// caller's connection merely broke after its last byte.
+func (r *fallbackReader) recheckDraftBytes(rollbackErr error) error {
 	buffer := make([]byte, local.BlockSize)
 	var sum uint32
-	for at := r.taken.From; at < r.taken.To; at += local.BlockSize {
-		p := buffer[:min(local.BlockSize, r.taken.To-at)]
+	for at := r.draftBytes.From; at < r.draftBytes.To; at += local.BlockSize {
+		p := buffer[:min(local.BlockSize, r.draftBytes.To-at)]
 		if err := r.readRemote(p, at); err != nil {
 			return err
 		}
 		sum = crc32.Update(sum, local.Castagnoli(), p)
 	}
-	if sum != r.takenSum {
-		return doubt
+	if sum != r.draftBytesCRC {
+		return rollbackErr
 	}
 	return nil
 }
 
-// findShared opens the draft at an offset, or else the new copy, if there is one of them.
-func (r *damagedRest) findShared(off int64) {
+// openShared opens the path's draft at the offset off, or else a new local copy of the same version. It opens
+// nothing if neither is available.
+func (r *fallbackReader) openShared(off int64) {
 	m, object := r.m, r.remote.Object
-	r.leaveShared()
-	if m.dropped.has(r.path) && m.canShare(r.path, object) {
+	r.closeShared()
+	if m.droppedPaths.has(r.path) && m.canUseDraft(r.path, object) {
 		var rest objectstore.GetResult
-		describe(&rest, r.path, r.entry, off, r.remote.End)
-		r.draft = m.drafts.Resume(r.ctx, &rest, r.remote.Stall)
-		r.taken, r.takenSum = draft.Span{From: off, To: off}, 0
+		fillResult(&rest, r.path, r.entry, off, r.remote.End)
+		r.draft = m.drafts.Resume(r.ctx, &rest, r.remote.StallTimeout)
+		r.draftBytes, r.draftBytesCRC = draft.Span{From: off, To: off}, 0
 	}
 	if r.draft != nil || m.closed.Load() {
 		return
 	}
-	r.copy, _ = m.local.Open(r.ctx, r.path, m.local.Index.Get(r.path)) // without it, the remote is left
-	if r.copy != nil && !source.SameVersion(object, r.copy.Entry.Meta(r.path)) {
-		r.leaveShared()
+	r.newCopy, _ = m.local.Open(r.ctx, r.path, m.local.Index.Get(r.path)) // on failure, read from the remote
+	if r.newCopy != nil && !source.SameVersion(object, r.newCopy.Entry.Meta(r.path)) {
+		r.closeShared()
 	}
 }
 
-func (r *damagedRest) leaveShared() {
-	if r.copy != nil {
-		_ = r.m.local.Files.Release(r.copy) // it was only read
+// closeShared closes the new copy or the draft reader that openShared has opened.
+func (r *fallbackReader) closeShared() {
+	if r.newCopy != nil {
+		_ = r.m.local.Files.Release(r.newCopy) // the file was only read
 	}
 	if r.draft != nil {
 		r.draft.CloseAfter(func() {})
 	}
-	r.copy, r.draft = nil, nil
+	r.newCopy, r.draft = nil, nil
 }
 
-// readRemote retries. The caller's Get has succeeded, so nobody else would repeat a call that fails.
-func (r *damagedRest) readRemote(p []byte, off int64) error {
+// readRemote fills p from the remote, and retries transient errors. The caller's Get has already succeeded, so no
+// outer layer would retry a failed read.
+func (r *fallbackReader) readRemote(p []byte, off int64) error {
 	for retries := 0; len(p) > 0; {
 		if err := r.ctx.Err(); err != nil {
 			return err
@@ -410,10 +416,10 @@ func (r *damagedRest) readRemote(p []byte, off int64) error {
 	return nil
 }
 
-func (r *damagedRest) close() {
+func (r *fallbackReader) close() {
 	r.cancel()
-	r.busy <- struct{}{}
-	defer func() { <-r.busy }()
-	r.leaveShared()
+	r.readLock <- struct{}{}
+	defer func() { <-r.readLock }()
+	r.closeShared()
 	r.remote.Close()
 }

@@ -163,7 +163,7 @@ func TestAPolicyMayCallTheMirrorWhileItCloses(t *testing.T) {
 		closed := background(e.m.Close)
 		synctest.Wait()
 		close(gate)
-		if err := <-write; !errors.Is(err, objectstore.ErrClosed) || !isCommitted(err) {
+		if err := <-write; !errors.Is(err, objectstore.ErrClosed) || !isWriteCommitted(err) {
 			t.Errorf("put: %v", err)
 		}
 		if err := <-closed; err != nil {

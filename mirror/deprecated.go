@@ -36,7 +36,8 @@ func NewBuilder(dir string, remote objectstore.Store, policy Policy) *Builder {
 //
 // Deprecated: Use [Open].
 func (b *Builder) Build(ctx context.Context) (*Mirror, error) {
-	// To a Builder zero is a value; to Options it is the default.
+	// A Builder treats zero as an explicit value, but Options treats zero as the default. Reject or translate zeros
+	// here.
 	o := b.options
 	switch {
 	case o.DownloadConcurrency == 0:

@@ -9,13 +9,12 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// The mirror's own errors are found with errors.As inside the
-// *objectstore.Error that a method returned. All are marked non-retryable: the
-// mirror has already repeated what could succeed (RFC 0034, Errors and
+// A Mirror's methods return an *objectstore.Error. Use errors.As to find the mirror's own error types inside it.
+// They are all non-retryable, because the mirror has already retried whatever could succeed (RFC 0034, Errors and
 // Retries).
 
-// NotLocal says that a [ReadLocal] route missed. It is not objectstore.ErrNotFound: the
-// object may well exist remotely.
+// NotLocal reports that a read on the [ReadLocal] route found no local copy. It does not match
+// objectstore.ErrNotFound, since the object may exist in the remote.
 type NotLocal struct {
 	Path objectstore.Path
 }
@@ -25,21 +24,20 @@ func (e *NotLocal) Error() string {
 	return fmt.Sprintf("there is no local copy of %q", string(e.Path))
 }
 
-// Local says that local disk I/O failed. The call wrote nothing remotely,
-// except that a Delete has deleted the remote object. It matches
-// objectstore.ErrNoSpace when the disk is full.
+// Local reports that local disk I/O failed. The call has changed nothing in the remote, except that a Delete has
+// deleted the remote object. Local matches objectstore.ErrNoSpace if the disk is full.
 type Local = local.Error
 
-// ErrDiskStalled is in the chain of a [Local] when the disk has not answered within
-// Options.DiskTimeout, to that call or to one before it.
+// ErrDiskStalled is in the chain of a [Local] error if the disk has not responded within Options.DiskTimeout,
+// either to this call or to an earlier call that is still running.
 var ErrDiskStalled = stall.ErrStalled
 
-// WriteCommitted says that a write reached the remote store, but Observe or the
-// local installation failed afterwards. The remote object exists.
+// WriteCommitted reports that a write succeeded in the remote store, but Policy.Observe or the installation of the
+// local copy then failed. The remote object exists.
 type WriteCommitted struct {
 	Path   objectstore.Path
 	Source error
-	// Result is what the remote answered to the write.
+	// Result is the remote's response to the write.
 	Result objectstore.PutResult
 }
 
@@ -51,8 +49,8 @@ func (e *WriteCommitted) Error() string {
 // Unwrap returns the cause.
 func (e *WriteCommitted) Unwrap() error { return e.Source }
 
-// PolicyError says that the policy returned an error from a route or Observe, or
-// a route that does not exist.
+// PolicyError reports that one of the policy's route methods or its Observe method returned an error, or that the
+// policy chose a route that does not exist.
 type PolicyError struct {
 	Path   objectstore.Path
 	Source error
@@ -66,8 +64,8 @@ func (e *PolicyError) Error() string {
 // Unwrap returns the cause.
 func (e *PolicyError) Unwrap() error { return e.Source }
 
-// Unsupported says that the mirror does not do this operation (copy, rename). It
-// matches objectstore.ErrUnsupported.
+// Unsupported reports that the mirror does not support an operation (copy or rename). It matches
+// objectstore.ErrUnsupported.
 type Unsupported struct {
 	Operation string
 }
@@ -80,9 +78,8 @@ func (e *Unsupported) Error() string {
 // Is reports whether target is objectstore.ErrUnsupported.
 func (e *Unsupported) Is(target error) bool { return target == objectstore.ErrUnsupported }
 
-// InvalidConfig says that [Open] was given an invalid option, such as a negative
-// download concurrency, or a directory it must not use. It matches
-// objectstore.ErrInvalidOption.
+// InvalidConfig reports that [Open] was given an invalid option, such as a negative download concurrency, or a
+// directory that it must not use. It matches objectstore.ErrInvalidOption.
 type InvalidConfig struct {
 	Message string
 	Source  error // may be nil
@@ -102,10 +99,10 @@ func (e *InvalidConfig) Unwrap() error { return e.Source }
 // Is reports whether target is objectstore.ErrInvalidOption.
 func (e *InvalidConfig) Is(target error) bool { return target == objectstore.ErrInvalidOption }
 
-// WarmError says that [Warm] could not download some objects. All others are
-// local. It is not marked as non-retryable: another Warm tries them again.
+// WarmError reports that [Warm] could not download some objects. All other objects are local. The error is not
+// flagged as non-retryable, since another call of Warm tries the failed objects again.
 type WarmError struct {
-	// Failed is the number of objects.
+	// Failed is the number of objects that could not be downloaded.
 	Failed int
 	// First holds the errors of the first objects that failed.
 	First []error
@@ -129,11 +126,11 @@ func (e *WarmError) Error() string {
 	return fmt.Sprintf("%d %s could not be downloaded; first error: %v", e.Failed, what, e.First[0])
 }
 
-// Unwrap returns the errors that it holds.
+// Unwrap returns the errors of the first objects that failed.
 func (e *WarmError) Unwrap() []error { return e.First }
 
-// own marks the mirror's own errors.
-type own interface{ mirrorError() }
+// ownError is implemented by the error types that the mirror itself produces, as opposed to errors of the remote.
+type ownError interface{ mirrorError() }
 
 func (*NotLocal) mirrorError()       {}
 func (*WriteCommitted) mirrorError() {}
@@ -141,14 +138,14 @@ func (*PolicyError) mirrorError()    {}
 func (*Unsupported) mirrorError()    {}
 func (*InvalidConfig) mirrorError()  {}
 
-// fail converts err to the *objectstore.Error that a Store method returns. The remote's
-// errors pass unchanged; the mirror's own are marked non-retryable.
-func (m *Mirror) fail(op string, path objectstore.Path, err error) error {
-	if whole, ok := err.(*objectstore.Error); ok { //nolint:errorlint // only the outermost counts
+// wrapError converts err to the *objectstore.Error that a Store method returns. The remote's errors pass through
+// unchanged. The mirror's own errors and disk errors are made non-retryable.
+func (m *Mirror) wrapError(op string, path objectstore.Path, err error) error {
+	if whole, ok := err.(*objectstore.Error); ok { //nolint:errorlint // only the outermost error counts, not a wrapped one
 		return whole
 	}
-	var mine own
-	if errors.As(err, &mine) || local.IsFailure(err) {
+	var mine ownError
+	if errors.As(err, &mine) || local.IsDiskError(err) {
 		err = objectstore.NonRetryable(err)
 	}
 	return &objectstore.Error{Op: op, Store: m.name, Path: string(path), Err: err}
@@ -159,7 +156,7 @@ func isNotLocal(err error) bool {
 	return errors.As(err, &missing)
 }
 
-func isCommitted(err error) bool {
+func isWriteCommitted(err error) bool {
 	var committed *WriteCommitted
 	return errors.As(err, &committed)
 }

@@ -15,14 +15,15 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Evict removes the local copies of the paths, each in its turn, and returns their
-// number once all are gone. It never touches the remote. A copy whose eviction a later
-// operation cancels stays and doesn't count. The error is ctx's when that ends first;
-// the evictions happen all the same. It is a [Local] when files could not be removed:
-// their copies are not served, and the removal is tried again.
+// Evict removes the local copies of the paths, each after the earlier operations on its path. It waits for the
+// removals, and returns how many copies it removed. It never touches the remote. If a later operation cancels an
+// eviction, that copy remains and is not counted.
+//
+// If ctx ends first, Evict returns ctx's error, but the evictions still happen. The error is a [Local] if files
+// could not be removed. Those copies are not served, and their removal is retried later.
 func (m *Mirror) Evict(ctx context.Context, paths ...objectstore.Path) (removed int, err error) {
 	if m.closed.Load() {
-		return 0, m.fail("evict", "", objectstore.ErrClosed)
+		return 0, m.wrapError("evict", "", objectstore.ErrClosed)
 	}
 	type outcome struct {
 		did bool
@@ -30,8 +31,8 @@ func (m *Mirror) Evict(ctx context.Context, paths ...objectstore.Path) (removed 
 	}
 	outcomes := make(chan outcome, len(paths))
 	for _, path := range paths {
-		m.dropped.remove(path)
-		m.evictions.enqueue(path, &eviction{done: func(did bool, err error) { outcomes <- outcome{did, err} }})
+		m.droppedPaths.remove(path)
+		m.evictions.enqueue(path, &eviction{onDone: func(wasRemoved bool, err error) { outcomes <- outcome{wasRemoved, err} }})
 	}
 	var failed error
 	for range paths {
@@ -41,149 +42,157 @@ func (m *Mirror) Evict(ctx context.Context, paths ...objectstore.Path) (removed 
 				removed++
 			}
 			if o.err != nil {
-				failed = errors.Join(failed, m.fail("evict", "", o.err))
+				failed = errors.Join(failed, m.wrapError("evict", "", o.err))
 			}
 		case <-ctx.Done():
-			return removed, m.fail("evict", "", ctx.Err())
+			return removed, m.wrapError("evict", "", ctx.Err())
 		}
 	}
 	return removed, failed
 }
 
-// evict implements Handle.Evict.
+// evict queues the removal of the paths' local copies, without waiting. It implements Handle.Evict.
 func (m *Mirror) evict(paths []objectstore.Path) {
 	if m.closed.Load() {
 		return
 	}
 	for _, path := range paths {
-		m.dropped.remove(path)
+		m.droppedPaths.remove(path)
 		m.evictions.evict(path)
 	}
 }
 
-// sweep tries again to remove the files that could not be removed, unless their
-// paths have local copies again. It waits for the attempts.
-func (m *Mirror) sweep() {
+// retryFailedRemovals tries again to remove the files whose removal has failed, and waits for the attempts. It
+// skips paths that have a local copy again.
+func (m *Mirror) retryFailedRemovals() {
 	var wg sync.WaitGroup
-	for _, path := range m.local.Leftovers.All() {
+	for _, path := range m.local.FailedRemovals.All() {
 		wg.Add(1)
-		m.evictions.enqueue(path, &eviction{guarded: true, done: func(bool, error) { wg.Done() }})
+		m.evictions.enqueue(path, &eviction{onlyIfNoEntry: true, onDone: func(bool, error) { wg.Done() }})
 	}
 	wg.Wait()
 }
 
-// warnOfLeftovers is called at the close, after which nobody knows that those files are no copies.
-func (m *Mirror) warnOfLeftovers() {
+// logFailedRemovals logs an error if any files could not be removed. Close calls it, because the next mirror cannot
+// know that those files are invalid copies.
+func (m *Mirror) logFailedRemovals() {
 	const message = "some copies could not be removed, and may be served after the next start; delete the directory before that"
-	if !m.local.Disk.AwaitPutOff() {
+	if !m.local.Disk.AwaitDeferred() {
 		m.logger.Error(message, "directory", m.local.Dir, "error", ErrDiskStalled)
 	}
-	paths := m.local.Leftovers.All()
+	paths := m.local.FailedRemovals.All()
 	if len(paths) > 0 {
 		m.logger.Error(message, "directory", m.local.Dir, "count", len(paths), "first", paths[0])
 	}
 }
 
-// evictor removes local copies in the background, one at a time, when the turn
-// of each has come.
+// evictor removes local copies on a background goroutine, one at a time. Each removal first waits in the queue of
+// its path.
 type evictor struct {
-	local    *local.Dir
-	ordering *order.Lines
-	stats    *counters
-	marker   *marker
-	patience time.Duration // Options.MaxCopyDelay
-	discard  func(objectstore.Path, reason) discarded
+	local        *local.Dir
+	pathQueues   *order.PathQueues
+	stats        *counters
+	marker       *staleMarker
+	maxCopyDelay time.Duration // how long a call waits for a removal; zero means no limit
+	discard      func(objectstore.Path, discardReason) discardResult
 
-	wg     sync.WaitGroup
-	mu     sync.Mutex
-	queue  []*eviction
-	busy   bool
-	since  time.Time // when it last became busy
-	closed bool
+	wg           sync.WaitGroup
+	mu           sync.Mutex
+	queue        []*eviction
+	isWorking    bool
+	workingSince time.Time // when isWorking last became true
+	closed       bool
 }
 
-// eviction is the removal of one local copy.
+// eviction is a queued request to remove the local copy of one path.
 type eviction struct {
-	turn *order.Turn
-	// guarded removes only files that have no entry: a copy is newer than the decision.
-	guarded bool
-	// binding evictions remove what must not be served. No later operation cancels them, and they
-	// happen at the close, too. One that is not guarded follows a write, and leaves a copy whose
-	// ETag is keep.
-	binding bool
-	keep    string
-	begins  func() // runs when its turn begins; may be nil
-	// done is told whether a copy was removed, and why it could not be; may be
-	// nil.
-	done func(removed bool, err error)
+	ticket *order.Ticket
+	// onlyIfNoEntry skips the removal if the path has an index entry, because such a copy is newer than the
+	// decision to remove.
+	onlyIfNoEntry bool
+	// isMandatory is set when removing a copy that must not be served. No later operation cancels such an eviction,
+	// and it runs even during Close. Without onlyIfNoEntry, a mandatory eviction follows a write, and retains a
+	// copy whose ETag is keepETag.
+	isMandatory bool
+	keepETag    string
+	onBegin     func() // runs once the eviction holds the path lock; may be nil
+	// onDone is called when the eviction ends, with whether a copy was removed and any error. It may be nil.
+	onDone func(removed bool, err error)
 }
 
 // evict queues the removal of the local copy of path.
 func (v *evictor) evict(path objectstore.Path) {
-	if !v.local.Contains(path) && v.ordering.Idle(path) {
+	if !v.local.Contains(path) && v.pathQueues.IsIdle(path) {
 		return
 	}
 	v.enqueue(path, &eviction{})
 }
 
-// supersede hides a copy and queues its removal, unless it has an ETag, which may be empty. An operation
-// may be in line that began before the write. So it either keeps that from installing its copy, or waits.
+// supersede hides the local copy of path after a write, and queues its removal. It retains a copy with the given
+// etag, which may be empty. An operation that began before the write may still be queued, and could install an
+// outdated copy. So supersede either blocks that installation (with Options.MaxCopyDelay) or waits for the
+// operation.
 func (v *evictor) supersede(ctx context.Context, path objectstore.Path, etag string) {
 	done := make(chan struct{})
-	e := &eviction{binding: true, keep: etag, done: func(bool, error) { close(done) }}
-	if v.local.Disk.Trails() {
-		e.begins = v.local.Index.Overtake(path)
+	e := &eviction{isMandatory: true, keepETag: etag, onDone: func(bool, error) { close(done) }}
+	if v.local.Disk.IsAsync() {
+		e.onBegin = v.local.Index.BlockWriteInstalls(path)
 	}
-	v.forget(path, etag)
+	v.hideUnlessETag(path, etag)
 	v.enqueue(path, e)
-	v.await(ctx, done)
+	v.awaitRemoval(ctx, done)
 }
 
-// await waits for the removal of a stale copy, which closes done, for as long as a call may.
-func (v *evictor) await(ctx context.Context, done <-chan struct{}) {
+// awaitRemoval waits until done is closed by the removal of a stale copy. With Options.MaxCopyDelay, it waits for
+// that long at most.
+func (v *evictor) awaitRemoval(ctx context.Context, done <-chan struct{}) {
 	switch {
-	case !v.local.Disk.Trails():
+	case !v.local.Disk.IsAsync():
 		select {
 		case <-done:
 		case <-ctx.Done():
 		}
-	case v.marker.refused.Load(): // only the removal then keeps the copy from being found after a crash
-		wait := v.local.Disk.Background(func() { <-done })
+	// Without a marker file, only the removal keeps the stale copy from being served after a crash.
+	case v.marker.hasCreateFailed.Load():
+		wait := v.local.Disk.RunInBackground(func() { <-done })
 		wait()
-	case !v.isBehind(): // readers in other processes see the files, and not the index
-		clock.Await(ctx, done, v.patience)
+	case !v.isBacklogged(): // readers in other processes see the files, not the in-memory index
+		clock.Await(ctx, done, v.maxCopyDelay)
 	}
 }
 
-// isBehind reports whether removals have been going on for longer than a call would wait.
-func (v *evictor) isBehind() bool {
+// isBacklogged reports whether the evictor has been working without a break for at least Options.MaxCopyDelay.
+func (v *evictor) isBacklogged() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.busy && time.Since(v.since) >= v.patience
+	return v.isWorking && time.Since(v.workingSince) >= v.maxCopyDelay
 }
 
-// enqueue takes the eviction's turn.
+// enqueue puts an eviction into the queue of its path.
 func (v *evictor) enqueue(path objectstore.Path, e *eviction) {
 	kind := order.Evict
-	if e.binding {
+	if e.isMandatory {
 		kind = order.Delete
 	}
-	e.turn = &order.Turn{
-		Path: path, Kind: kind, Merge: !e.guarded && !e.binding && e.done == nil,
-		Start: func() { v.push(e) },
-		Canceled: func() {
-			bump(&v.stats.EvictionsCanceled, 1)
-			e.tell(false, nil)
+	e.ticket = &order.Ticket{
+		Path: path, Kind: kind, CanMerge: !e.onlyIfNoEntry && !e.isMandatory && e.onDone == nil,
+		OnReady: func() { v.push(e) },
+		OnCanceled: func() {
+			addToCounter(&v.stats.EvictionsCanceled, 1)
+			e.notify(false, nil)
 		},
 	}
-	if e.binding && !e.guarded {
-		// Reads must not find a copy that an earlier download brought, however long the line is.
-		e.turn.Waits = func() { v.forget(path, e.keep) }
-		e.turn.Start = func() { v.forget(path, e.keep); v.push(e) }
+	if e.isMandatory && !e.onlyIfNoEntry {
+		// An earlier operation in the queue may install an outdated copy. Hide such a copy as soon as each
+		// operation ends, so that reads do not find it while this eviction waits.
+		e.ticket.OnPredecessorFinished = func() { v.hideUnlessETag(path, e.keepETag) }
+		e.ticket.OnReady = func() { v.hideUnlessETag(path, e.keepETag); v.push(e) }
 	}
-	v.ordering.Enqueue(e.turn)
+	v.pathQueues.Enqueue(e.ticket)
 }
 
+// push hands an eviction that has reached the head of its path's queue to the background goroutine. After close, it
+// runs the eviction directly.
 func (v *evictor) push(e *eviction) {
 	v.mu.Lock()
 	if v.closed {
@@ -193,9 +202,9 @@ func (v *evictor) push(e *eviction) {
 	}
 	defer v.mu.Unlock()
 	v.queue = append(v.queue, e)
-	if !v.busy {
-		v.busy = true
-		v.since = time.Now() //nolint:forbidigo // how long it takes, whatever the time is
+	if !v.isWorking {
+		v.isWorking = true
+		v.workingSince = time.Now() //nolint:forbidigo // measures real elapsed time, not the mirror's clock
 		v.wg.Go(v.work)
 	}
 }
@@ -204,7 +213,7 @@ func (v *evictor) work() {
 	for {
 		v.mu.Lock()
 		if len(v.queue) == 0 {
-			v.queue, v.busy = nil, false
+			v.queue, v.isWorking = nil, false
 			v.mu.Unlock()
 			return
 		}
@@ -217,58 +226,62 @@ func (v *evictor) work() {
 	}
 }
 
-// run ends an eviction's turn, unless it was canceled, and before the close
-// also evicts.
+// run takes the path lock, removes the copy, and releases the lock. It does nothing if the eviction was canceled.
+// If closed is true, only a mandatory eviction removes its copy.
 func (v *evictor) run(e *eviction, closed bool) {
-	if v.ordering.Begin(e.turn) {
-		if e.begins != nil {
-			e.begins()
+	if v.pathQueues.Begin(e.ticket) {
+		if e.onBegin != nil {
+			e.onBegin()
 		}
 		var removed bool
 		var err error
-		if !closed || e.binding {
+		if !closed || e.isMandatory {
 			removed, err = v.remove(e)
 		}
-		v.ordering.Finish(e.turn)
-		e.tell(removed, err)
+		v.pathQueues.Finish(e.ticket)
+		e.notify(removed, err)
 	}
 }
 
-// forget drops from the map a copy with an ETag other than keep.
-func (v *evictor) forget(path objectstore.Path, keep string) {
-	// A relabeling may replace the entry meanwhile.
-	for current := v.local.Index.Get(path); current != nil && !current.IsOf(keep); current = v.local.Index.Get(path) {
-		v.discard(path, reason{cause: superseded, of: current})
+// hideUnlessETag hides the local copy of path from reads, unless the copy has the ETag keep.
+func (v *evictor) hideUnlessETag(path objectstore.Path, keep string) {
+	// Loop, because a concurrent metadata update may replace the entry.
+	for current := v.local.Index.Get(path); current != nil && !current.HasETag(keep); current = v.local.Index.Get(path) {
+		v.discard(path, discardReason{cause: causeSuperseded, entry: current})
 	}
 }
 
+// remove deletes the files of the eviction's path, if the eviction's conditions allow it. The caller holds the path
+// lock.
 func (v *evictor) remove(e *eviction) (bool, error) {
-	path := e.turn.Path
-	if e.binding && v.local.Disk.Trails() && !v.local.Index.HasFiles(path) {
-		return false, nil // or the writes of one key could queue removals faster than a slow disk makes them
-	}
-	if e.guarded && v.local.Contains(path) {
+	path := e.ticket.Path
+	if e.isMandatory && v.local.Disk.IsAsync() && !v.local.Index.HasFiles(path) {
+		// Skip the disk. Otherwise repeated writes of one key could queue removals faster than a slow disk
+		// completes them.
 		return false, nil
 	}
-	if current := v.local.Index.Get(path); e.binding && current != nil && current.IsOf(e.keep) {
+	if e.onlyIfNoEntry && v.local.Contains(path) {
 		return false, nil
 	}
-	why := reason{cause: evicted}
-	if e.binding {
-		why.cause = outdated
+	if current := v.local.Index.Get(path); e.isMandatory && current != nil && current.HasETag(e.keepETag) {
+		return false, nil
+	}
+	why := discardReason{cause: causeEvicted}
+	if e.isMandatory {
+		why.cause = causeOutdated
 	}
 	result := v.discard(path, why)
-	return (result.had || e.guarded) && result.err == nil, result.err
+	return (result.hadCopy || e.onlyIfNoEntry) && result.err == nil, result.err
 }
 
-func (e *eviction) tell(removed bool, err error) {
-	if e.done != nil {
-		e.done(removed, err)
+// notify passes the eviction's result to onDone, if that is set.
+func (e *eviction) notify(removed bool, err error) {
+	if e.onDone != nil {
+		e.onDone(removed, err)
 	}
 }
 
-// close drops the evictions that wait, binding ones aside, and waits for those
-// that run.
+// close makes the evictor skip all waiting evictions except mandatory ones, and waits for its goroutine to finish.
 func (v *evictor) close() {
 	v.mu.Lock()
 	v.closed = true
@@ -276,106 +289,113 @@ func (v *evictor) close() {
 	v.wg.Wait()
 }
 
-// cause says why a copy is given up.
-type cause uint8
+// discardCause is the reason why a local copy is discarded. It also determines how discard removes the copy.
+type discardCause uint8
 
 const (
-	// Whoever holds the path's turn removes the files at once.
-	evicted  cause = iota // the policy or the scan has let it go
-	outdated              // its object is written or deleted through the mirror, or it is hidden already
+	// With these two causes, the caller holds the path lock, and the files are removed at once.
+	causeEvicted  discardCause = iota // the policy or the remote scan has evicted the copy
+	causeOutdated                     // the object is written or deleted through the mirror, or the copy is already hidden
 
-	// Others cannot wait for the turn or the disk, and only hide the copy from reads.
-	superseded // by a write, which sees to the removal
-	displaced  // by another copy, whose reservation does
-	truncated  // as a read without verification has found; the next copy replaces the files
+	// With these three causes, the caller cannot wait for the path lock or the disk, so the copy is only hidden
+	// from reads.
+	causeSuperseded // a write has replaced the object, and queues the removal itself
+	causeDisplaced  // another copy needs the space, and its reservation removes the files
+	causeTruncated  // an unverified read found the file too short; the next copy replaces the files
 
-	// These also put the removal in line.
-	deletedByOthers
-	overwrittenByOthers
-	unreadable
+	// With these three causes, the copy is hidden from reads, and its removal is queued.
+	causeDeletedByOthers
+	causeOverwrittenByOthers
+	causeUnreadable
 )
 
-// reason is why a copy is given up, and which.
-type reason struct {
-	cause cause
-	of    *local.Entry // for a caller without the turn: the copy that it has judged
-	err   error        // what is wrong with an unreadable one
+// discardReason tells discard why to discard a local copy, and which copy.
+type discardReason struct {
+	cause discardCause
+	entry *local.Entry // for a caller without the path lock: the copy that the caller examined
+	err   error        // with causeUnreadable: the read error
 }
 
-func overwritten(e *local.Entry) reason { return reason{cause: overwrittenByOthers, of: e} }
-
-func damaged(e *local.Entry, err error) reason { return reason{cause: unreadable, of: e, err: err} }
-
-// discarded is what discard has done.
-type discarded struct {
-	had bool  // there was such a copy
-	err error // why its files are left; that is logged, and tried again later
+// overwrittenReason returns the reason for discarding the copy e after another client has overwritten its object.
+func overwrittenReason(e *local.Entry) discardReason {
+	return discardReason{cause: causeOverwrittenByOthers, entry: e}
 }
 
-// discard is the one way in which the mirror gives up a copy. When it returns, no new read gets it.
-func (m *Mirror) discard(path objectstore.Path, why reason) (result discarded) {
+// damagedReason returns the reason for discarding the copy e after reading it has failed with err.
+func damagedReason(e *local.Entry, err error) discardReason {
+	return discardReason{cause: causeUnreadable, entry: e, err: err}
+}
+
+// discardResult is the outcome of Mirror.discard.
+type discardResult struct {
+	hadCopy bool  // the copy existed and was discarded
+	err     error // why the files could not be removed; already logged, and retried later
+}
+
+// discard is the only way in which the mirror drops a local copy. After it returns, no new read gets that copy.
+func (m *Mirror) discard(path objectstore.Path, why discardReason) (result discardResult) {
 	if errors.Is(why.err, ErrDiskStalled) {
-		return result // that says nothing about the copy
+		return result // a stalled disk does not mean that the copy is bad
 	}
 	switch why.cause {
-	case evicted, outdated:
-		result.had, result.err = m.local.Remove(path)
-	case superseded, displaced:
-		result.had = m.local.Hide(path, why.of)
-	case truncated:
-		result.had = m.local.Forget(path, why.of)
+	case causeEvicted, causeOutdated:
+		result.hadCopy, result.err = m.local.Remove(path)
+	case causeSuperseded, causeDisplaced:
+		result.hadCopy = m.local.Hide(path, why.entry)
+	case causeTruncated:
+		result.hadCopy = m.local.DropEntry(path, why.entry)
 	default:
-		result.had = m.hideAndRemove(path, why)
+		result.hadCopy = m.hideAndRemove(path, why)
 	}
-	if !result.had {
+	if !result.hadCopy {
 		return result
 	}
 	switch why.cause {
-	case evicted, displaced:
-		bump(&m.counters.Evictions, 1)
-	case truncated:
-		m.local.Tally.Dropped.Add(1)
+	case causeEvicted, causeDisplaced:
+		addToCounter(&m.counters.Evictions, 1)
+	case causeTruncated:
+		m.local.ErrorCounts.DroppedEntries.Add(1)
 		m.logger.Warn("local copy is truncated", "path", path)
-	case deletedByOthers:
-		bump(&m.counters.StaleCopies, 1)
-		m.keeper.deleted(path)
-	case overwrittenByOthers:
-		bump(&m.counters.StaleCopies, 1)
+	case causeDeletedByOthers:
+		addToCounter(&m.counters.StaleCopies, 1)
+		m.retention.recordDeleted(path)
+	case causeOverwrittenByOthers:
+		addToCounter(&m.counters.StaleCopies, 1)
 		m.logger.Warn("dropping local copy of overwritten object", "path", path)
-	case unreadable:
+	case causeUnreadable:
 		m.logger.Warn("local copy is damaged; dropping it", "path", path, "error", why.err)
 	}
 	return result
 }
 
-// hideAndRemove is the part of discard for a copy that the policy still counts on. If its object
-// exists, the path is noted as dropped until it is local again, and its download begins. With
-// StreamMisses, a new version is left to the reads that want it.
-func (m *Mirror) hideAndRemove(path objectstore.Path, why reason) bool {
-	// After Close, the directory may be another mirror's.
-	if m.local.Index.Get(path) != why.of || !m.gate.enter() {
+// hideAndRemove hides a stale or damaged copy that the policy still expects to exist, and queues its removal.
+// Unless the object was deleted, the path stays in droppedPaths until it is local again, and a download starts.
+// With Options.StreamMisses, an overwritten object is downloaded only when reads ask for it.
+func (m *Mirror) hideAndRemove(path objectstore.Path, why discardReason) bool {
+	// After Close, another mirror may own the directory, so its files must not be touched.
+	if m.local.Index.Get(path) != why.entry || !m.gate.enter() {
 		return false
 	}
 	defer m.gate.leave()
-	idle := m.ordering.Idle(path) // or a download would cancel an eviction that waits
-	if why.cause != deletedByOthers {
-		m.dropped.add(path)
+	idle := m.queues.IsIdle(path) // on a busy path, a download could cancel a waiting eviction
+	if why.cause != causeDeletedByOthers {
+		m.droppedPaths.add(path)
 	}
-	if !m.local.Hide(path, why.of) {
+	if !m.local.Hide(path, why.entry) {
 		return false
 	}
-	m.evictions.enqueue(path, &eviction{binding: true, guarded: true})
-	if why.cause != unreadable {
-		m.mark(path)
+	m.evictions.enqueue(path, &eviction{isMandatory: true, onlyIfNoEntry: true})
+	if why.cause != causeUnreadable {
+		m.ensureStaleMarker(path)
 	}
-	if idle && (why.cause == unreadable || why.cause == overwrittenByOthers && !m.options.StreamMisses) {
-		m.downloads.Launch(path, download.Demand{Background: true, Prefetch: true, Detached: why.cause == overwrittenByOthers})
+	if idle && (why.cause == causeUnreadable || why.cause == causeOverwrittenByOthers && !m.options.StreamMisses) {
+		m.downloads.Launch(path, download.Request{Background: true, Prefetch: true, Detached: why.cause == causeOverwrittenByOthers})
 	}
 	return true
 }
 
-// maxDropped bounds the paths that are remembered as dropped.
-const maxDropped = 100_000
+// maxPathSetSize limits the size of a pathSet. A full set is cleared before the next path is added.
+const maxPathSetSize = 100_000
 
 // pathSet is a bounded set of paths. The zero value is empty. It may be used concurrently.
 type pathSet struct {
@@ -386,7 +406,7 @@ type pathSet struct {
 func (s *pathSet) add(path objectstore.Path) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.paths == nil || len(s.paths) >= maxDropped {
+	if s.paths == nil || len(s.paths) >= maxPathSetSize {
 		s.paths = map[objectstore.Path]bool{}
 	}
 	s.paths[path] = true
@@ -404,60 +424,62 @@ func (s *pathSet) has(path objectstore.Path) bool {
 	return s.paths[path]
 }
 
-// With Options.MaxCopyDelay, a call that makes a copy stale may return before the files are gone. After a
-// crash the next mirror would find them, and serve them while its remote is slow or down.
+// With Options.MaxCopyDelay, a call that makes a copy stale may return before the copy's files are removed. After a
+// crash, the next mirror would find those files, and serve them while the remote is slow or down.
 //
-// So the first such call creates an empty file, the marker, which is removed once the disk has caught up.
-// A mirror that finds a marker reads no copy until the remote has confirmed it. Each marker has a name of
-// its own, so that a late removal cannot take the next.
+// So the first such call creates an empty marker file, which is removed once the disk has caught up. A mirror that
+// finds a marker file at startup serves no copy until the remote has confirmed that copy. Each marker file has a
+// unique name, so that a delayed removal cannot delete the next marker.
 //
-// A full disk may refuse the marker. Calls then wait for their removals instead, which need no room, and
-// the marker is tried again for as long as the disk is behind.
+// On a full disk, creating the marker file may fail. Calls then wait for their removals instead, which need no free
+// space. The creation is retried for as long as removals are outstanding.
 
-// markerInterval is how often a mirror looks whether the disk has caught up.
-const markerInterval = time.Second
+// staleMarkerInterval is how often a mirror checks whether the disk has caught up, so that its marker file can be
+// removed.
+const staleMarkerInterval = time.Second
 
-// marker is the marker of this mirror. The zero value is none.
-type marker struct {
-	mu      sync.Mutex
-	name    string
-	made    *atomic.Bool    // the file exists
-	awaited <-chan struct{} // closed when no call is to wait for that any more
-	used    bool            // since the last look
-	refused atomic.Bool     // the last creation has failed
+// staleMarker is the state of this mirror's marker file, whose presence tells the next mirror that the directory
+// may contain stale copies. The zero value means that there is no marker file.
+type staleMarker struct {
+	mu              sync.Mutex
+	name            string
+	isCreated       *atomic.Bool    // the marker file exists
+	waitDone        <-chan struct{} // closed when the creation has ended or has taken MaxCopyDelay
+	wasUsed         bool            // a call has needed the marker since the last updateStaleMarker
+	hasCreateFailed atomic.Bool     // the last attempt to create the file failed
 }
 
-// mark makes sure that there is a marker, if the disk may have files of a path whose object changes. It
-// reports whether the disk has refused that, or was too slow.
-func (m *Mirror) mark(path objectstore.Path) (unmarked bool) {
-	if !m.local.Disk.Trails() || !m.confirms(path) {
+// ensureStaleMarker creates the marker file, if necessary, when the object at path changes and the disk may still
+// hold its old files. It returns true if a marker is needed, but its creation failed or was too slow.
+func (m *Mirror) ensureStaleMarker(path objectstore.Path) (isMarkerMissing bool) {
+	if !m.local.Disk.IsAsync() || !m.needsConfirmation(path) {
 		return false
 	}
-	if m.hasNothingOf(path) && !m.owesRemovals() {
+	if m.hasNoCopyOrOperation(path) && !m.hasUnfinishedRemovals() {
 		return false
 	}
-	k := &m.marker
+	k := &m.staleMarker
 	k.mu.Lock()
-	k.used = true
+	k.wasUsed = true
 	if k.name == "" {
-		m.createMarker()
+		m.createStaleMarker()
 	}
-	made, awaited := k.made, k.awaited
+	made, awaited := k.isCreated, k.waitDone
 	k.mu.Unlock()
 	<-awaited
 	return !made.Load()
 }
 
-// createMarker begins to create a marker. marker.mu is held.
-func (m *Mirror) createMarker() {
-	k := &m.marker
+// createStaleMarker starts creating a new marker file on another goroutine. m.staleMarker.mu is held.
+func (m *Mirror) createStaleMarker() {
+	k := &m.staleMarker
 	name, made := m.local.Join(local.MarkerPrefix+rand.Text()), new(atomic.Bool)
 	awaited, end := context.WithTimeout(context.Background(), m.options.MaxCopyDelay)
-	k.name, k.made, k.awaited = name, made, awaited.Done()
-	go func() { // like a late call to the disk, it is not waited for
+	k.name, k.isCreated, k.waitDone = name, made, awaited.Done()
+	go func() { // nothing waits for this goroutine, since the disk call may hang
 		defer end()
-		file, err := m.options.VFS.Create(name) // also while other calls are stalled
-		k.refused.Store(err != nil)
+		file, err := m.options.VFS.Create(name) // bypass the stall check, to try even during a stall
+		k.hasCreateFailed.Store(err != nil)
 		if err != nil {
 			k.mu.Lock()
 			defer k.mu.Unlock()
@@ -469,59 +491,61 @@ func (m *Mirror) createMarker() {
 	}()
 }
 
-// owesRemovals reports whether the disk may have files whose removal has failed or stalled.
-func (m *Mirror) owesRemovals() bool {
-	return m.local.Disk.Err() != nil || m.local.Leftovers.Count() > 0
+// hasUnfinishedRemovals reports whether the disk may have files whose removal has failed or stalled.
+func (m *Mirror) hasUnfinishedRemovals() bool {
+	return m.local.Disk.Err() != nil || m.local.FailedRemovals.Count() > 0
 }
 
-// unmark removes the marker if the disk has caught up. Before the close, it must also have been unused
-// since the last call. If the disk is behind, it tries a refused marker again.
-func (m *Mirror) unmark(closing bool) {
-	k, name := &m.marker, ""
+// updateStaleMarker removes the marker file if the disk has caught up with all writes and removals. Unless closing
+// is true, the marker must also have been unused since the previous call. If the disk has not caught up,
+// updateStaleMarker retries a failed creation of the marker.
+func (m *Mirror) updateStaleMarker(closing bool) {
+	k, name := &m.staleMarker, ""
 	k.mu.Lock()
-	_, turns := m.ordering.Load()
-	inUse := k.used && !closing
-	k.used = false
-	caughtUp := turns[order.Write]+turns[order.Delete] == 0 && !m.owesRemovals()
-	if k.name != "" && k.made.Load() && caughtUp && !inUse {
+	_, tickets := m.queues.Counts()
+	inUse := k.wasUsed && !closing
+	k.wasUsed = false
+	caughtUp := tickets[order.Write]+tickets[order.Delete] == 0 && !m.hasUnfinishedRemovals()
+	if k.name != "" && k.isCreated.Load() && caughtUp && !inUse {
 		name, k.name = k.name, ""
 	}
-	if k.name == "" && k.refused.Load() && !caughtUp && !closing {
-		m.createMarker()
+	if k.name == "" && k.hasCreateFailed.Load() && !caughtUp && !closing {
+		m.createStaleMarker()
 	}
 	k.mu.Unlock()
 	if name != "" {
-		m.local.CleanTemp("", name)
+		m.local.RemoveTemp("", name)
 	}
 }
 
-// keepUnmarking calls unmark from time to time, until ctx ends.
-func (m *Mirror) keepUnmarking(ctx context.Context) {
-	for m.options.Clock.Sleep(ctx, markerInterval) == nil {
-		m.unmark(false)
+// staleMarkerLoop calls updateStaleMarker every staleMarkerInterval, until ctx ends.
+func (m *Mirror) staleMarkerLoop(ctx context.Context) {
+	for m.options.Clock.Sleep(ctx, staleMarkerInterval) == nil {
+		m.updateStaleMarker(false)
 	}
 }
 
-// clearMarkers has the remote confirm each suspect copy, and then removes the markers of earlier mirrors.
-// A listing would not do: it does not show an object's attributes.
-func (m *Mirror) clearMarkers(ctx context.Context, names []string) {
+// clearOldStaleMarkers confirms each suspect copy with a HEAD to the remote, and then removes the named marker
+// files, which earlier mirrors left behind. A listing would not be enough, since it does not show an object's
+// attributes.
+func (m *Mirror) clearOldStaleMarkers(ctx context.Context, names []string) {
 	m.logger.Warn("the last mirror ended before its disk had caught up, so each copy needs the remote's confirmation")
 	for _, x := range m.local.Index.All() {
 		for try := 0; m.local.Index.TrustOf(x.Path) == local.Suspect; try++ {
-			err := m.confirmForRead(ctx, x.Path, objectstore.Extensions{}, m.options.StallTimeout)
+			err := m.confirmWithTimeout(ctx, x.Path, objectstore.Extensions{}, m.options.StallTimeout)
 			if err == nil || errors.Is(err, objectstore.ErrNotFound) {
 				break
 			}
 			if ctx.Err() == nil && !objectstore.IsTransient(err) && !errors.Is(err, objectstore.ErrUnauthenticated) {
-				m.discard(x.Path, overwritten(x.Entry)) // it will never be confirmed
+				m.discard(x.Path, overwrittenReason(x.Entry)) // the error is permanent, so the copy can never be confirmed
 				break
 			}
-			if m.options.Clock.Sleep(ctx, keepBackoff.Bound(try)) != nil {
+			if m.options.Clock.Sleep(ctx, retentionBackoff.Bound(try)) != nil {
 				return
 			}
 		}
 	}
 	for _, name := range names {
-		m.local.CleanTemp("", m.local.Join(name))
+		m.local.RemoveTemp("", m.local.Join(name))
 	}
 }

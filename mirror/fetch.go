@@ -13,52 +13,52 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A Fetch is a request to have objects local. Its place in every path's line
-// was taken when it was made, and its downloads run whether or not someone
-// waits. Its methods may be called concurrently.
+// A Fetch is a request to download a set of objects. Its downloads join the queues of their paths when the Fetch is
+// created, and run whether or not a caller waits. Its methods may be called concurrently.
 type Fetch struct {
 	done chan struct{} // closed when err is final
 
-	mu      sync.Mutex
-	flights []*download.Flight // those not landed yet, and others
-	left    int                // flights not landed
-	waiters int
-	over    bool
-	err     error
+	mu             sync.Mutex
+	flights        []*download.Flight // all downloads of the Fetch, finished or not; nil after Cancel
+	pendingFlights int                // unfinished downloads, plus one while they are being launched
+	waiters        int
+	isFinished     bool
+	err            error
 }
 
-// fetch implements Handle.Fetch.
+// fetch launches a download for each path that is not local, and returns a Fetch that tracks them. It implements
+// Handle.Fetch.
 func (m *Mirror) fetch(paths []objectstore.Path) *Fetch {
-	f := &Fetch{done: make(chan struct{}), left: 1}
+	f := &Fetch{done: make(chan struct{}), pendingFlights: 1}
 	if m.closed.Load() {
-		f.finish(m.fail("fetch", "", objectstore.ErrClosed))
+		f.finish(m.wrapError("fetch", "", objectstore.ErrClosed))
 		return f
 	}
 	for _, path := range paths {
-		// Counted first: the flight may land before launch returns.
+		// Count the flight first, since it may end before Launch returns.
 		f.mu.Lock()
-		f.left++
+		f.pendingFlights++
 		f.mu.Unlock()
-		flight := m.downloads.Launch(path, download.Demand{Watcher: fetchWatcher{f}})
+		flight := m.downloads.Launch(path, download.Request{Watcher: fetchWatcher{f}})
 		f.mu.Lock()
 		switch {
 		case flight == nil:
-			f.left--
+			f.pendingFlights--
 		default:
 			f.flights = append(f.flights, flight)
 		}
 		f.mu.Unlock()
 	}
-	f.landed(nil)
+	f.flightEnded(nil)
 	return f
 }
 
-// Wait returns nil when every path is local, or the error of the first
-// download that failed; the others go on. When ctx ends first it returns ctx's
-// error, and if no other Wait is in progress, the Fetch is canceled.
+// Wait returns nil when every path is local, or the error of the first download that failed. The other downloads
+// continue after a failure. If ctx ends first, Wait returns ctx's error, and cancels the Fetch unless another Wait
+// is in progress.
 //
-// The error is an *objectstore.Error that names the path, with the remote's
-// error in it, such as objectstore.ErrNotFound, or [Local].
+// A download's error is an *objectstore.Error that names the path. It wraps the remote's error, such as
+// objectstore.ErrNotFound, or a [Local].
 func (f *Fetch) Wait(ctx context.Context) error {
 	f.mu.Lock()
 	f.waiters++
@@ -74,6 +74,7 @@ func (f *Fetch) Wait(ctx context.Context) error {
 	return err
 }
 
+// wait blocks until the Fetch finishes or ctx ends. ended is true if ctx ended first.
 func (f *Fetch) wait(ctx context.Context) (ended bool, err error) {
 	select {
 	case <-f.done:
@@ -88,9 +89,8 @@ func (f *Fetch) wait(ctx context.Context) (ended bool, err error) {
 	}
 }
 
-// Cancel gives up the Fetch: it leaves every line, and downloads in which nobody else
-// is interested stop. Wait then returns context.Canceled. After the Fetch's end it does
-// nothing.
+// Cancel abandons the Fetch. Its queued and running downloads stop, unless another caller also wants them. Wait
+// then returns context.Canceled. Cancel does nothing if the Fetch has already finished.
 func (f *Fetch) Cancel() {
 	if !f.finish(context.Canceled) {
 		return
@@ -104,73 +104,74 @@ func (f *Fetch) Cancel() {
 	}
 }
 
-// fetchWatcher is a Fetch as a download.Watcher.
+// fetchWatcher adapts a Fetch to download.Watcher, without adding an exported method to Fetch.
 type fetchWatcher struct{ fetch *Fetch }
 
-func (w fetchWatcher) Landed(err error) { w.fetch.landed(err) }
+func (w fetchWatcher) FlightEnded(err error) { w.fetch.flightEnded(err) }
 
-// landed is told that a flight has ended.
-func (f *Fetch) landed(err error) {
+// flightEnded counts one finished download. It finishes the Fetch after the first error or the last download.
+func (f *Fetch) flightEnded(err error) {
 	f.mu.Lock()
-	f.left--
-	left := f.left
+	f.pendingFlights--
+	left := f.pendingFlights
 	f.mu.Unlock()
 	if err != nil || left == 0 {
 		f.finish(err)
 	}
 }
 
-// finish makes the outcome final; it returns false when it was already.
+// finish sets the result of the Fetch and wakes its waiters. It returns false if the Fetch had already finished.
 func (f *Fetch) finish(err error) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.over {
+	if f.isFinished {
 		return false
 	}
-	f.over = true
+	f.isFinished = true
 	f.err = err
 	close(f.done)
 	return true
 }
 
-// prefetch implements Handle.Prefetch.
+// prefetch launches a background download for each path that is not local. It implements Handle.Prefetch.
 func (m *Mirror) prefetch(paths []objectstore.Path) {
 	if m.closed.Load() {
 		return
 	}
 	for _, path := range paths {
-		m.downloads.Launch(path, download.Demand{Background: true, Prefetch: true})
+		m.downloads.Launch(path, download.Request{Background: true, Prefetch: true})
 	}
 }
 
-// warmWindow is how many paths Warm waits for at a time.
-const warmWindow = 256
+// maxWarmDownloads is how many background downloads Warm, or the retention worker, has outstanding at a time.
+const maxWarmDownloads = 256
 
-// Warm downloads every object under a plain string prefix that isn't local, and returns
-// when all are. It skips objects that can't be downloaded and returns a [WarmError]
-// about them at the end. A failure of the local disk, an ended ctx and a list that
-// fails end it at once. An object that is deleted meanwhile is not an error. While one
-// is retried, the others go on, and downloads that a read or a Fetch waits for go first.
+// Warm downloads every object under a plain string prefix that is not local, and returns when all are local. It
+// skips objects that cannot be downloaded, and reports them in a [WarmError] at the end. It returns at once if the
+// local disk fails, ctx ends, or the listing fails. An object that is deleted meanwhile is not an error. While one
+// download is retried, the others continue. Downloads that a read or a Fetch waits for have priority.
 func Warm(ctx context.Context, mirror Handle, prefix string) error {
 	return warm(ctx, mirror, prefix, func(objectstore.Path) bool { return true })
 }
 
-// Warm is like [Warm], for the objects whose reads the rules route to a local copy. It
-// lists the whole remote.
+// Warm is like the function [Warm], but downloads the objects whose reads the rules route to a local copy. It lists
+// the whole remote.
 func (r *Rules) Warm(ctx context.Context, mirror Handle) error {
 	return warm(ctx, mirror, "", r.keeps)
 }
 
+// warm lists the remote under prefix, and downloads each object that wanted accepts and that is not local. It
+// implements Warm and Rules.Warm.
 func warm(ctx context.Context, mirror Handle, prefix string, wanted func(objectstore.Path) bool) error {
 	var mu sync.Mutex
 	var failed WarmError
 	waiters, ctx := errgroup.WithContext(ctx)
-	waiters.SetLimit(1 + warmWindow)
+	waiters.SetLimit(1 + maxWarmDownloads)
 	wait := func(f *download.Flight) error {
 		switch err := mirror.m.awaitBackground(ctx, f); {
-		case isGone(err), isNotLocal(err): // the policy may not want it
-		case ctx.Err() == nil && errors.Is(err, context.Canceled): // it gave way to a write or a delete
-		case ctx.Err() != nil, local.IsFailure(err), errors.Is(err, objectstore.ErrClosed):
+		case isNilOrNotFound(err), isNotLocal(err): // the object was downloaded, was deleted, or is not admitted by the policy
+		case ctx.Err() == nil && errors.Is(err, context.Canceled): // the download yielded to a write or delete
+		case ctx.Err() != nil, local.IsDiskError(err), errors.Is(err, objectstore.ErrClosed):
 			return err
 		default:
 			mu.Lock()
@@ -184,9 +185,9 @@ func warm(ctx context.Context, mirror Handle, prefix string, wanted func(objects
 			if err := cmp.Or(err, ctx.Err()); err != nil {
 				return err
 			}
-			mirror.m.Compare(ctx, object) // a stale copy is a missing one
+			mirror.m.Compare(ctx, object) // drops a stale copy, so that it is downloaded again
 			if wanted(object.Path) && !mirror.Contains(object.Path) {
-				f := mirror.m.downloads.Launch(object.Path, download.Demand{Background: true})
+				f := mirror.m.downloads.Launch(object.Path, download.Request{Background: true})
 				waiters.Go(func() error { return wait(f) })
 			}
 		}
@@ -199,16 +200,16 @@ func warm(ctx context.Context, mirror Handle, prefix string, wanted func(objects
 	return errors.Join(err, &failed)
 }
 
-// awaitBackground is await for a flight that was launched in the background, in which a
-// caller has an interest to give up only if downloads are not detached.
+// awaitBackground waits for a download that was launched in the background. If ctx ends, it leaves the flight only
+// without Options.DetachDownloads, since a detached background flight does not count its callers.
 func (m *Mirror) awaitBackground(ctx context.Context, f *download.Flight) error {
 	if f == nil || !m.options.DetachDownloads {
-		return m.await(ctx, f)
+		return m.awaitFlight(ctx, f)
 	}
 	select {
 	case <-f.Done():
 		return f.Err()
 	case <-ctx.Done():
-		return m.fail(objectstore.OpGet, f.Path(), ctx.Err())
+		return m.wrapError(objectstore.OpGet, f.Path(), ctx.Err())
 	}
 }

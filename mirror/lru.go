@@ -10,31 +10,33 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// LRU is a Policy that keeps the objects read or written last, up to a number
-// of bytes: a whole-file cache. Reads download what isn't local. The limit covers the bytes of
-// downloads and writes in flight too, but not the .meta files. When the disk fills
-// earlier, the LRU keeps less. Make one with [NewLRU]; one LRU serves one Mirror.
+// LRU is a Policy that keeps the most recently read or written objects, up to a limit in bytes. It is a whole-file
+// cache: a read downloads an object that is not local. The limit also covers downloads and writes in progress, but
+// not the .meta files. If the disk fills up before the limit is reached, the LRU keeps less. Create one with
+// [NewLRU]. One LRU serves one Mirror.
 type LRU struct {
 	BasePolicy
 	limit int64
 
 	mu    sync.Mutex
-	order *list.List // of *lruItem, the last used in front
+	order *list.List // of *lruItem, most recently used first
 	items map[objectstore.Path]*list.Element
 	bytes int64
-	// reserved are the bytes of temporary files.
+	// reserved is the number of bytes reserved for temporary files.
 	reserved int64
-	// room is the limit, or less after the disk was full.
-	room int64
-	// large are some of the objects that are larger than the limit.
-	large map[objectstore.Path]struct{}
+	// capacity is how many bytes of copies are currently kept. It equals limit, but is lowered when the disk is
+	// full.
+	capacity int64
+	// oversized remembers some of the paths whose objects are larger than limit.
+	oversized map[objectstore.Path]struct{}
 }
 
-// maxLarge bounds how many large objects an LRU remembers.
-const maxLarge = 10_000
+// maxOversizedPaths limits how many paths of oversized objects an LRU remembers.
+const maxOversizedPaths = 10_000
 
-// regrowth is how many bytes are installed for each that an LRU grows by after the disk was full.
-const regrowth = 8
+// regrowthDivisor sets how fast an LRU's capacity recovers after the disk was full. The capacity grows by one byte
+// for this many bytes installed.
+const regrowthDivisor = 8
 
 type lruItem struct {
 	path objectstore.Path
@@ -48,7 +50,7 @@ func NewLRU(limit int64) (*LRU, error) {
 	if limit <= 0 {
 		return nil, &InvalidConfig{Message: fmt.Sprintf("the limit of an LRU is %d bytes", limit)}
 	}
-	return &LRU{limit: limit, room: limit, order: list.New(), items: map[objectstore.Path]*list.Element{}, large: map[objectstore.Path]struct{}{}}, nil
+	return &LRU{limit: limit, capacity: limit, order: list.New(), items: map[objectstore.Path]*list.Element{}, oversized: map[objectstore.Path]struct{}{}}, nil
 }
 
 // ReadRoute implements Policy.
@@ -56,10 +58,10 @@ func (l *LRU) ReadRoute(path objectstore.Path, _ *objectstore.GetOptions) (ReadR
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if element := l.items[path]; element != nil {
-		if element.Value.(*lruItem).size <= l.limit { // or all others would be evicted before it
+		if element.Value.(*lruItem).size <= l.limit { // promoting an oversized copy would evict all others first
 			l.order.MoveToFront(element)
 		}
-	} else if _, large := l.large[path]; large {
+	} else if _, large := l.oversized[path]; large {
 		return ReadRemote, nil
 	}
 	return ReadThrough, nil
@@ -72,71 +74,72 @@ func (l *LRU) Admit(path objectstore.Path, size int64) bool {
 	if size <= l.limit {
 		return true
 	}
-	if len(l.large) >= maxLarge {
-		clear(l.large)
+	if len(l.oversized) >= maxOversizedPaths {
+		clear(l.oversized)
 	}
-	l.large[path] = struct{}{}
+	l.oversized[path] = struct{}{}
 	return false
 }
 
 // PutRoute implements Policy.
 func (l *LRU) PutRoute(path objectstore.Path, _ *objectstore.PutOptions) (WriteRoute, error) {
-	l.forgetSize(path)
+	l.clearOversized(path)
 	return WriteMirror, nil
 }
 
 // MultipartRoute implements Policy.
 func (l *LRU) MultipartRoute(path objectstore.Path, _ *objectstore.MultipartOptions) (MultipartRoute, error) {
-	l.forgetSize(path)
+	l.clearOversized(path)
 	return MultipartMirror, nil
 }
 
-// forgetSize is for a path that is about to be written: its next object may be
+// clearOversized stops treating path as too large to keep. It is called before a write, since the new object may be
 // small.
-func (l *LRU) forgetSize(path objectstore.Path) {
+func (l *LRU) clearOversized(path objectstore.Path) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.large, path)
+	delete(l.oversized, path)
 }
 
-// Installed implements LocalWatcher: it makes room. Copies count until they are
-// gone, so those still on their way out are evicted again: an eviction may have
-// been canceled.
+// Installed implements LocalWatcher. It records the new copy, and evicts the least recently used copies that exceed
+// the capacity. A copy counts until it is removed, so copies whose eviction is pending are evicted again, in case
+// that eviction was canceled.
 func (l *LRU) Installed(path objectstore.Path, size int64, mirror Handle) {
 	l.mu.Lock()
 	l.drop(path)
 	if size > l.limit {
-		// It was kept under a greater limit: only this copy is evicted.
+		// The copy was made under a larger limit. Put it last, so that only this copy is evicted.
 		l.items[path] = l.order.PushBack(&lruItem{path, size})
 	} else {
 		l.items[path] = l.order.PushFront(&lruItem{path, size})
 	}
 	l.bytes += size
 	if size <= l.limit {
-		// The disk may have space again, which only trying shows.
-		l.room = max(size, l.room+min(l.limit-l.room, size/regrowth+1))
+		// Grow the capacity a little. Only trying can show whether the disk has free space again.
+		l.capacity = max(size, l.capacity+min(l.limit-l.capacity, size/regrowthDivisor+1))
 	}
-	surplus := l.surplus()
+	surplus := l.copiesOverCapacity()
 	l.mu.Unlock()
 	mirror.Evict(surplus...)
 }
 
-// MakeSpace implements SpaceMaker: for now the LRU keeps so much less that such an object fits.
-// It gives up nothing for one that is larger than all its copies together.
+// MakeSpace implements SpaceMaker. It temporarily lowers the LRU's capacity and evicts copies, so that an object of
+// size bytes fits. It frees nothing for an object that is larger than all copies together.
 func (l *LRU) MakeSpace(size int64, mirror Handle) {
 	l.mu.Lock()
 	if size <= l.bytes {
-		l.room = min(l.room, max(0, l.bytes-max(size, 1)))
+		l.capacity = min(l.capacity, max(0, l.bytes-max(size, 1)))
 	}
-	surplus := l.surplus()
+	surplus := l.copiesOverCapacity()
 	l.mu.Unlock()
 	mirror.Evict(surplus...)
 }
 
-// surplus returns the least recently used copies that there is no room for. l.mu is held.
-func (l *LRU) surplus() (paths []objectstore.Path) {
+// copiesOverCapacity returns the least recently used copies that must be evicted for the rest to fit l.capacity.
+// l.mu is held.
+func (l *LRU) copiesOverCapacity() (paths []objectstore.Path) {
 	left := l.bytes
-	for element := l.order.Back(); element != nil && left > l.room; element = element.Prev() {
+	for element := l.order.Back(); element != nil && left > l.capacity; element = element.Prev() {
 		item := element.Value.(*lruItem)
 		left -= item.size
 		paths = append(paths, item.path)
@@ -185,7 +188,7 @@ func (l *LRU) Removed(path objectstore.Path) {
 	l.drop(path)
 }
 
-// drop forgets a path. l.mu is held.
+// drop removes path from the LRU's list and byte count. l.mu is held.
 func (l *LRU) drop(path objectstore.Path) {
 	if element := l.items[path]; element != nil {
 		l.bytes -= l.order.Remove(element).(*lruItem).size
@@ -200,18 +203,18 @@ func (l *LRU) Bytes() int64 {
 	return l.bytes
 }
 
-// reservation is the share of a [Limiter]'s bytes that one temporary file may take. Under other
-// policies it is always granted. It may be used concurrently.
+// reservation is the part of a [Limiter] policy's byte budget that is reserved for one temporary file. If the
+// policy is not a Limiter, every request is granted. A reservation may be used concurrently.
 type reservation struct {
 	m *Mirror
 
-	mu       sync.Mutex
-	bytes    int64
-	released bool
-	waited   bool // for removals, which it does only once
+	mu         sync.Mutex
+	bytes      int64
+	isReleased bool
+	hasWaited  bool // reserve has waited for removals, which it does only once
 }
 
-// GrowTo makes the reservation at least so many bytes, and reports whether the policy allows that.
+// GrowTo raises the reservation to at least the given number of bytes, and reports whether the policy allows that.
 func (r *reservation) GrowTo(bytes int64) bool {
 	limiter, ok := r.m.policy.(Limiter)
 	if !ok {
@@ -223,62 +226,64 @@ func (r *reservation) GrowTo(bytes int64) bool {
 	return r.m.drafts.RetireIdle() && r.reserve(limiter, bytes)
 }
 
-// reserve asks the limiter, which may evict the copies of paths that have no operation.
+// reserve asks the limiter to raise the reservation to bytes. To free space, the limiter may evict the copies of
+// paths that have no operation in progress.
 func (r *reservation) reserve(limiter Limiter, bytes int64) bool {
 	wait := func() {}
-	defer func() { wait() }() // without the lock
+	defer func() { wait() }() // runs after r.mu is unlocked
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if bytes <= r.bytes {
 		return true
 	}
-	m, hidden := r.m, map[objectstore.Path]func(){} // with what ends each turn
-	granted := !r.released && limiter.Reserve(bytes-r.bytes, func(path objectstore.Path) bool {
-		release, ok := m.ordering.TryTurn(path)
+	m, hidden := r.m, map[objectstore.Path]func(){} // hidden maps each path to the release of its lock
+	granted := !r.isReleased && limiter.Reserve(bytes-r.bytes, func(path objectstore.Path) bool {
+		release, ok := m.queues.TryLock(path)
 		if !ok {
 			return false
 		}
-		if m.local.Disk.Trails() {
+		if m.local.Disk.IsAsync() {
 			hidden[path] = release
-			return m.discard(path, reason{cause: displaced}).had
+			return m.discard(path, discardReason{cause: causeDisplaced}).hadCopy
 		}
 		defer release()
-		return m.discard(path, reason{cause: evicted}).err == nil
+		return m.discard(path, discardReason{cause: causeEvicted}).err == nil
 	})
 	if granted {
 		r.bytes = bytes
 	}
 	if len(hidden) > 0 {
-		removed := m.local.Disk.Background(func() {
+		removed := m.local.Disk.RunInBackground(func() {
 			for path, release := range hidden {
-				m.discard(path, reason{cause: outdated})
+				m.discard(path, discardReason{cause: causeOutdated})
 				release()
 			}
 		})
-		if !r.waited { // the disk may be no larger than the limit
+		if !r.hasWaited { // wait for the space, since the disk may be no larger than the limit
 			wait = removed
 		}
-		r.waited = true
+		r.hasWaited = true
 	}
 	return granted
 }
 
-// Release gives the bytes back, once the file is removed or has become a copy.
+// Release returns the reserved bytes to the policy. It is called once the temporary file is removed or has become a
+// local copy.
 func (r *reservation) Release() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.bytes > 0 {
 		r.m.policy.(Limiter).Release(r.bytes)
 	}
-	r.bytes, r.released = 0, true
+	r.bytes, r.isReleased = 0, true
 }
 
-// noteOutcome records how the making of a copy of size bytes has ended. If it did not fit, the path
-// backs off and the policy may make space.
-func (m *Mirror) noteOutcome(path objectstore.Path, size int64, err error) {
-	m.local.Unfit.Record(path, err)
+// recordCopyOutcome records the result of trying to make a local copy of size bytes. If the disk was full, further
+// copies of the path back off, and a [SpaceMaker] policy is asked to free space.
+func (m *Mirror) recordCopyOutcome(path objectstore.Path, size int64, err error) {
+	m.local.NoSpace.Record(path, err)
 	maker, ok := m.policy.(SpaceMaker)
-	if ok && local.IsFailure(err) && errors.Is(err, objectstore.ErrNoSpace) {
+	if ok && local.IsDiskError(err) && errors.Is(err, objectstore.ErrNoSpace) {
 		maker.MakeSpace(max(size, 0), Handle{m})
 	}
 }

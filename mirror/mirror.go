@@ -22,47 +22,46 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A Mirror is an objectstore.Store in front of another, the remote, with local
-// copies of the objects that its policy chooses. Make one with [Open].
-// All methods may be called concurrently. The caller closes it.
+// A Mirror is an objectstore.Store in front of another store, the remote. It keeps local copies of the objects that
+// its policy chooses. Create one with [Open], and close it after use. All methods may be called concurrently.
 //
-// It is an objectstore.MultipartStore, BulkDeleter and TagReader if the remote
-// is one; otherwise those methods return objectstore.ErrUnsupported.
+// The methods of objectstore.MultipartStore, BulkDeleter and TagReader work if the remote implements those
+// interfaces. Otherwise they return objectstore.ErrUnsupported.
 type Mirror struct {
-	name    string
-	remote  objectstore.Store
-	witness witness // the remote, for reads
-	policy  Policy
-	options Options
-	logger  *slog.Logger
+	name            string
+	remote          objectstore.Store
+	comparingRemote comparingRemote // wraps remote for reads, and drops copies that a response shows to be stale
+	policy          Policy
+	options         Options
+	logger          *slog.Logger
 
-	local     *local.Dir
-	ordering  *order.Lines
-	downloads *download.Queue
-	evictions *evictor
-	retry     *source.Retrier
-	scanner   *scanner
-	keeper    *keeper // nil without Options.Retention
-	drafts    *draft.Table
-	reads     readCounts
-	dropped   pathSet // see discard
-	marker    marker
-	forms     etagForms
-	startup   local.StartupResult
-	uploads   uploads
-	counters  counters
+	local        *local.Dir
+	queues       *order.PathQueues
+	downloads    *download.Queue
+	evictions    *evictor
+	retry        *source.Retrier
+	scanner      *scanner
+	retention    *retentionWorker // nil without Options.Retention
+	drafts       *draft.Table
+	missedBytes  readCounts
+	droppedPaths pathSet // paths whose copies were dropped as stale or damaged, and are not local again yet
+	staleMarker  staleMarker
+	etagForms    etagFormSet
+	startup      local.StartupResult
+	uploads      uploadRegistry
+	counters     counters
 
-	lock       vfs.Lock
-	guard      local.Guard
-	savedIndex atomic.Uint64 // index.changes at the last save
-	stop       context.CancelFunc
-	background sync.WaitGroup
+	lock             vfs.Lock
+	guardedFS        local.GuardedFS
+	savedChangeCount atomic.Uint64 // the index's change count when the startup index was last saved
+	stopBackground   context.CancelFunc
+	backgroundJobs   sync.WaitGroup
 
-	refusesOffsets atomic.Bool               // see list
-	confirmPaused  atomic.Pointer[time.Time] // until when; see confirmBeforeRead
+	refusesOffsets     atomic.Bool               // the remote has rejected a listing with a start offset
+	confirmPausedUntil atomic.Pointer[time.Time] // until then, reads skip the HEAD for unconfirmed copies
 
 	closed atomic.Bool
-	gate   gate
+	gate   callGate
 }
 
 var (
@@ -71,18 +70,18 @@ var (
 	_ objectstore.TagReader      = (*Mirror)(nil)
 )
 
-// String names the mirror and its remote.
+// String returns "mirror of " followed by the remote's String.
 func (m *Mirror) String() string { return m.name }
 
-// Handle returns the handle that the policy works with.
+// Handle returns the mirror's [Handle], the same interface that its policy uses to fetch and evict objects.
 func (m *Mirror) Handle() Handle { return Handle{m} }
 
-// List implements objectstore.Store: it lists the remote, and drops the copies of other versions
-// than it yields.
+// List implements objectstore.Store. It lists the remote, and drops local copies whose version differs from the
+// listed version.
 func (m *Mirror) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
 		if m.closed.Load() {
-			yield(objectstore.ObjectMeta{}, m.fail(objectstore.OpList, "", objectstore.ErrClosed))
+			yield(objectstore.ObjectMeta{}, m.wrapError(objectstore.OpList, "", objectstore.ErrClosed))
 			return
 		}
 		for object, err := range m.remote.List(ctx, options) {
@@ -96,11 +95,11 @@ func (m *Mirror) List(ctx context.Context, options *objectstore.ListOptions) ite
 	}
 }
 
-// ListWithDelimiter implements objectstore.Store: it lists the remote, and drops the copies of
-// other versions than it returns.
+// ListWithDelimiter implements objectstore.Store. It lists the remote, and drops local copies whose version differs
+// from the listed version.
 func (m *Mirror) ListWithDelimiter(ctx context.Context, options *objectstore.ListOptions) (*objectstore.ListResult, error) {
 	if m.closed.Load() {
-		return nil, m.fail(objectstore.OpList, "", objectstore.ErrClosed)
+		return nil, m.wrapError(objectstore.OpList, "", objectstore.ErrClosed)
 	}
 	result, err := m.remote.ListWithDelimiter(ctx, options)
 	if err == nil {
@@ -109,15 +108,15 @@ func (m *Mirror) ListWithDelimiter(ctx context.Context, options *objectstore.Lis
 	return result, err
 }
 
-// Copy fails with [Unsupported]: it could overwrite a mirrored path.
+// Copy always fails with [Unsupported], because copying could overwrite a mirrored path.
 func (m *Mirror) Copy(_ context.Context, from, _ objectstore.Path, _ *objectstore.CopyOptions) error {
-	return m.fail(objectstore.OpCopy, from, &Unsupported{objectstore.OpCopy})
+	return m.wrapError(objectstore.OpCopy, from, &Unsupported{objectstore.OpCopy})
 }
 
-// Rename fails with [Unsupported]: it could overwrite a mirrored path, and
-// would leave the source's local copy behind.
+// Rename always fails with [Unsupported], because renaming could overwrite a mirrored path, and would leave the
+// source's local copy behind.
 func (m *Mirror) Rename(_ context.Context, from, _ objectstore.Path, _ *objectstore.CopyOptions) error {
-	return m.fail(objectstore.OpRename, from, &Unsupported{objectstore.OpRename})
+	return m.wrapError(objectstore.OpRename, from, &Unsupported{objectstore.OpRename})
 }
 
 // Tags implements objectstore.TagReader: it asks the remote.
@@ -125,17 +124,17 @@ func (m *Mirror) Tags(ctx context.Context, path objectstore.Path) (map[string]st
 	tagger, ok := m.remote.(objectstore.TagReader)
 	switch {
 	case m.closed.Load():
-		return nil, m.fail(objectstore.OpTags, path, objectstore.ErrClosed)
+		return nil, m.wrapError(objectstore.OpTags, path, objectstore.ErrClosed)
 	case !ok:
-		return nil, m.fail(objectstore.OpTags, path, fmt.Errorf("%w: %s has no tags", objectstore.ErrUnsupported, m.remote))
+		return nil, m.wrapError(objectstore.OpTags, path, fmt.Errorf("%w: %s has no tags", objectstore.ErrUnsupported, m.remote))
 	}
 	return tagger.Tags(ctx, path)
 }
 
-// contains implements Handle.Contains.
+// contains reports whether path has a local copy. It implements Handle.Contains.
 func (m *Mirror) contains(path objectstore.Path) bool { return m.local.Contains(path) }
 
-// entries implements Handle.Entries.
+// entries yields the metadata of all local copies. It implements Handle.Entries.
 func (m *Mirror) entries() iter.Seq[objectstore.ObjectMeta] {
 	return func(yield func(objectstore.ObjectMeta) bool) {
 		for _, x := range m.local.Index.All() {
@@ -146,10 +145,10 @@ func (m *Mirror) entries() iter.Seq[objectstore.ObjectMeta] {
 	}
 }
 
-// stats implements Handle.Stats.
+// stats collects the current counters and gauges. It implements Handle.Stats.
 func (m *Mirror) stats() Stats {
 	s := Stats{Counters: m.counters.load(), Startup: m.startup, LastScan: m.scanner.lastResult()}
-	s.LocalErrors, s.StaleEntriesDropped = m.local.Tally.Errors.Load(), m.local.Tally.Dropped.Load()
+	s.LocalErrors, s.StaleEntriesDropped = m.local.ErrorCounts.IOErrors.Load(), m.local.ErrorCounts.DroppedEntries.Load()
 	s.Objects, s.Bytes, _ = m.local.Index.Totals()
 	s.OpenFiles = m.local.Files.Count()
 	for _, running := range m.downloads.Progress() {
@@ -158,104 +157,104 @@ func (m *Mirror) stats() Stats {
 	s.Uploads, s.UploadBytes = m.uploads.totals()
 	s.ClaimedNames = m.local.Layout.Count()
 	s.PartialCopies = m.drafts.CountIdle()
-	s.Leftovers = m.local.Leftovers.Count()
-	warmth := m.keeper.warmth()
+	s.Leftovers = m.local.FailedRemovals.Count()
+	warmth := m.retention.warmth()
 	s.Missing, s.Failing, s.Unmirrorable = warmth.Missing, warmth.Failing, warmth.Unmirrorable
-	paths, counts := m.ordering.Load()
+	paths, counts := m.queues.Counts()
 	s.BusyPaths = paths
 	s.QueuedDownloads = max(0, counts[order.Download]-len(s.Downloads))
 	s.PendingEvictions = counts[order.Evict]
 	return s
 }
 
-// enter admits a mutating call, unless the mirror is closed. The caller calls the
-// returned function when done.
-func (m *Mirror) enter(op string, path objectstore.Path) (leave func(), err error) {
+// beginCall registers a mutating call, which Close will wait for. It fails if the mirror is closed. The caller must
+// call leave when done.
+func (m *Mirror) beginCall(op string, path objectstore.Path) (leave func(), err error) {
 	if !m.gate.enter() {
-		return nil, m.fail(op, path, objectstore.ErrClosed)
+		return nil, m.wrapError(op, path, objectstore.ErrClosed)
 	}
 	return m.gate.leave, nil
 }
 
-// errBusy says that a turn has not come within Options.MaxCopyDelay. The caller goes on without it.
-var errBusy = errors.New("the path is busy")
+// errPathBusy reports that a path lock was not acquired within Options.MaxCopyDelay. The caller continues without
+// the lock.
+var errPathBusy = errors.New("the path is busy")
 
-// takeTurn waits for the turn of a write or delete on every path, all taken at this moment. The
-// caller calls the function returned to end them. The error is errBusy, or that of ctx.
-func (m *Mirror) takeTurn(ctx context.Context, kind order.Kind, paths ...objectstore.Path) (release func(), err error) {
+// lockPaths queues a write or delete on all paths in one atomic step, and waits for their path locks. The caller
+// must call release, which also retires the paths' drafts. The error is errPathBusy or ctx.Err().
+func (m *Mirror) lockPaths(ctx context.Context, kind order.Kind, paths ...objectstore.Path) (release func(), err error) {
 	waiting := ctx
-	if m.local.Disk.Trails() {
+	if m.local.Disk.IsAsync() {
 		var cancel context.CancelFunc
 		waiting, cancel = context.WithTimeout(ctx, m.options.MaxCopyDelay)
 		defer cancel()
 	}
-	turns, err := m.ordering.Await(waiting, kind, paths...)
+	tickets, err := m.queues.LockAll(waiting, kind, paths...)
 	if err != nil {
-		return nil, cmp.Or(ctx.Err(), errBusy)
+		return nil, cmp.Or(ctx.Err(), errPathBusy)
 	}
 	return func() {
-		for _, t := range turns {
+		for _, t := range tickets {
 			m.drafts.Retire(t.Path)
-			m.dropped.remove(t.Path)
-			m.ordering.Finish(t)
+			m.droppedPaths.remove(t.Path)
+			m.queues.Finish(t)
 		}
 	}, nil
 }
 
-// Close refuses further calls, waits for writes, deletes and uploads in
-// progress, stops downloads, evictions, the remote scan and Policy.Run and
-// waits for their end, writes the startup index and releases LOCK. Bodies that
-// are still open stay readable until they are closed. A second Close does
+// Close refuses further calls, and waits for the writes, deletes and uploads in progress. It stops downloads,
+// evictions, the remote scan and Policy.Run, and waits for them to end. It then writes the startup index and
+// releases the LOCK file. Bodies that are still open stay readable until they are closed. A second Close does
 // nothing.
 //
-// Its error is a [Local]; the directory is usable again all the same. If the disk is stalled
-// (Options.DiskTimeout), LOCK is released once it answers.
+// The error is a [Local]. Even after an error, the directory can be opened again. If the disk is stalled
+// (Options.DiskTimeout), the LOCK file is released once the disk responds.
 func (m *Mirror) Close() error {
 	if m.closed.Swap(true) {
 		return nil
 	}
-	m.stop()
+	m.stopBackground()
 	m.downloads.Close()
 	m.gate.close()
-	m.background.Wait()
+	m.backgroundJobs.Wait()
 	m.drafts.Close()
 	m.local.Disk.AwaitBackground()
-	m.local.Leftovers.LastTry()
-	m.sweep()
+	m.local.FailedRemovals.BeginFinalAttempt()
+	m.retryFailedRemovals()
 	m.evictions.close()
-	m.warnOfLeftovers()
-	m.unmark(true)
+	m.logFailedRemovals()
+	m.updateStaleMarker(true)
 	m.uploads.close()
 	err := m.saveIndex()
 	m.local.Files.Close()
 	m.local.Disk.AwaitBackground()
-	// A late rename must not meet the directory's next mirror.
-	if e := m.local.Disk.Last(m.lock.Close); e != nil {
-		err = errors.Join(err, local.Fail("release LOCK", "", e))
+	// Release the lock only after all timed-out disk calls, so that a delayed rename cannot affect the directory's
+	// next mirror.
+	if e := m.local.Disk.RunAfterChanges(m.lock.Close); e != nil {
+		err = errors.Join(err, local.WrapError("release LOCK", "", e))
 	}
 	if err != nil {
-		return m.fail("close", "", err)
+		return m.wrapError("close", "", err)
 	}
 	return nil
 }
 
-// LockName is the file that marks a directory as a mirror's (RFC 0034,
-// Filesystem layout).
+// LockName is the name of the lock file, which also identifies a directory as a mirror's (RFC 0034, Filesystem
+// layout).
 const LockName = local.LockName
 
-// Open opens the directory dir as a Mirror of remote that keeps what policy says
-// (ObjectStoreMirrorBuilder in RFC 0034). It makes the directory when it is
-// missing, takes its lock, cleans it up, and starts the remote scan and
-// Policy.Run (RFC 0034, Startup). A relative dir counts from the working
-// directory. nil options are the defaults. ctx bounds Open only; the caller
-// closes the Mirror, and the remote afterwards.
+// Open opens the directory dir as a Mirror of remote, which keeps the objects that policy chooses
+// (ObjectStoreMirrorBuilder in RFC 0034). It creates the directory if necessary, locks it, cleans it up, and starts
+// the remote scan and Policy.Run (RFC 0034, Startup). A relative dir is resolved against the working directory. nil
+// options select the defaults. ctx applies only to Open itself. The caller closes the Mirror first, and then the
+// remote.
 //
-// It returns [InvalidConfig] for an invalid option, a directory in use by
-// another mirror, of another or an unknown remote, or of a newer format, all of which it
-// leaves as they are, and [Local] when the directory cannot be made or read.
+// Open returns [InvalidConfig] for an invalid option. It also returns InvalidConfig, and leaves the directory
+// unchanged, if the directory is in use by another mirror, belongs to another or an unknown remote, or has a newer
+// format. It returns [Local] if the directory cannot be created or read.
 func Open(ctx context.Context, dir string, remote objectstore.Store, policy Policy, options *Options) (*Mirror, error) {
 	invalid := func(err error) error {
-		return (&Mirror{name: "mirror in " + dir}).fail(objectstore.OpOpen, "", err)
+		return (&Mirror{name: "mirror in " + dir}).wrapError(objectstore.OpOpen, "", err)
 	}
 	message := ""
 	switch {
@@ -276,11 +275,11 @@ func Open(ctx context.Context, dir string, remote objectstore.Store, policy Poli
 	}
 	dir, err := filepath.Abs(dir)
 	if err != nil {
-		return nil, invalid(local.Fail("find the directory", "", err))
+		return nil, invalid(local.WrapError("find the directory", "", err))
 	}
 	m := assemble(dir, remote, policy, options.normalize(remote))
 	if err := m.options.VFS.MkdirAll(dir); err != nil {
-		return nil, invalid(local.Fail("make the directory", "", err))
+		return nil, invalid(local.WrapError("make the directory", "", err))
 	}
 	adopt := options != nil && options.Identity != ""
 	m.lock, err = local.Lock(m.options.VFS, filepath.Join(dir, local.LockName), m.options.Identity, adopt)
@@ -290,27 +289,27 @@ func Open(ctx context.Context, dir string, remote objectstore.Store, policy Poli
 		}
 		return nil, invalid(err)
 	}
-	m.guard.Hold(m.lock)
+	m.guardedFS.SetLock(m.lock)
 	rest, err := m.recover(ctx)
 	if err != nil {
 		m.local.Files.Close()
 		return nil, errors.Join(invalid(err), m.lock.Close())
 	}
-	m.run(rest)
+	m.startBackgroundWork(rest)
 	return m, nil
 }
 
-// recover reads the directory. What is left to clean up is in the recovery
-// returned.
+// recover rebuilds the in-memory index from the directory. The returned Recovery holds the cleanup that remains for
+// the background.
 func (m *Mirror) recover(ctx context.Context) (*local.Recovery, error) {
 	r, err := m.local.Recover(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if r.Result.FromIndex == r.Result.Recovered && r.Result.Invalid+r.Result.Unreadable == 0 {
-		// The index on disk is as good as the one that would be written.
+		// The startup index on disk covers all copies, so it need not be rewritten until something changes.
 		_, _, changes := m.local.Index.Totals()
-		m.savedIndex.Store(changes)
+		m.savedChangeCount.Store(changes)
 	}
 	trust := local.Unconfirmed
 	if len(r.Markers) > 0 {
@@ -318,7 +317,7 @@ func (m *Mirror) recover(ctx context.Context) (*local.Recovery, error) {
 	}
 	if m.options.ConfirmRecovered {
 		for _, x := range m.local.Index.All() {
-			if m.confirms(x.Path) {
+			if m.needsConfirmation(x.Path) {
 				m.local.Index.SetTrust(x.Entry, trust)
 			}
 		}
@@ -327,72 +326,72 @@ func (m *Mirror) recover(ctx context.Context) (*local.Recovery, error) {
 	m.logger.Info("mirror is open", "directory", m.local.Dir, "remote", m.options.Identity,
 		"recovered", r.Result.Recovered, "from_index", r.Result.FromIndex,
 		"invalid", r.Result.Invalid, "unreadable", r.Result.Unreadable, "temporary", r.Result.Temporary)
-	if m.options.DiskTimeout > 0 { // only now: a slow start is better than none
-		m.local.Bound(m.options.DiskTimeout, m.options.MaxCopyDelay)
+	if m.options.DiskTimeout > 0 { // enabled only after recovery, since a slow start is better than a failed one
+		m.local.EnableTimeouts(m.options.DiskTimeout, m.options.MaxCopyDelay)
 	}
-	r.Announce()
+	r.ReportRecovered()
 	return r, nil
 }
 
-// run starts the background work.
-func (m *Mirror) run(rest *local.Recovery) {
+// startBackgroundWork starts the goroutines that run until Close, such as the remote scan and Policy.Run.
+func (m *Mirror) startBackgroundWork(rest *local.Recovery) {
 	ctx, cancel := context.WithCancel(context.Background())
-	m.stop = cancel
-	if rest.Unfinished() {
-		m.background.Go(func() { rest.Finish(ctx) })
+	m.stopBackground = cancel
+	if rest.HasTempFilesLeft() {
+		m.backgroundJobs.Go(func() { rest.Finish(ctx) })
 	}
 	if !m.options.WithoutRemoteScan {
-		m.background.Go(func() { m.scanner.loop(ctx, m.options.RemoteScanInterval) })
+		m.backgroundJobs.Go(func() { m.scanner.loop(ctx, m.options.RemoteScanInterval) })
 	}
-	if m.keeper != nil {
-		m.background.Go(func() { m.keeper.run(ctx) })
+	if m.retention != nil {
+		m.backgroundJobs.Go(func() { m.retention.run(ctx) })
 	}
 	if m.options.StreamMisses || m.options.Verify {
-		m.background.Go(func() { m.drafts.Expire(ctx) })
+		m.backgroundJobs.Go(func() { m.drafts.ExpireLoop(ctx) })
 	}
 	if m.options.ConfirmRecovered && len(rest.Markers) > 0 {
-		m.background.Go(func() { m.clearMarkers(ctx, rest.Markers) })
+		m.backgroundJobs.Go(func() { m.clearOldStaleMarkers(ctx, rest.Markers) })
 	}
-	if m.options.ConfirmRecovered && m.local.Disk.Trails() {
-		m.background.Go(func() { m.keepUnmarking(ctx) })
+	if m.options.ConfirmRecovered && m.local.Disk.IsAsync() {
+		m.backgroundJobs.Go(func() { m.staleMarkerLoop(ctx) })
 	}
 	if m.options.RecreateDir {
-		m.background.Go(func() { m.watchDir(ctx) })
+		m.backgroundJobs.Go(func() { m.watchDir(ctx) })
 	}
-	m.background.Go(func() { m.keepIndex(ctx) })
-	m.background.Go(func() { m.expireUploads(ctx) })
-	m.background.Go(func() {
+	m.backgroundJobs.Go(func() { m.indexLoop(ctx) })
+	m.backgroundJobs.Go(func() { m.expireUploads(ctx) })
+	m.backgroundJobs.Go(func() {
 		if err := m.policy.Run(ctx, Handle{m}); err != nil && ctx.Err() == nil {
 			m.logger.Error("the policy's background work ended", "error", err)
 		}
 	})
 }
 
-// assemble makes the parts of a Mirror, which do nothing yet. All that the inner packages may ask of
-// the mirror, or tell it, is in this file.
+// assemble creates a Mirror and its components, without starting them. It and the functions newDir, newDrafts and
+// newDownloads define every callback from the internal packages into the mirror.
 func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *Mirror {
 	m := &Mirror{
 		name:   "mirror of " + remote.String(),
 		remote: remote, policy: policy, options: o, logger: o.Logger,
-		ordering: order.New(),
+		queues: order.New(),
 	}
-	m.witness = witness{remote, m}
+	m.comparingRemote = comparingRemote{remote, m}
 	if o.Retention != nil {
-		m.keeper = newKeeper(m, *o.Retention)
+		m.retention = newRetentionWorker(m, *o.Retention)
 	}
 	m.local = m.newDir(dir)
 	m.retry = &source.Retrier{
-		Clock: o.Clock, Backoff: o.Backoff, Random: o.Random, Max: o.MaxRetries, Shrink: m.local.Files.Shrink,
-		Retried: func(err error) {
-			bump(&m.counters.DownloadRetries, 1)
+		Clock: o.Clock, Backoff: o.Backoff, Random: o.Random, MaxRetries: o.MaxRetries, CloseIdleFiles: m.local.Files.CloseIdle,
+		OnRetry: func(err error) {
+			addToCounter(&m.counters.DownloadRetries, 1)
 			o.Logger.Debug("retrying remote call", "error", err)
 		},
 	}
 	m.drafts = m.newDrafts()
 	m.downloads = m.newDownloads()
 	m.evictions = &evictor{
-		local: m.local, ordering: m.ordering, stats: &m.counters, marker: &m.marker,
-		patience: o.MaxCopyDelay, discard: m.discard,
+		local: m.local, pathQueues: m.queues, stats: &m.counters, marker: &m.staleMarker,
+		maxCopyDelay: o.MaxCopyDelay, discard: m.discard,
 	}
 	m.scanner = &scanner{m: m}
 	return m
@@ -400,20 +399,20 @@ func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *M
 
 func (m *Mirror) newDir(name string) *local.Dir {
 	o := &m.options
-	m.guard.FS = o.VFS
-	dir := local.New(&m.guard, name, o.Clock, o.Logger, o.MaxIdleFiles, o.Verify)
-	dir.KeepsSums = o.StorePieceSums
+	m.guardedFS.FS = o.VFS
+	dir := local.New(&m.guardedFS, name, o.Clock, o.Logger, o.MaxIdleFiles, o.Verify)
+	dir.WritesSumsFiles = o.StorePieceSums
 	watcher, watches := m.policy.(LocalWatcher)
-	dir.Installed = func(path objectstore.Path, size int64) {
-		m.keeper.drop(path)
-		m.dropped.remove(path)
-		m.learnFirstForm(path)
+	dir.OnInstalled = func(path objectstore.Path, size int64) {
+		m.retention.untrack(path)
+		m.droppedPaths.remove(path)
+		m.learnETagFormFromCopy(path)
 		if watches {
 			watcher.Installed(path, size, Handle{m})
 		}
 	}
-	dir.Removed = func(path objectstore.Path) {
-		m.keeper.note(path)
+	dir.OnRemoved = func(path objectstore.Path) {
+		m.retention.trackMissing(path)
 		if watches {
 			watcher.Removed(path)
 		}
@@ -423,44 +422,49 @@ func (m *Mirror) newDir(name string) *local.Dir {
 
 func (m *Mirror) newDrafts() *draft.Table {
 	var partSize func(context.Context, objectstore.ObjectMeta, int64) (int64, error)
-	if m.options.Verify || m.options.StreamMisses { // it costs a call that the RFC does not have
+	if m.options.Verify || m.options.StreamMisses { // checking multipart ETags costs a HEAD that RFC 0034 does not specify
 		partSize = func(ctx context.Context, object objectstore.ObjectMeta, number int64) (int64, error) {
 			return source.PartSize(ctx, m.remote, object, number, m.options.StallTimeout)
 		}
 	}
 	return draft.NewTable(draft.Config{
-		Inspector: m.options.Inspector, PartSize: partSize, Vouch: m.vouch,
-		Dir: m.local, Lines: m.ordering, Remote: m.witness, Clock: m.options.Clock,
+		Inspector: m.options.Inspector, PartSize: partSize, ConfirmResponse: m.confirmByListing,
+		Dir: m.local, Queues: m.queues, Remote: m.comparingRemote, Clock: m.options.Clock,
 		Stage:          m.stageDraft,
 		NewReservation: func() draft.Reservation { return &reservation{m: m} },
-		ReadError:      func(path objectstore.Path, err error) error { return m.fail("read", path, err) },
-		Download: func(path objectstore.Path) <-chan struct{} {
-			// It goes before the downloads that nobody waits for, and gives way to writes as they do.
-			f := m.downloads.Launch(path, download.Demand{Detached: true})
+		WrapReadError:  func(path objectstore.Path, err error) error { return m.wrapError("read", path, err) },
+		StartDownload: func(path objectstore.Path) <-chan struct{} {
+			// This download has priority over background downloads. Like them it is detached, so it yields to
+			// writes.
+			f := m.downloads.Launch(path, download.Request{Detached: true})
 			if f == nil {
 				return nil
 			}
 			f.Leave(nil)
 			return f.Done()
 		},
-		Received: m.counters.received,
-		Ended: func(path objectstore.Path, size int64, err error) {
+		OnReceived: m.counters.received,
+		OnCopyEnded: func(path objectstore.Path, size int64, err error) {
 			if err == nil {
-				bump(&m.counters.Downloads, 1)
+				addToCounter(&m.counters.Downloads, 1)
 			}
-			m.noteOutcome(path, size, err)
+			m.recordCopyOutcome(path, size, err)
 		},
-		Damaged: func(path objectstore.Path, e *local.Entry, damage error) { m.discard(path, damaged(e, damage)) },
+		OnDamaged: func(path objectstore.Path, e *local.Entry, damage error) { m.discard(path, damagedReason(e, damage)) },
 	})
 }
 
-func (m *Mirror) stageDraft(ctx context.Context, path objectstore.Path, size int64) (*local.Staged, error) {
+// stageDraft creates the temporary file for a draft. It returns draft.ErrNotKept if the policy does not admit the
+// object.
+func (m *Mirror) stageDraft(ctx context.Context, path objectstore.Path, size int64) (*local.StagedCopy, error) {
 	admitter, selective := m.policy.(Admitter)
 	switch {
 	case selective && !admitter.Admit(path, size):
 		return nil, draft.ErrNotKept
-	case m.options.Verify && m.dropped.has(path):
-		return m.local.StageAtOnce(ctx, path) // readers of a damaged copy may be waiting, and can do without
+	case m.options.Verify && m.droppedPaths.has(path):
+		// Do not wait for a file descriptor. Readers of a damaged copy may be waiting, and can use the remote
+		// instead.
+		return m.local.StageWithoutWaiting(ctx, path)
 	}
 	return m.local.Stage(ctx, path)
 }
@@ -468,52 +472,52 @@ func (m *Mirror) stageDraft(ctx context.Context, path objectstore.Path, size int
 func (m *Mirror) newDownloads() *download.Queue {
 	o := &m.options
 	return download.NewQueue(download.Config{
-		Remote: m.remote, Dir: m.local, Lines: m.ordering, Drafts: m.drafts, Retry: m.retry, Logger: o.Logger,
-		Limit: o.DownloadConcurrency, Stall: o.StallTimeout, Detach: o.DetachDownloads,
-		Wanted: m.keeper.note, Failing: m.keeper.failed, Received: m.counters.received, Tried: m.noteOutcome, Ended: m.downloadEnded,
-		Error: func(path objectstore.Path, err error) error {
+		Remote: m.remote, Dir: m.local, Queues: m.queues, Drafts: m.drafts, Retry: m.retry, Logger: o.Logger,
+		MaxConcurrentGets: o.DownloadConcurrency, StallTimeout: o.StallTimeout, DetachAll: o.DetachDownloads,
+		OnRequested: m.retention.trackMissing, OnFailing: m.retention.recordFailure, OnReceived: m.counters.received, OnCopyEnded: m.recordCopyOutcome, OnFlightEnded: m.downloadEnded,
+		WrapError: func(path objectstore.Path, err error) error {
 			if errors.Is(err, draft.ErrNotKept) {
 				err = &NotLocal{path}
 			}
-			return m.fail("fetch", path, err)
+			return m.wrapError("fetch", path, err)
 		},
 	})
 }
 
-// downloadEnded counts a download. Nobody receives a prefetch's error, so that is logged.
+// downloadEnded updates the counters and the retention state after a download. It logs the failure of a prefetch,
+// since no caller receives that error.
 func (m *Mirror) downloadEnded(o download.Outcome) {
 	if o.Err == nil {
-		bump(&m.counters.Downloads, 1)
+		addToCounter(&m.counters.Downloads, 1)
 		m.logger.Debug("downloaded", "path", o.Path, "bytes", o.Size)
 		return
 	}
 	if errors.Is(o.Err, draft.ErrNotKept) {
-		m.keeper.drop(o.Path) // the policy's wish, not a failure
+		m.retention.untrack(o.Path) // the policy declined the copy, which is not a failure
 		return
 	}
-	m.keeper.failed(o.Path, o.Err)
-	// A read of a path that has no object is no failure of the mirror's.
-	if o.Awaited || o.Prefetched || !errors.Is(o.Err, objectstore.ErrNotFound) {
-		bump(&m.counters.DownloadFailures, 1)
+	m.retention.recordFailure(o.Path, o.Err)
+	// A read of an object that does not exist is not counted as a download failure.
+	if o.HasWaiter || o.IsPrefetch || !errors.Is(o.Err, objectstore.ErrNotFound) {
+		addToCounter(&m.counters.DownloadFailures, 1)
 	}
-	if o.Prefetched {
-		bump(&m.counters.PrefetchFailures, 1)
+	if o.IsPrefetch {
+		addToCounter(&m.counters.PrefetchFailures, 1)
 		m.logger.Warn("prefetch failed", "path", o.Path, "error", o.Err)
 	}
 }
 
-// gate counts the calls in progress and refuses new ones once it is closed.
-// Unlike a sync.RWMutex it lets a call in progress fail to enter again rather
-// than wait for itself. The zero value is open.
-type gate struct {
-	mu     sync.Mutex
-	calls  int
-	closed bool
-	empty  chan struct{} // closed when the last call left a closed gate
+// callGate counts the calls in progress, and refuses new calls once it is closed. Unlike with a sync.RWMutex, a
+// nested enter during close fails instead of deadlocking. The zero value is open.
+type callGate struct {
+	mu      sync.Mutex
+	calls   int
+	closed  bool
+	drained chan struct{} // closed once the gate is closed and the last call has left
 }
 
-// enter reports whether a call may begin; if so, leave ends it.
-func (g *gate) enter() bool {
+// enter registers a call and returns true, unless the gate is closed. After true, the caller must call leave.
+func (g *callGate) enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed {
@@ -523,36 +527,36 @@ func (g *gate) enter() bool {
 	return true
 }
 
-func (g *gate) leave() {
+func (g *callGate) leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.calls--; g.calls == 0 && g.closed {
-		close(g.empty)
+		close(g.drained)
 	}
 }
 
-// close closes the gate, once, and waits for the calls in progress.
-func (g *gate) close() {
+// close closes the gate and waits for the calls in progress. It must be called only once.
+func (g *callGate) close() {
 	g.mu.Lock()
 	g.closed = true
-	g.empty = make(chan struct{})
+	g.drained = make(chan struct{})
 	if g.calls == 0 {
-		close(g.empty)
+		close(g.drained)
 	}
 	g.mu.Unlock()
-	<-g.empty
+	<-g.drained
 }
 
-// dirCheckInterval is how often a mirror looks whether its directory is still there.
+// dirCheckInterval is how often a mirror checks whether its directory still exists.
 const dirCheckInterval = time.Second
 
-// watchDir makes the directory again whenever its LOCK is gone or is another file
-// (Options.RecreateDir), until ctx ends.
+// watchDir recreates the directory whenever its LOCK file is missing or has been replaced (Options.RecreateDir). It
+// runs until ctx ends.
 func (m *Mirror) watchDir(ctx context.Context) {
 	lost, logged := false, false
 	for m.options.Clock.Sleep(ctx, dirCheckInterval) == nil {
 		if !lost {
-			// It is made at the next check, so that whoever is removing it can finish.
+			// Recreate the directory only at the next check, so that the process that is removing it can finish.
 			lost = m.lockIsGone()
 			continue
 		}
@@ -570,45 +574,49 @@ func (m *Mirror) watchDir(ctx context.Context) {
 func (m *Mirror) lockIsGone() bool {
 	file, err := m.local.FS.Open(m.local.Join(local.LockName))
 	if err == nil {
-		_ = file.Close() // it was not read
+		_ = file.Close() // the file was never read
 	}
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// recreateDir replaces m.lock, which Close reads only after the background work has ended.
+// recreateDir creates and locks the directory again. It replaces m.lock without synchronization, which is safe
+// because Close reads m.lock only after the background work has ended.
 func (m *Mirror) recreateDir() error {
-	m.local.Tally.Errors.Add(1)
-	m.local.ForgetVanished() // first: with the lock, another mirror's files would pass for these
+	m.local.ErrorCounts.IOErrors.Add(1)
+	// Drop the entries before locking. Once the lock is held, files that another mirror left would be mistaken for
+	// this mirror's copies.
+	m.local.DropVanishedEntries()
 	if err := m.local.FS.MkdirAll(m.local.Dir); err != nil {
-		return local.Fail("make the directory", "", err)
+		return local.WrapError("make the directory", "", err)
 	}
 	lock, err := local.Lock(m.local.FS, m.local.Join(local.LockName), m.options.Identity, true)
 	if err != nil {
 		return err
 	}
-	_ = m.lock.Close() // of a file that is gone
+	_ = m.lock.Close() // the old lock file has been deleted
 	m.lock = lock
-	m.guard.Hold(lock)
+	m.guardedFS.SetLock(lock)
 	return nil
 }
 
-// saveIndex writes the startup index when the local copies have changed.
+// saveIndex writes the startup index if the local copies have changed since the last save.
 func (m *Mirror) saveIndex() error {
 	_, _, changes := m.local.Index.Totals()
-	if m.savedIndex.Load() == changes {
+	if m.savedChangeCount.Load() == changes {
 		return nil
 	}
 	if err := local.WriteIndex(m.local, m.local.Index.All()); err != nil {
-		return local.Fail("write the startup index", "", err)
+		return local.WrapError("write the startup index", "", err)
 	}
-	m.savedIndex.Store(changes)
+	m.savedChangeCount.Store(changes)
 	return nil
 }
 
-// keepIndex tidies and saves the index from time to time until ctx ends.
-func (m *Mirror) keepIndex(ctx context.Context) {
+// indexLoop runs once every Options.IndexInterval until ctx ends. It retries failed removals, clears expired
+// suspicions of copies, and saves the startup index.
+func (m *Mirror) indexLoop(ctx context.Context) {
 	for m.options.Clock.Sleep(ctx, m.options.IndexInterval) == nil {
-		m.sweep()
+		m.retryFailedRemovals()
 		m.local.Index.EndSuspicions(m.options.Clock.Now())
 		if err := m.saveIndex(); err != nil {
 			m.logger.Warn("cannot write startup index", "error", err)

@@ -15,27 +15,26 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// PutMultipart implements objectstore.Store: the policy's MultipartRoute picks the
-// destination. With [MultipartMirror], a local failure in a part or in Complete aborts
-// the upload and is returned as a [Local]; one after the remote has completed it as a
-// [WriteCommitted].
+// PutMultipart implements objectstore.Store. The policy's MultipartRoute chooses the destination. With
+// [MultipartMirror], a local disk failure in a part or in Complete aborts the upload, and is returned as a [Local].
+// A local failure after the remote has completed the upload is returned as a [WriteCommitted].
 func (m *Mirror) PutMultipart(ctx context.Context, path objectstore.Path, options *objectstore.MultipartOptions) (objectstore.Upload, error) {
 	if options == nil {
 		options = &objectstore.MultipartOptions{}
 	}
-	leave, err := m.enter(objectstore.OpCreateMultipart, path)
+	leave, err := m.beginCall(objectstore.OpCreateMultipart, path)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
 	route, err := m.multipartRoute(path, options)
 	if err != nil {
-		return nil, m.fail(objectstore.OpCreateMultipart, path, err)
+		return nil, m.wrapError(objectstore.OpCreateMultipart, path, err)
 	}
-	var p *parts
+	var p *localUpload
 	if route == MultipartMirror {
-		if p, err = m.newParts(ctx, path, options.Attributes); err != nil {
-			return nil, m.fail(objectstore.OpCreateMultipart, path, err)
+		if p, err = m.newLocalUpload(ctx, path, options.Attributes); err != nil {
+			return nil, m.wrapError(objectstore.OpCreateMultipart, path, err)
 		}
 	}
 	upload, err := m.remote.PutMultipart(ctx, path, options)
@@ -46,12 +45,12 @@ func (m *Mirror) PutMultipart(ctx context.Context, path objectstore.Path, option
 	if p == nil {
 		return &remoteUpload{upload, m, path}, nil
 	}
-	u := &mirroredUpload{m: m, path: path, remote: upload, parts: p}
+	u := &mirroredUpload{m: m, path: path, remote: upload, local: p}
 	m.uploads.add(uploadKey{upload: u}, p)
 	return u, nil
 }
 
-// multipartRoute asks the policy; the error is a PolicyError.
+// multipartRoute asks the policy for the route of a multipart upload. The error is a PolicyError.
 func (m *Mirror) multipartRoute(path objectstore.Path, options *objectstore.MultipartOptions) (MultipartRoute, error) {
 	route, err := m.policy.MultipartRoute(path, options)
 	if err == nil && route != MultipartRemote && route != MultipartMirror {
@@ -68,157 +67,158 @@ type mirroredUpload struct {
 	m      *Mirror
 	path   objectstore.Path
 	remote objectstore.Upload
-	parts  *parts
+	local  *localUpload
 }
 
 func (u *mirroredUpload) PutPart(ctx context.Context, number int, body objectstore.Body) error {
-	leave, err := u.m.enter(objectstore.OpUploadPart, u.path)
+	leave, err := u.m.beginCall(objectstore.OpUploadPart, u.path)
 	if err != nil {
 		return err
 	}
 	defer leave()
 	if err := objectstore.CheckPartNumber(number); err != nil {
-		return u.m.fail(objectstore.OpUploadPart, u.path, err)
+		return u.m.wrapError(objectstore.OpUploadPart, u.path, err)
 	}
-	err = u.parts.put(ctx, number, body, func(body objectstore.Body) (string, error) {
+	err = u.local.putPart(ctx, number, body, func(body objectstore.Body) (string, error) {
 		return "", u.remote.PutPart(ctx, number, body)
 	})
 	if err != nil {
-		err = u.m.failPart(ctx, u.path, u.parts, err, func(ctx context.Context) error { return u.remote.Abort(ctx) })
-		u.m.settle(uploadKey{upload: u}, u.parts, err, false)
+		err = u.m.failPart(ctx, u.path, u.local, err, func(ctx context.Context) error { return u.remote.Abort(ctx) })
+		u.m.unregisterUploadIfEnded(uploadKey{upload: u}, u.local, err, false)
 		return err
 	}
 	return nil
 }
 
 func (u *mirroredUpload) Complete(ctx context.Context) (*objectstore.PutResult, error) {
-	result, err := u.m.completeParts(ctx, u.path, u.parts, u.parts.all(), false, u.remote.Complete, u.remote.Abort)
-	u.m.settle(uploadKey{upload: u}, u.parts, err, err == nil)
+	result, err := u.m.completeUpload(ctx, u.path, u.local, u.local.completedParts(), false, u.remote.Complete, u.remote.Abort)
+	u.m.unregisterUploadIfEnded(uploadKey{upload: u}, u.local, err, err == nil)
 	return result, err
 }
 
 func (u *mirroredUpload) Abort(ctx context.Context) error {
-	leave, err := u.m.enter(objectstore.OpAbortMultipart, u.path)
+	leave, err := u.m.beginCall(objectstore.OpAbortMultipart, u.path)
 	if err != nil {
 		return err
 	}
 	defer leave()
-	u.parts.discard()
+	u.local.discard()
 	u.m.uploads.remove(uploadKey{upload: u})
 	return u.remote.Abort(ctx)
 }
 
-// failPart returns the error of a part, after aborting the upload when the
-// local disk failed.
-func (m *Mirror) failPart(ctx context.Context, path objectstore.Path, p *parts, err error, abort func(context.Context) error) error {
-	if local.IsFailure(err) {
-		m.local.Tally.Errors.Add(1)
-		m.abortAfter(ctx, path, p, err, abort)
+// failPart returns the wrapped error of a failed part. If the local disk caused the failure, it first aborts the
+// upload.
+func (m *Mirror) failPart(ctx context.Context, path objectstore.Path, p *localUpload, err error, abort func(context.Context) error) error {
+	if local.IsDiskError(err) {
+		m.local.ErrorCounts.IOErrors.Add(1)
+		m.abortAfterLocalFailure(ctx, path, p, err, abort)
 	}
-	return m.fail(objectstore.OpUploadPart, path, err)
+	return m.wrapError(objectstore.OpUploadPart, path, err)
 }
 
-// abortAfter aborts an upload whose local side failed.
-func (m *Mirror) abortAfter(ctx context.Context, path objectstore.Path, p *parts, cause error, abort func(context.Context) error) {
+// abortAfterLocalFailure discards the local files of an upload, and aborts the upload in the remote.
+func (m *Mirror) abortAfterLocalFailure(ctx context.Context, path objectstore.Path, p *localUpload, cause error, abort func(context.Context) error) {
 	p.discard()
-	// The clean-up goes on even when the caller has given up.
+	// Abort even if the caller's context has been canceled.
 	if err := abort(context.WithoutCancel(ctx)); err != nil {
 		m.logger.Warn("cannot abort upload", "path", path, "error", err, "cause", cause)
 	}
 }
 
-// completeParts completes an upload at the remote and installs the local copy. p is nil
-// when no part is local: then the object is downloaded.
-func (m *Mirror) completeParts(
-	ctx context.Context, path objectstore.Path, p *parts, chosen []objectstore.Part, addsMetadata bool,
+// completeUpload completes a multipart upload in the remote, and installs the local copy. p is nil if no parts were
+// stored locally, in which case the object is downloaded.
+func (m *Mirror) completeUpload(
+	ctx context.Context, path objectstore.Path, p *localUpload, chosen []objectstore.Part, addsMetadata bool,
 	complete func(context.Context) (*objectstore.PutResult, error), abort func(context.Context) error,
 ) (*objectstore.PutResult, error) {
 	const op = objectstore.OpCompleteMultipart
-	leave, err := m.enter(op, path)
+	leave, err := m.beginCall(op, path)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	// The object is created here, so the write takes its turn only now: an upload that
-	// nobody completes must not hold up its path.
-	turn, err := m.beginWrite(ctx, path)
-	if errors.Is(err, errBusy) {
+	// The object is created only by the completion, so the path lock is taken only now. An upload that is never
+	// completed must not block its path.
+	lock, err := m.beginWrite(ctx, path)
+	if errors.Is(err, errPathBusy) {
 		result, err := complete(ctx)
-		m.afterOvertaking(ctx, path, result, err)
+		m.afterUnlockedWrite(ctx, path, result, err)
 		if err == nil {
 			p.discard()
 		}
 		return result, err
 	}
 	if err != nil {
-		return nil, m.fail(op, path, err)
+		return nil, m.wrapError(op, path, err)
 	}
-	defer turn.end()
+	defer lock.release()
 	if p != nil {
-		turn.hold(p.pin())
+		lock.addCleanup(p.pin())
 	}
-	if p != nil && !p.keep { // a local failure must come while the upload can be aborted
+	if p != nil && !p.survivesDiskFailure { // assemble now, while a local failure can still abort the upload
 		if _, err := p.assemble(ctx, chosen); err != nil {
-			m.local.Tally.Errors.Add(1)
-			m.abortAfter(ctx, path, p, err, abort)
-			return nil, m.fail(op, path, err)
+			m.local.ErrorCounts.IOErrors.Add(1)
+			m.abortAfterLocalFailure(ctx, path, p, err, abort)
+			return nil, m.wrapError(op, path, err)
 		}
 	}
 	result, err := complete(ctx)
 	if err != nil {
-		m.afterFailedWrite(ctx, turn, objectstore.Overwrite, err)
-		return nil, m.fail(op, path, err)
+		m.afterFailedWrite(ctx, lock, objectstore.Overwrite, err)
+		return nil, m.wrapError(op, path, err)
 	}
-	turn.hold(p.discard)
-	if err := m.finishParts(ctx, turn, p, chosen, result, addsMetadata); err != nil {
-		return nil, m.committed(op, path, result, err)
+	lock.addCleanup(p.discard)
+	if err := m.installUpload(ctx, lock, p, chosen, result, addsMetadata); err != nil {
+		return nil, m.committedError(op, path, result, err)
 	}
 	return result, nil
 }
 
-// finishParts makes the copy of an upload that the remote has completed. p may be nil.
-func (m *Mirror) finishParts(ctx context.Context, turn *writeTurn, p *parts, chosen []objectstore.Part, result *objectstore.PutResult, addsMetadata bool) error {
-	fetch := func(ctx context.Context) error { return m.downloadWritten(ctx, turn.path) }
+// installUpload makes the local copy of an upload that the remote has completed, from the local parts or by a
+// download. p may be nil.
+func (m *Mirror) installUpload(ctx context.Context, lock *writePathLock, p *localUpload, chosen []objectstore.Part, result *objectstore.PutResult, addsMetadata bool) error {
+	fetch := func(ctx context.Context) error { return m.downloadWritten(ctx, lock.path) }
 	switch {
-	case p.has(chosen):
+	case p.hasParts(chosen):
 	case m.options.StreamMisses:
-		return turn.finish(ctx, fetch)
+		return lock.finish(ctx, fetch)
 	default:
 		return fetch(ctx)
 	}
 	md := local.Metadata{Attributes: p.attributes}
-	// Only some remotes keep the metadata that a completion adds.
-	m.describeWritten(ctx, turn.path, &md, result, addsMetadata || result.MoreHeaders)
+	// Only some remotes store metadata that is added at completion, so ask with a HEAD in that case.
+	m.fillWrittenMetadata(ctx, lock.path, &md, result, addsMetadata || result.MoreHeaders)
 	chosen = slices.Clone(chosen)
-	return turn.finish(ctx, func(ctx context.Context) error {
-		w, _ := p.assemble(ctx, chosen) // without KeepUploads, it has succeeded before
+	return lock.finish(ctx, func(ctx context.Context) error {
+		w, _ := p.assemble(ctx, chosen) // without KeepUploads, this returns the file that completeUpload assembled
 		if w == nil {
 			return fetch(ctx)
 		}
 		md.Size, md.Sums = w.size, w.sums
-		return m.finishWrite(ctx, turn.path, w.s, md, nil)
+		return m.finishWrite(ctx, lock.path, w.file, md, nil)
 	})
 }
 
-// downloadWritten downloads an object that was just written and whose bytes
-// are not here. The path's turn is held.
+// downloadWritten downloads an object that was just written, but whose bytes are not available locally. The caller
+// holds the path lock.
 func (m *Mirror) downloadWritten(ctx context.Context, path objectstore.Path) error {
-	if m.options.StreamMisses { // the writer need not wait: no read would
-		m.discard(path, reason{cause: outdated})
+	if m.options.StreamMisses { // reads do not wait for downloads, so the writer need not wait either
+		m.discard(path, discardReason{cause: causeOutdated})
 		m.prefetch([]objectstore.Path{path})
 		return nil
 	}
-	err := m.local.MayCopy(path)
+	err := m.local.CheckCanCopy(path)
 	if err == nil {
-		err = m.downloads.InTurn(ctx, path)
+		err = m.downloads.DownloadLocked(ctx, path)
 	}
 	if err == nil {
-		bump(&m.counters.MirrorWrites, 1)
+		addToCounter(&m.counters.MirrorWrites, 1)
 		return nil
 	}
-	m.discard(path, reason{cause: outdated})
+	m.discard(path, discardReason{cause: causeOutdated})
 	if errors.Is(err, draft.ErrNotKept) {
-		return nil // the policy has no room for it
+		return nil // the policy declined the copy, which is not a failure
 	}
 	return err
 }
@@ -227,7 +227,7 @@ func (m *Mirror) downloadWritten(ctx context.Context, path objectstore.Path) err
 func (m *Mirror) multipartStore(op string, path objectstore.Path) (objectstore.MultipartStore, error) {
 	store, ok := m.remote.(objectstore.MultipartStore)
 	if !ok {
-		return nil, m.fail(op, path, fmt.Errorf("%w: uploads of %s have no ids", objectstore.ErrUnsupported, m.remote))
+		return nil, m.wrapError(op, path, fmt.Errorf("%w: uploads of %s have no ids", objectstore.ErrUnsupported, m.remote))
 	}
 	return store, nil
 }
@@ -241,19 +241,19 @@ func (m *Mirror) CreateMultipart(ctx context.Context, path objectstore.Path, opt
 	if err != nil {
 		return "", err
 	}
-	leave, err := m.enter(objectstore.OpCreateMultipart, path)
+	leave, err := m.beginCall(objectstore.OpCreateMultipart, path)
 	if err != nil {
 		return "", err
 	}
 	defer leave()
 	route, err := m.multipartRoute(path, options)
 	if err != nil {
-		return "", m.fail(objectstore.OpCreateMultipart, path, err)
+		return "", m.wrapError(objectstore.OpCreateMultipart, path, err)
 	}
-	var p *parts
+	var p *localUpload
 	if route == MultipartMirror {
-		if p, err = m.newParts(ctx, path, options.Attributes); err != nil {
-			return "", m.fail(objectstore.OpCreateMultipart, path, err)
+		if p, err = m.newLocalUpload(ctx, path, options.Attributes); err != nil {
+			return "", m.wrapError(objectstore.OpCreateMultipart, path, err)
 		}
 	}
 	id, err := store.CreateMultipart(ctx, path, options)
@@ -267,8 +267,8 @@ func (m *Mirror) CreateMultipart(ctx context.Context, path objectstore.Path, opt
 	return id, nil
 }
 
-// HasUpload reports whether the parts of an upload that CreateMultipart began are being kept for a
-// local copy. Other uploads gain nothing from going through the mirror.
+// HasUpload reports whether the mirror is storing the parts of an upload that CreateMultipart began, in order to
+// make a local copy. Other uploads gain nothing from going through the mirror.
 func (m *Mirror) HasUpload(path objectstore.Path, id string) bool {
 	return m.uploads.get(uploadKey{path: path, id: id}) != nil
 }
@@ -279,7 +279,7 @@ func (m *Mirror) UploadPart(ctx context.Context, path objectstore.Path, id strin
 	if err != nil {
 		return objectstore.Part{}, err
 	}
-	leave, err := m.enter(objectstore.OpUploadPart, path)
+	leave, err := m.beginCall(objectstore.OpUploadPart, path)
 	if err != nil {
 		return objectstore.Part{}, err
 	}
@@ -289,21 +289,20 @@ func (m *Mirror) UploadPart(ctx context.Context, path objectstore.Path, id strin
 		return store.UploadPart(ctx, path, id, number, body)
 	}
 	var uploaded objectstore.Part
-	err = p.put(ctx, number, body, func(body objectstore.Body) (etag string, err error) {
+	err = p.putPart(ctx, number, body, func(body objectstore.Body) (etag string, err error) {
 		uploaded, err = store.UploadPart(ctx, path, id, number, body)
 		return uploaded.ETag, err
 	})
 	if err != nil {
 		err = m.failPart(ctx, path, p, err, func(ctx context.Context) error { return store.AbortMultipart(ctx, path, id) })
-		m.settle(uploadKey{path: path, id: id}, p, err, false)
+		m.unregisterUploadIfEnded(uploadKey{path: path, id: id}, p, err, false)
 		return objectstore.Part{}, err
 	}
 	return uploaded, nil
 }
 
-// CompleteMultipart implements objectstore.MultipartStore. Parts that an
-// earlier process uploaded are not here: then the object is downloaded before
-// it returns.
+// CompleteMultipart implements objectstore.MultipartStore. Parts that an earlier process uploaded are not available
+// locally. In that case the object is downloaded before CompleteMultipart returns.
 func (m *Mirror) CompleteMultipart(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
 	const op = objectstore.OpCompleteMultipart
 	if options == nil {
@@ -320,25 +319,25 @@ func (m *Mirror) CompleteMultipart(ctx context.Context, path objectstore.Path, i
 			Mode: options.Mode, UpdateVersion: options.UpdateVersion, Extensions: options.Extensions,
 		})
 		if err != nil {
-			return nil, m.fail(op, path, err)
+			return nil, m.wrapError(op, path, err)
 		}
 		if route == MultipartRemote {
-			leave, err := m.enter(op, path)
+			leave, err := m.beginCall(op, path)
 			if err != nil {
 				return nil, err
 			}
 			defer leave()
 			result, err := store.CompleteMultipart(ctx, path, id, parts, options)
-			m.supersede(ctx, path, result, err)
+			m.dropSupersededCopy(ctx, path, result, err)
 			return result, err
 		}
 	}
-	result, err := m.completeParts(ctx, path, p, parts, len(options.Metadata) > 0,
+	result, err := m.completeUpload(ctx, path, p, parts, len(options.Metadata) > 0,
 		func(ctx context.Context) (*objectstore.PutResult, error) {
 			return store.CompleteMultipart(ctx, path, id, parts, options)
 		},
 		func(ctx context.Context) error { return store.AbortMultipart(ctx, path, id) })
-	m.settle(key, p, err, err == nil)
+	m.unregisterUploadIfEnded(key, p, err, err == nil)
 	return result, err
 }
 
@@ -348,7 +347,7 @@ func (m *Mirror) AbortMultipart(ctx context.Context, path objectstore.Path, id s
 	if err != nil {
 		return err
 	}
-	leave, err := m.enter(objectstore.OpAbortMultipart, path)
+	leave, err := m.beginCall(objectstore.OpAbortMultipart, path)
 	if err != nil {
 		return err
 	}
@@ -365,7 +364,7 @@ func (m *Mirror) AbortMultipart(ctx context.Context, path objectstore.Path, id s
 func (m *Mirror) ListParts(ctx context.Context, path objectstore.Path, id string) iter.Seq2[objectstore.Part, error] {
 	store, err := m.multipartStore(objectstore.OpListParts, path)
 	if err == nil && m.closed.Load() {
-		err = m.fail(objectstore.OpListParts, path, objectstore.ErrClosed)
+		err = m.wrapError(objectstore.OpListParts, path, objectstore.ErrClosed)
 	}
 	if err != nil {
 		return func(yield func(objectstore.Part, error) bool) { yield(objectstore.Part{}, err) }
@@ -377,7 +376,7 @@ func (m *Mirror) ListParts(ctx context.Context, path objectstore.Path, id string
 func (m *Mirror) ListMultiparts(ctx context.Context, prefix string) iter.Seq2[objectstore.MultipartUpload, error] {
 	store, err := m.multipartStore(objectstore.OpListMultiparts, objectstore.Path(prefix))
 	if err == nil && m.closed.Load() {
-		err = m.fail(objectstore.OpListMultiparts, objectstore.Path(prefix), objectstore.ErrClosed)
+		err = m.wrapError(objectstore.OpListMultiparts, objectstore.Path(prefix), objectstore.ErrClosed)
 	}
 	if err != nil {
 		return func(yield func(objectstore.MultipartUpload, error) bool) {
@@ -387,12 +386,12 @@ func (m *Mirror) ListMultiparts(ctx context.Context, prefix string) iter.Seq2[ob
 	return store.ListMultiparts(ctx, prefix)
 }
 
-// settle forgets the local side of an upload that is over, as the error of its
-// last call tells: it was completed, aborted, or is unknown to the remote.
-func (m *Mirror) settle(key uploadKey, p *parts, err error, completed bool) {
+// unregisterUploadIfEnded drops the local state of an upload if the result of its last call shows that the upload
+// has ended: it was completed, was aborted, or is unknown to the remote.
+func (m *Mirror) unregisterUploadIfEnded(key uploadKey, p *localUpload, err error, completed bool) {
 	switch {
-	case completed, isCommitted(err): // its turn discards the parts
-	case local.IsFailure(err), errors.Is(err, objectstore.ErrUploadNotFound):
+	case completed, isWriteCommitted(err): // the release of the path lock discards the parts
+	case local.IsDiskError(err), errors.Is(err, objectstore.ErrUploadNotFound):
 		p.discard()
 	default:
 		return
@@ -400,47 +399,47 @@ func (m *Mirror) settle(key uploadKey, p *parts, err error, completed bool) {
 	m.uploads.remove(key)
 }
 
-// uploads are the mirrored uploads in progress.
-type uploads struct {
+// uploadRegistry tracks the local state of the mirrored multipart uploads in progress. It may be used concurrently.
+type uploadRegistry struct {
 	mu    sync.Mutex
-	parts map[uploadKey]*parts
+	byKey map[uploadKey]*localUpload
 }
 
-// uploadKey names an upload: one of the MultipartStore by its path and id,
-// another by the Upload itself.
+// uploadKey identifies an upload. An upload from CreateMultipart is identified by path and id, and an upload from
+// PutMultipart by the upload pointer.
 type uploadKey struct {
 	path   objectstore.Path
 	id     string
 	upload *mirroredUpload
 }
 
-func (u *uploads) add(key uploadKey, p *parts) {
+func (u *uploadRegistry) add(key uploadKey, p *localUpload) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.parts == nil {
-		u.parts = map[uploadKey]*parts{}
+	if u.byKey == nil {
+		u.byKey = map[uploadKey]*localUpload{}
 	}
-	u.parts[key] = p
+	u.byKey[key] = p
 }
 
-func (u *uploads) get(key uploadKey) *parts {
+func (u *uploadRegistry) get(key uploadKey) *localUpload {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.parts[key]
+	return u.byKey[key]
 }
 
-func (u *uploads) remove(key uploadKey) {
+func (u *uploadRegistry) remove(key uploadKey) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	delete(u.parts, key)
+	delete(u.byKey, key)
 }
 
-// expire gives up the local sides that have been idle since the given time, oldest
-// first, and returns how many.
-func (u *uploads) expire(since time.Time) int {
+// expire discards the local files of the uploads that have been idle since the given time, oldest first. It returns
+// how many uploads it expired.
+func (u *uploadRegistry) expire(since time.Time) int {
 	n := 0
 	for _, x := range u.all() {
-		if x.parts.expire(since) {
+		if x.upload.expire(since) {
 			n++
 			u.remove(x.key)
 		}
@@ -448,34 +447,34 @@ func (u *uploads) expire(since time.Time) int {
 	return n
 }
 
-// totals returns how many there are, and the bytes of their parts.
-func (u *uploads) totals() (n int, bytes int64) {
+// totals returns the number of registered uploads, and the total bytes of their local parts.
+func (u *uploadRegistry) totals() (n int, bytes int64) {
 	for _, x := range u.all() {
 		n++
-		bytes += x.parts.bytes.Load()
+		bytes += x.upload.completedBytes.Load()
 	}
 	return n, bytes
 }
 
-type keyedParts struct {
-	key   uploadKey
-	parts *parts
+type keyedUpload struct {
+	key    uploadKey
+	upload *localUpload
 }
 
-// all returns all, in the order in which they began.
-func (u *uploads) all() []keyedParts {
+// all returns the registered uploads, in the order in which they began.
+func (u *uploadRegistry) all() []keyedUpload {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	all := make([]keyedParts, 0, len(u.parts))
-	for key, p := range u.parts {
-		all = append(all, keyedParts{key, p})
+	all := make([]keyedUpload, 0, len(u.byKey))
+	for key, p := range u.byKey {
+		all = append(all, keyedUpload{key, p})
 	}
-	slices.SortFunc(all, func(a, b keyedParts) int { return cmp.Compare(a.parts.number, b.parts.number) })
+	slices.SortFunc(all, func(a, b keyedUpload) int { return cmp.Compare(a.upload.sequence, b.upload.sequence) })
 	return all
 }
 
-// expireUploads gives up the local sides of uploads that are idle for longer than
-// UploadTimeout, until ctx ends: their clients are likely gone.
+// expireUploads periodically discards the local files of uploads that have been idle for Options.UploadTimeout,
+// since their clients are probably gone. It runs until ctx ends.
 func (m *Mirror) expireUploads(ctx context.Context) {
 	timeout := m.options.UploadTimeout
 	for m.options.Clock.Sleep(ctx, timeout/4) == nil {
@@ -485,11 +484,11 @@ func (m *Mirror) expireUploads(ctx context.Context) {
 	}
 }
 
-// close discards the local sides of all uploads, in the order in which they began, as a
-// simulation needs it. Their remote sides go on.
-func (u *uploads) close() {
+// close discards the local files of all uploads, but does not abort the uploads in the remote. It goes in the order
+// in which they began, which keeps simulation tests deterministic.
+func (u *uploadRegistry) close() {
 	for _, x := range u.all() {
-		x.parts.discard()
+		x.upload.discard()
 		u.remove(x.key)
 	}
 }

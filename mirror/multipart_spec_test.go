@@ -135,7 +135,7 @@ func TestLocalFailureInCompleteAbortsTheUpload(t *testing.T) {
 				}
 				e.failOn(op, ".x.obj.", errors.New("boom"))
 				var failure *mirror.Local
-				if _, err := upload.Complete(e.Context()); !errors.As(err, &failure) || isCommitted(err) {
+				if _, err := upload.Complete(e.Context()); !errors.As(err, &failure) || isWriteCommitted(err) {
 					t.Fatalf("complete: %v", err)
 				}
 				e.onDisk(nil)
@@ -171,7 +171,7 @@ func testLocalFailureAfterComplete(t *testing.T, op vfs.Op, part string) {
 			t.Fatal(err)
 		}
 		e.failOn(op, part, errors.New("boom"))
-		if _, err := upload.Complete(e.Context()); !isCommitted(err) {
+		if _, err := upload.Complete(e.Context()); !isWriteCommitted(err) {
 			t.Fatalf("complete: %v", err)
 		}
 		e.onDisk(nil)

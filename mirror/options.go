@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// The defaults of Options.
+// The values that Open uses for Options fields that are zero.
 const (
 	DefaultDownloadConcurrency = 8
 	DefaultRemoteScanInterval  = 10 * time.Minute
@@ -27,116 +27,119 @@ const (
 type Options struct {
 	// VFS is the file system for local I/O (with_vfs); nil means vfs.OS.
 	VFS vfs.FS
-	// DownloadConcurrency is the maximum number of concurrent remote GETs of fetches,
-	// prefetches and refetches (with_download_concurrency); zero means 8. A large
-	// object uses several when they are free.
+	// DownloadConcurrency is the maximum number of concurrent remote GETs of fetches, prefetches and refetches
+	// (with_download_concurrency); zero means 8. A large object is downloaded with several GETs while the limit is
+	// not reached.
 	DownloadConcurrency int
 	// RemoteScanInterval is the time between remote scans, which remove local
 	// copies of objects deleted remotely (with_remote_scan_interval); zero
 	// means ten minutes.
 	RemoteScanInterval time.Duration
-	// WithoutRemoteScan turns the remote scan off (with_remote_scan_interval
-	// of None). It must be off when the remote is not strongly consistent.
+	// WithoutRemoteScan turns the remote scan off (with_remote_scan_interval of None). The scan must be off if the
+	// remote is not strongly consistent.
 	WithoutRemoteScan bool
-	// Clock is the clock of waits, scans and the last-modified time of
-	// mirrored writes (with_system_clock); nil means [SystemClock].
+	// Clock supplies the time for waits, for scans, and for the last-modified time of mirrored writes
+	// (with_system_clock); nil means [SystemClock].
 	Clock Clock
-	// MaxRetries is how often the mirror repeats a remote call of its own that failed
-	// for a transient reason: fetches, prefetches, refetches and Handle.GetRemote
-	// (with_max_retries). Zero means forever, as in the RFC; objectstore.NoRetries
-	// repeats none. Progress of a download starts the count again.
+	// MaxRetries is how often the mirror retries one of its own remote calls after a transient error
+	// (with_max_retries). It applies to fetches, prefetches, refetches and Handle.GetRemote. Zero means forever, as
+	// in the RFC, and objectstore.NoRetries disables retries. The count restarts whenever a download makes
+	// progress.
 	MaxRetries objectstore.Retries
-	// Backoff is the wait before those retries. Its default Max is one second, as in
-	// SlateDB's RetryingObjectStore, so that a remote that comes back is noticed soon.
+	// Backoff is the wait before each retry of the mirror's own remote calls. Its default Max is one second, as in
+	// SlateDB's RetryingObjectStore, so that the mirror soon notices when the remote recovers.
 	Backoff objectstore.Backoff
-	// StallTimeout is how long the mirror waits for the next bytes of a remote
-	// read of its own, or for a remote's answer to one, before it makes the
-	// call again; zero means 30 seconds.
+	// StallTimeout is how long the mirror's own remote reads wait for a response, or for the next bytes, before
+	// they are retried; zero means 30 seconds.
 	StallTimeout time.Duration
-	// WithoutStallTimeout waits for as long as it takes.
+	// WithoutStallTimeout disables StallTimeout, so that the mirror's remote reads wait indefinitely.
 	WithoutStallTimeout bool
-	// UploadTimeout is how long the local side of a multipart upload is kept
-	// without any call for it; zero means a day. The remote's side goes on: if it
-	// is completed later, the object is downloaded.
+	// UploadTimeout is how long the local parts of an idle multipart upload are kept; zero means a day. The upload
+	// stays open in the remote. If it is completed later, the object is downloaded.
 	UploadTimeout time.Duration
-	// KeepUploads lets a multipart upload go on when the local disk fails: only
-	// the local copy is given up, and the object is downloaded when it is complete.
-	// By default (RFC 0034) the upload is aborted and its caller gets [Local].
+	// KeepUploads lets a multipart upload continue when the local disk fails. Only the local parts are discarded,
+	// and the object is downloaded after completion. By default (RFC 0034), the upload is aborted and its caller
+	// gets a [Local].
 	KeepUploads bool
 	// Random is the source of the backoff's jitter, numbers in [0, 1). It is
 	// called concurrently; nil means math/rand/v2.
 	Random func() float64
-	// Verify makes every local read check the CRC32C of the 64 KiB blocks
-	// that it touches. A damaged copy is dropped, and the read goes on with the remote's
-	// bytes of the same version. With it, a read's Body is not an objectstore.FileBody, since the
-	// kernel would send unchecked bytes. The checksums are of the bytes as they arrived: those
-	// are compared with the remote's CRC, or else with an ETag that is made of MD5s.
+	// Verify makes every local read check the CRC32C of the 64 KiB blocks that it touches. A damaged copy is
+	// dropped, and the read continues with the same version from the remote. With Verify, a read's Body is not an
+	// objectstore.FileBody, since the kernel would send unchecked bytes. The checksums are computed from the bytes
+	// as they arrive. Those bytes are checked against the remote's CRC, or else against an ETag that is made of
+	// MD5s.
 	Verify bool
-	// Identity is the name of the remote that is kept in LOCK: a directory of
-	// another remote is refused. Empty means the remote's String. Copies in a
-	// directory that has lost its LOCK are adopted only if Identity is set.
+	// Identity is the name of the remote, which is stored in the directory's LOCK file. Open refuses a directory
+	// that belongs to another remote. Empty means the remote's String. Copies in a directory that has lost its LOCK
+	// file are adopted only if Identity is set.
 	Identity string
-	// IndexInterval is how often the startup index is written when the local
-	// copies have changed, besides at Close; zero means five minutes.
+	// IndexInterval is how often the startup index is written if the local copies have changed; zero means five
+	// minutes. Close also writes the index.
 	IndexInterval time.Duration
 	// MaxIdleFiles is how many files are kept open for later reads; zero
 	// means 256. With the default VFS it is at most a quarter of what the
 	// process may open. [NoIdleFiles] keeps none open.
 	MaxIdleFiles int
 
-	// The options below go beyond RFC 0034. Together they keep a mirror from failing a call
-	// that the remote would answer.
+	// The options below go beyond RFC 0034. Together they keep a mirror from failing a call that would succeed on
+	// the remote.
 
-	// StreamMisses answers a [ReadThrough] miss without waiting for the object's download.
-	// The read makes its own GET, or follows one that is about to bring its bytes. Those of a
-	// whole read, and of a range of at least 256 KiB, become part of the copy. The rest is
-	// downloaded once reads have taken about a third of the object, or if it has at most 1 MiB.
-	// The Body of a miss is no io.ReaderAt. While one is slow, detached downloads for which
-	// nobody waits pause.
+	// StreamMisses serves a [ReadThrough] miss without waiting for the object's download. The read sends its own
+	// GET, or shares a running GET that is about to deliver its bytes. The bytes of a whole-object read, or of a
+	// range of at least 256 KiB, become part of the local copy. The rest of the object is downloaded once reads
+	// have consumed about a third of it, or if the object is at most 1 MiB. The Body of a miss is not an
+	// io.ReaderAt. While a miss is slow, detached downloads that no caller waits for are paused.
 	StreamMisses bool
-	// DetachDownloads lets a download go on when its callers have given up, until a write,
-	// delete or eviction of its path waits for it. It holds no slot while it backs off, and
-	// fails after three retries if the remote has never answered it.
+	// DetachDownloads lets a download continue after its callers have canceled, until a write, delete or eviction
+	// of its path waits for it. A detached download does not count against DownloadConcurrency while it backs off.
+	// It fails after three retries if the remote has never responded.
 	DetachDownloads bool
-	// Retention names the objects that the mirror keeps local by itself; see [Handle.Warmth].
-	// nil means none.
+	// Retention selects the objects that the mirror downloads and keeps local without being asked; nil means none.
+	// [Handle.Warmth] reports the progress.
 	Retention *Retention
-	// RecreateDir makes and locks the directory again when it is removed while the mirror is open.
+	// RecreateDir creates and locks the directory again if it is removed while the mirror is open.
 	RecreateDir bool
-	// DiskTimeout is how long a call waits for the local disk; zero or less means as long as it takes.
-	// After that, and until the disk has answered, it counts as failed with [ErrDiskStalled]: writes make
-	// no copy, reads go on in the remote, and removals are put off. Slow reads of one file that
-	// follow each other share one timeout. Open itself waits, and Close waits five times as long for
-	// removals. With it, no Body is an objectstore.FileBody.
+	// DiskTimeout is how long a call waits for the local disk; zero or less means indefinitely. After a timeout,
+	// and until the disk responds, disk access fails with [ErrDiskStalled]: writes make no local copy, reads fall
+	// back to the remote, and removals are deferred. Consecutive slow reads of one file share one timeout. Open is
+	// not subject to the timeout, and Close waits five times as long for deferred removals. With DiskTimeout, no
+	// Body is an objectstore.FileBody.
 	DiskTimeout time.Duration
-	// MaxCopyDelay is how long a write or a miss waits for its copy; zero means as long as the disk
-	// answers. It needs DiskTimeout, with which a copy follows its transfer through a queue. If that stays
-	// full for so long, the copy is given up and downloaded later. If the copy is not installed so long
-	// after the remote has a write, the write returns, and reads miss until it is. No call waits longer for a removal.
-	// A delete takes no turn on its path, and a write whose turn has not come by then goes on without a copy.
-	// A crash can so leave a stale copy, which ConfirmRecovered finds.
+	// MaxCopyDelay is how long a write or a miss waits for its local copy to be stored; zero means as long as the
+	// disk keeps responding. It requires DiskTimeout, under which a copy is written through an in-memory queue. If
+	// that queue stays full for MaxCopyDelay, the copy is abandoned and downloaded later. If the copy is not
+	// installed within MaxCopyDelay after the remote has accepted a write, the write returns, and reads miss until
+	// the copy is installed. No call waits longer than MaxCopyDelay for a removal.
+	//
+	// A delete does not wait for earlier operations on its path. A write waits for them for MaxCopyDelay, and then
+	// continues without a local copy. A crash can therefore leave a stale copy, which ConfirmRecovered detects.
 	MaxCopyDelay time.Duration
-	// ConfirmRecovered has the remote confirm each copy that Open has found, since the last mirror may have
-	// ended before it could remove a stale one. The scan does that, or else the first [ReadThrough]
-	// with a HEAD. If the remote does not answer that within two seconds, the copy is read. The same goes for a
-	// copy that is installed after its write has returned. And for 15 minutes after a write whose outcome is
-	// unknown, each ReadThrough of its path needs the remote's answer. With MaxCopyDelay, so does the first
-	// read of each copy if the last mirror ended before its disk had caught up.
+	// ConfirmRecovered checks each copy that Open has found against the remote, since the previous mirror may have
+	// exited before it could remove a stale copy. The remote scan makes the check, or else the first [ReadThrough]
+	// does with a HEAD. If the remote does not respond to that HEAD within two seconds, the copy is read anyway. A
+	// copy that is installed after its write has returned is checked in the same way.
+	//
+	// In two cases a copy is read only after the remote has responded. One is each ReadThrough of a path for 15
+	// minutes after a write with an unknown outcome. The other, with MaxCopyDelay, is the first read of each copy
+	// if the previous mirror exited before its disk had caught up.
 	ConfirmRecovered bool
-	// Immutable reports whether a path never gets other bytes. ConfirmRecovered does not apply to such a
-	// path, and a range of its partial copy needs no HEAD. It is called concurrently, and must be cheap.
-	// nil means that any object may change.
+	// Immutable reports whether the object at a path is never overwritten with other bytes. ConfirmRecovered does
+	// not apply to such a path, and a ranged read of its partial copy needs no HEAD. Immutable is called
+	// concurrently, and must be cheap. nil means that any object may change.
 	Immutable func(objectstore.Path) bool
-	// ScanAcrossFolders has the scan list all folders together, which takes about one call for each 1,000
-	// objects, and no more than one for each copy. The periodic scan also shares the listings of Retention.
+	// ScanAcrossFolders makes the remote scan use one listing for all folders. That takes about one call per 1,000
+	// objects, and at most one call per local copy. The periodic scan then also reuses the listings made for
+	// Retention.
 	ScanAcrossFolders bool
-	// DescribeWrites makes a HEAD after each mirrored write, so that the copy has the remote's time and
-	// attributes. Without it, a copy may have the time at which its write returned.
+	// DescribeWrites sends a HEAD after each mirrored write, so that the local copy has the remote's last-modified
+	// time and attributes. Without it, a copy may have the time at which its write returned.
 	DescribeWrites bool
-	// Inspector checks the downloads of which the remote has no CRC; nil means none.
+	// Inspector verifies downloads for which the remote has no CRC; nil means none.
 	Inspector Inspector
-	// StorePieceSums gives each copy of more than 64 KiB a file with a checksum for every 4 KiB, which
-	// adds a thousandth to its size. A small verified read then reads only those 4 KiB, also the first time.
+	// StorePieceSums gives each copy of more than 64 KiB an extra file with a checksum for every 4 KiB, which adds
+	// a thousandth to the copy's size. A small verified read then reads only the 4 KiB pieces that it touches, even
+	// on first access.
 	StorePieceSums bool
 
 	// Logger receives messages for operators; nil discards them.
@@ -146,7 +149,7 @@ type Options struct {
 // NoIdleFiles is the [Options].MaxIdleFiles that keeps no file open.
 const NoIdleFiles = -1
 
-// check returns InvalidConfig for an option that makes no sense.
+// check returns an InvalidConfig error if an option is invalid.
 func (o *Options) check() error {
 	message := ""
 	switch {
@@ -194,7 +197,7 @@ func (o *Options) normalize(remote objectstore.Store) Options {
 	n.MaxRetries = n.MaxRetries.Or(objectstore.RetryForever)
 	if n.VFS == nil {
 		n.VFS = vfs.OS{}
-		// Leave most descriptors to connections and the files in use.
+		// Leave most file descriptors for network connections and for the files that are in use.
 		n.MaxIdleFiles = min(n.MaxIdleFiles, vfs.OpenFileLimit()/4)
 	}
 	if n.Clock == nil {
@@ -219,9 +222,8 @@ func setDefault[T comparable](p *T, value T) {
 	}
 }
 
-// A Clock is a Mirror's only source of time: for retry backoff, the remote
-// scan, the background index and the last-modified time of mirrored writes. Its
-// methods are called concurrently.
+// A Clock supplies a Mirror's time for retry backoff, the remote scan, periodic index writes, and the last-modified
+// time of mirrored writes. Its methods are called concurrently.
 type Clock interface {
 	// Now returns the current time.
 	Now() time.Time
@@ -229,11 +231,11 @@ type Clock interface {
 	Sleep(ctx context.Context, d time.Duration) error
 }
 
-// SystemClock is the operating system's clock. It obeys testing/synctest.
+// SystemClock is the operating system's clock. Inside a testing/synctest bubble, it follows the bubble's fake time.
 type SystemClock struct{}
 
 // Now implements Clock.
-func (SystemClock) Now() time.Time { return time.Now() } //nolint:forbidigo // this is the clock
+func (SystemClock) Now() time.Time { return time.Now() } //nolint:forbidigo // SystemClock is the source of the real time
 
 // Sleep implements Clock.
 func (SystemClock) Sleep(ctx context.Context, d time.Duration) error { return clock.Sleep(ctx, d) }

@@ -19,77 +19,76 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// parts is the local side of a multipart upload. Parts come in any order and at the
-// same time, so each one's offset is a guess: all are assumed to be as large as the
-// first that came, and part n is written where it would then belong in a shared temporary
-// file. A part that does not fit there gets a file of its own, and is copied at the end. If a
-// guess was wrong, as it is not with the usual clients, all parts are copied (parts.go).
-type parts struct {
-	d          *local.Dir
+// localUpload stores the parts of a multipart upload on the local disk. Parts arrive concurrently and in any order,
+// so each part's final offset is a guess. All parts are assumed to be as large as the first to arrive, and part n
+// is written to the resulting offset in one shared temporary file. A part that does not fit its slot gets a
+// separate file, and is copied at completion. If a guessed offset was wrong, which does not happen with common
+// clients, all parts are copied to a new file.
+type localUpload struct {
+	dir        *local.Dir
 	path       objectstore.Path
-	number     uint64 // orders uploads by their beginning
+	sequence   uint64 // orders the uploads by when they began
 	attributes objectstore.Attributes
 
-	bytes atomic.Int64 // of the parts kept
-	room  reservation
+	completedBytes atomic.Int64 // total size of the completed parts
+	reservation    reservation
 
-	mu      sync.Mutex
-	shared  *local.Staged
-	former  []*local.Staged // see guessAgain
-	slot    int64           // the size that parts are assumed to have
-	written int64           // bytes of all temporary files so far
-	taken   map[int]bool
-	active  map[int]int // parts being written, by number
-	kept    map[int]*part
-	// unsure: it is not known which bytes of a part the remote kept, so the
-	// object must be downloaded.
-	unsure bool
-	failed error // a Local: the upload is aborted
-	keep   bool  // Options.KeepUploads: expired takes the place of failed
-	over   bool
-	// expired: the local side is given up, the remote's goes on.
-	expired bool
-	pins    int       // Completes in progress
-	used    time.Time // when a part or Complete began or ended last
-	whole   *whole    // of the last Complete, which may be tried again
+	mu                sync.Mutex
+	sharedFile        *local.StagedCopy
+	formerSharedFiles []*local.StagedCopy // shared files that reviseSlotSize has replaced
+	slotSize          int64               // the size that parts are assumed to have
+	totalFileBytes    int64               // bytes reserved so far for temporary files
+	usedSlots         map[int]bool
+	activeWrites      map[int]int // the number of writes in progress, by part number
+	completed         map[int]*localPart
+	// isAmbiguous is true if one part number was uploaded twice concurrently. It is then unknown which bytes the
+	// remote has kept, so the object must be downloaded.
+	isAmbiguous         bool
+	diskErr             error // a local disk error that has aborted the upload
+	survivesDiskFailure bool  // Options.KeepUploads: a disk error sets isRemoteOnly, not diskErr
+	isDiscarded         bool
+	// isRemoteOnly is true once the local files have been discarded while the upload continues in the remote.
+	isRemoteOnly    bool
+	activeCompletes int            // the number of Complete calls in progress
+	lastUsed        time.Time      // when a part last began or ended, or a Complete last ended
+	assembled       *assembledFile // the result of the last Complete, reused if that call is retried
 }
 
-// part is one part that is complete, remotely and locally.
-type part struct {
+// localPart is one part of a multipart upload, with its location in a temporary file.
+type localPart struct {
 	number int
-	s      *local.Staged // the shared file, or one of its own
+	file   *local.StagedCopy // the upload's shared file, or a separate file for this part
 	off    int64
 	size   int64
 	etag   string
 	sums   *local.Sums
 }
 
-// newParts begins the local side of an upload.
-// It returns nil when the disk fails and Options.KeepUploads says to go on without.
-func (m *Mirror) newParts(ctx context.Context, path objectstore.Path, attributes objectstore.Attributes) (*parts, error) {
+// newLocalUpload creates the local state and the shared temporary file of a multipart upload. With
+// Options.KeepUploads, a disk failure returns nil and no error, and the upload continues in the remote only.
+func (m *Mirror) newLocalUpload(ctx context.Context, path objectstore.Path, attributes objectstore.Attributes) (*localUpload, error) {
 	d, keep := m.local, m.options.KeepUploads
 	s, err := d.Stage(ctx, path)
 	if err != nil {
-		if keep && local.IsFailure(err) {
-			d.Unfit.Record(path, err)
+		if keep && local.IsDiskError(err) {
+			d.NoSpace.Record(path, err)
 			return nil, nil
 		}
 		return nil, err
 	}
-	return &parts{
-		d: d, path: path, number: s.Number, shared: s, keep: keep, attributes: attributes.Clone(), room: reservation{m: m},
-		taken: map[int]bool{}, active: map[int]int{}, kept: map[int]*part{}, used: d.Files.Clock.Now(),
+	return &localUpload{
+		dir: d, path: path, sequence: s.TempNumber, sharedFile: s, survivesDiskFailure: keep, attributes: attributes.Clone(), reservation: reservation{m: m},
+		usedSlots: map[int]bool{}, activeWrites: map[int]int{}, completed: map[int]*localPart{}, lastUsed: d.Files.Clock.Now(),
 	}, nil
 }
 
-// put sends a part to the remote while it is written locally, and keeps it if
-// both succeed. It returns the remote's error, or a Local, after which the
-// upload must be aborted.
-func (p *parts) put(ctx context.Context, number int, body objectstore.Body, send func(objectstore.Body) (etag string, err error)) error {
+// putPart sends a part to the remote while writing it to the local disk, and records the part if both succeed. It
+// returns the remote's error or a Local. After a Local, the caller must abort the upload.
+func (p *localUpload) putPart(ctx context.Context, number int, body objectstore.Body, send func(objectstore.Body) (etag string, err error)) error {
 	if err := body.Validate(); err != nil {
 		return err
 	}
-	to, err := p.begin(ctx, number, body.Size())
+	to, err := p.beginPart(ctx, number, body.Size())
 	if err != nil {
 		return err
 	}
@@ -97,142 +96,145 @@ func (p *parts) put(ctx context.Context, number int, body objectstore.Body, send
 		_, err := send(body)
 		return err
 	}
-	tee := &tee{to: to.s, start: to.off, sums: to.sums}
+	tee := &localTee{file: to.file, start: to.off, sums: to.sums}
 	sent := tee.send(body, func(body objectstore.Body) (err error) {
 		to.etag, err = send(body)
 		return err
 	})
-	return p.end(to, sent, tee.err)
+	return p.endPart(to, sent, tee.err)
 }
 
-// begin gives a part its place; nil when the local side has expired.
-func (p *parts) begin(ctx context.Context, number int, size int64) (*part, error) {
+// beginPart reserves space for a part, and assigns its file and offset. It returns nil if the upload continues in
+// the remote only.
+func (p *localUpload) beginPart(ctx context.Context, number int, size int64) (*localPart, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.failed != nil:
-		return nil, p.failed
-	case p.expired:
+	case p.diskErr != nil:
+		return nil, p.diskErr
+	case p.isRemoteOnly:
 		return nil, nil
-	case p.over:
+	case p.isDiscarded:
 		return nil, objectstore.ErrUploadNotFound
 	}
-	p.used = p.d.Files.Clock.Now()
-	if !p.makeRoom(size) {
+	p.lastUsed = p.dir.Files.Clock.Now()
+	if !p.reserveMore(size) {
 		return nil, nil
 	}
-	to := &part{number: number, size: size, sums: local.NewSums(size)}
-	if err := p.place(ctx, to); err != nil {
-		return nil, p.fail(err)
+	to := &localPart{number: number, size: size, sums: local.NewSums(size)}
+	if err := p.assignFile(ctx, to); err != nil {
+		return nil, p.recordDiskFailure(err)
 	}
-	if p.active[number]++; p.active[number] > 1 {
-		p.unsure = true // the remote decides which of the two it keeps
+	if p.activeWrites[number]++; p.activeWrites[number] > 1 {
+		p.isAmbiguous = true // the remote decides which of the concurrent uploads of this part it keeps
 	}
 	return to, nil
 }
 
-// place gives a part its file and offset. The error is a Local. p.mu is held.
-func (p *parts) place(ctx context.Context, to *part) (err error) {
-	if p.slot == 0 {
-		p.slot = to.size
+// assignFile sets the file and offset of the part to: its slot in the shared file if possible, or else a separate
+// file. The error is a Local. p.mu is held.
+func (p *localUpload) assignFile(ctx context.Context, to *localPart) (err error) {
+	if p.slotSize == 0 {
+		p.slotSize = to.size
 	}
-	if err := p.guessAgain(ctx, to); err != nil {
+	if err := p.reviseSlotSize(ctx, to); err != nil {
 		return err
 	}
-	if p.taken[to.number] || to.size > p.slot || p.shared.Closed {
-		to.s, err = p.d.Stage(ctx, p.path)
+	if p.usedSlots[to.number] || to.size > p.slotSize || p.sharedFile.IsFinished {
+		to.file, err = p.dir.Stage(ctx, p.path)
 		if err == nil {
-			to.s.Unclaim()
+			to.file.ReleaseName()
 		}
 		return err
 	}
-	p.taken[to.number] = true
-	to.s, to.off = p.shared, int64(to.number-1)*p.slot
+	p.usedSlots[to.number] = true
+	to.file, to.off = p.sharedFile, int64(to.number-1)*p.slotSize
 	return nil
 }
 
-// guessAgain begins another shared file if the second part to come shows that the first was a short
-// last one. That keeps the former file as its own. p.mu is held.
-func (p *parts) guessAgain(ctx context.Context, second *part) error {
-	if len(p.taken) != 1 || second.size <= p.slot || p.shared.Closed || slices.Collect(maps.Keys(p.taken))[0] <= second.number {
+// reviseSlotSize starts a new shared file with larger slots if the second part to arrive shows that the first was
+// the upload's short last part. The first part keeps the old file. p.mu is held.
+func (p *localUpload) reviseSlotSize(ctx context.Context, second *localPart) error {
+	if len(p.usedSlots) != 1 || second.size <= p.slotSize || p.sharedFile.IsFinished || slices.Collect(maps.Keys(p.usedSlots))[0] <= second.number {
 		return nil
 	}
-	s, err := p.d.Stage(ctx, p.path)
+	s, err := p.dir.Stage(ctx, p.path)
 	if err != nil {
 		return err
 	}
-	p.shared.Unclaim()
-	p.former = append(p.former, p.shared)
-	p.shared, p.slot = s, second.size
-	clear(p.taken)
+	p.sharedFile.ReleaseName()
+	p.formerSharedFiles = append(p.formerSharedFiles, p.sharedFile)
+	p.sharedFile, p.slotSize = s, second.size
+	clear(p.usedSlots)
 	return nil
 }
 
-// end keeps a part that was sent and written, and drops any other.
-func (p *parts) end(to *part, sent, written error) error {
+// endPart records a part as completed if it was both sent and written, and discards it otherwise. sent is the
+// remote's error, and written is the error of the local write.
+func (p *localUpload) endPart(to *localPart, sent, written error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.active[to.number]--
-	p.used = p.d.Files.Clock.Now()
+	p.activeWrites[to.number]--
+	p.lastUsed = p.dir.Files.Clock.Now()
 	switch {
-	case (p.failed != nil || p.over) && sent == nil:
-		p.drop(to)
-		return p.failed
+	case (p.diskErr != nil || p.isDiscarded) && sent == nil:
+		p.dropPart(to)
+		return p.diskErr
 	case sent != nil:
-		p.drop(to)
+		p.dropPart(to)
 		return sent
 	case written != nil:
-		p.drop(to)
-		if !local.IsFailure(written) {
-			return written // the body could not be read
+		p.dropPart(to)
+		if !local.IsDiskError(written) {
+			return written // reading the caller's body failed, not the disk
 		}
-		return p.fail(written)
+		return p.recordDiskFailure(written)
 	}
-	if old := p.kept[to.number]; old != nil {
-		p.bytes.Add(-old.size)
-		p.drop(old)
+	if old := p.completed[to.number]; old != nil {
+		p.completedBytes.Add(-old.size)
+		p.dropPart(old)
 	}
-	p.kept[to.number] = to
-	p.bytes.Add(to.size)
+	p.completed[to.number] = to
+	p.completedBytes.Add(to.size)
 	return nil
 }
 
-// fail takes note that the local disk has failed, and returns the error for the
-// caller, nil when the upload goes on without a local side. p.mu is held.
-func (p *parts) fail(err error) error {
-	p.d.Unfit.Record(p.path, err)
-	if !p.keep {
-		p.failed = err
+// recordDiskFailure handles a local disk error during the upload. It returns the error for the caller, or nil if
+// the upload continues in the remote only. p.mu is held.
+func (p *localUpload) recordDiskFailure(err error) error {
+	p.dir.NoSpace.Record(p.path, err)
+	if !p.survivesDiskFailure {
+		p.diskErr = err
 		return err
 	}
-	p.d.Tally.Errors.Add(1)
-	p.expired = true
-	p.clear()
+	p.dir.ErrorCounts.IOErrors.Add(1)
+	p.isRemoteOnly = true
+	p.discardLocked()
 	return nil
 }
 
-// makeRoom reserves room for more bytes. If the policy has none, the upload goes on without a local
-// side. p.mu is held.
-func (p *parts) makeRoom(more int64) bool {
-	p.written += more
-	if p.room.GrowTo(p.written) {
+// reserveMore grows the upload's space reservation by more bytes. If the policy refuses, it discards the local
+// files and returns false, and the upload continues in the remote only. p.mu is held.
+func (p *localUpload) reserveMore(more int64) bool {
+	p.totalFileBytes += more
+	if p.reservation.GrowTo(p.totalFileBytes) {
 		return true
 	}
-	p.expired = true
-	p.clear()
+	p.isRemoteOnly = true
+	p.discardLocked()
 	return false
 }
 
-// drop removes a part's own file, which nobody else uses.
-func (p *parts) drop(x *part) {
-	if x.s != p.shared {
-		x.s.Discard()
+// dropPart removes the temporary file of a part, unless the part is in the shared file.
+func (p *localUpload) dropPart(x *localPart) {
+	if x.file != p.sharedFile {
+		x.file.Discard()
 	}
 }
 
-// busy reports whether parts are being written. p.mu is held.
-func (p *parts) busy() bool {
-	for _, n := range p.active {
+// hasActiveWrites reports whether any part is being written. p.mu is held.
+func (p *localUpload) hasActiveWrites() bool {
+	for _, n := range p.activeWrites {
 		if n > 0 {
 			return true
 		}
@@ -240,212 +242,217 @@ func (p *parts) busy() bool {
 	return false
 }
 
-// all returns the parts kept, in order.
-func (p *parts) all() []objectstore.Part {
+// completedParts returns the completed parts, sorted by part number.
+func (p *localUpload) completedParts() []objectstore.Part {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	all := make([]objectstore.Part, 0, len(p.kept))
-	for _, x := range p.kept {
+	all := make([]objectstore.Part, 0, len(p.completed))
+	for _, x := range p.completed {
 		all = append(all, objectstore.Part{Number: x.number, ETag: x.etag, Size: x.size})
 	}
 	slices.SortFunc(all, func(a, b objectstore.Part) int { return a.Number - b.Number })
 	return all
 }
 
-// discard gives up the local side, if there is one: p may be nil.
-func (p *parts) discard() {
+// discard removes the upload's local files and releases its reservation. p may be nil.
+func (p *localUpload) discard() {
 	if p == nil {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.clear()
+	p.discardLocked()
 }
 
-// expire gives up the local side of an upload that has been idle since the given time.
-// It reports whether it did; the remote's side goes on.
-func (p *parts) expire(since time.Time) bool {
+// expire discards the local files if the upload has been idle since the given time, and reports whether it did. The
+// upload stays open in the remote.
+func (p *localUpload) expire(since time.Time) bool {
 	if !p.mu.TryLock() {
-		return false // it is in use
+		return false // the upload is in use
 	}
-	idle := !p.over && p.pins == 0 && !p.busy() && !p.used.After(since)
+	idle := !p.isDiscarded && p.activeCompletes == 0 && !p.hasActiveWrites() && !p.lastUsed.After(since)
 	if idle {
-		p.expired, p.over = true, true
+		p.isRemoteOnly, p.isDiscarded = true, true
 	}
 	p.mu.Unlock()
 	if idle {
-		p.removeFiles() // a client that returns just now need not wait for the disk
+		p.removeFiles() // outside the lock, so that a returning client does not wait for the disk
 	}
 	return idle
 }
 
-// pin keeps the local side from expiring until the function returned is called.
-func (p *parts) pin() (unpin func()) {
+// pin prevents the upload's local files from expiring until unpin is called.
+func (p *localUpload) pin() (unpin func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.pins++
+	p.activeCompletes++
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.pins--
-		p.used = p.d.Files.Clock.Now()
+		p.activeCompletes--
+		p.lastUsed = p.dir.Files.Clock.Now()
 	}
 }
 
-// clear gives up the local side. p.mu is held.
-func (p *parts) clear() {
-	if !p.over {
-		p.over = true
+// discardLocked removes the upload's local files, unless they are already discarded. p.mu is held.
+func (p *localUpload) discardLocked() {
+	if !p.isDiscarded {
+		p.isDiscarded = true
 		p.removeFiles()
 	}
 }
 
-// removeFiles is called by whoever set p.over, after which nobody else uses the files that are kept.
-func (p *parts) removeFiles() {
-	for _, number := range slices.Sorted(maps.Keys(p.kept)) {
-		p.drop(p.kept[number])
+// removeFiles removes the upload's temporary files and releases its reservation. Only the goroutine that set
+// p.isDiscarded calls it, after which no other goroutine uses those files.
+func (p *localUpload) removeFiles() {
+	for _, number := range slices.Sorted(maps.Keys(p.completed)) {
+		p.dropPart(p.completed[number])
 	}
-	if p.whole != nil {
-		p.whole.s.Discard()
+	if p.assembled != nil {
+		p.assembled.file.Discard()
 	}
-	for _, s := range p.former {
+	for _, s := range p.formerSharedFiles {
 		s.Discard()
 	}
-	p.shared.Discard()
-	p.room.Release()
+	p.sharedFile.Discard()
+	p.reservation.Release()
 }
 
-// whole is the local copy assembled from a selection of parts.
-type whole struct {
-	list []*part
-	s    *local.Staged
-	size int64
-	sums *local.Sums
+// assembledFile is the temporary file of a whole object, assembled from the parts that a completion has selected.
+type assembledFile struct {
+	parts []*localPart
+	file  *local.StagedCopy
+	size  int64
+	sums  *local.Sums
 }
 
-// has reports whether the parts chosen are here, as the remote has them. p may be nil.
-func (p *parts) has(chosen []objectstore.Part) bool {
+// hasParts reports whether all chosen parts are stored locally, with the same content as in the remote. p may be
+// nil.
+func (p *localUpload) hasParts(chosen []objectstore.Part) bool {
 	if p == nil {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.hasLocked(chosen)
+	return p.hasPartsLocked(chosen)
 }
 
-func (p *parts) hasLocked(chosen []objectstore.Part) bool {
+func (p *localUpload) hasPartsLocked(chosen []objectstore.Part) bool {
 	lacks := func(want objectstore.Part) bool {
-		have := p.kept[want.Number]
+		have := p.completed[want.Number]
 		return have == nil || want.ETag != "" && have.etag != want.ETag
 	}
-	return p.failed == nil && !p.over && !p.unsure && !slices.ContainsFunc(chosen, lacks)
+	return p.diskErr == nil && !p.isDiscarded && !p.isAmbiguous && !slices.ContainsFunc(chosen, lacks)
 }
 
-// assemble makes a finished temporary file of the parts chosen, in order. It returns nil if that may
-// differ from what the remote will have. The error is a Local. It may be called again, also with
-// other parts; discarding the file remains the parts' task.
-func (p *parts) assemble(ctx context.Context, chosen []objectstore.Part) (*whole, error) {
+// assemble joins the chosen parts, in order, into one finished temporary file. It returns nil if the result could
+// differ from the remote's object. The error is a Local. It may be called again, even with other parts. p remains
+// responsible for discarding the file.
+func (p *localUpload) assemble(ctx context.Context, chosen []objectstore.Part) (*assembledFile, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.hasLocked(chosen) {
-		return nil, p.failed
+	if !p.hasPartsLocked(chosen) {
+		return nil, p.diskErr
 	}
-	w := &whole{list: make([]*part, len(chosen))}
-	// The shared file is written and truncated, so it must have no other part that is still needed.
-	inPlace := len(chosen) == len(p.kept) && !p.busy() && !p.shared.Closed
-	var placed int64
+	w := &assembledFile{parts: make([]*localPart, len(chosen))}
+	// Reusing the shared file overwrites and truncates it, so it must hold no other part that is still needed.
+	reuseSharedFile := len(chosen) == len(p.completed) && !p.hasActiveWrites() && !p.sharedFile.IsFinished
+	var reusedBytes int64
 	for i, want := range chosen {
-		have := p.kept[want.Number]
-		if have.s == p.shared {
-			inPlace = inPlace && have.off == w.size
-			placed += have.size
+		have := p.completed[want.Number]
+		if have.file == p.sharedFile {
+			reuseSharedFile = reuseSharedFile && have.off == w.size
+			reusedBytes += have.size
 		}
-		w.list[i] = have
+		w.parts[i] = have
 		w.size += have.size
 	}
-	switch last := p.whole; {
-	case last != nil && slices.Equal(last.list, w.list):
+	switch last := p.assembled; {
+	case last != nil && slices.Equal(last.parts, w.parts):
 		return last, nil
-	case last != nil && last.s != p.shared:
-		last.s.Discard()
-		p.whole = nil
+	case last != nil && last.file != p.sharedFile:
+		last.file.Discard()
+		p.assembled = nil
 	}
-	if !inPlace {
-		placed = 0
+	if !reuseSharedFile {
+		reusedBytes = 0
 	}
-	if !p.makeRoom(w.size - placed) {
+	if !p.reserveMore(w.size - reusedBytes) {
 		return nil, nil
 	}
-	if err := p.join(ctx, w, inPlace); err != nil {
-		return nil, p.fail(err)
+	if err := p.joinParts(ctx, w, reuseSharedFile); err != nil {
+		return nil, p.recordDiskFailure(err)
 	}
-	p.whole = w
+	p.assembled = w
 	return w, nil
 }
 
-// join gives w its file and checksums: the shared file when inPlace, or another. p.mu is held.
-func (p *parts) join(ctx context.Context, w *whole, inPlace bool) (err error) {
-	w.s, w.sums = p.shared, local.NewSums(w.size)
-	if !inPlace {
-		w.s, err = p.d.Stage(ctx, p.path)
+// joinParts builds the file and the checksums of w. It uses the shared file if reuseSharedFile is true, and a new
+// temporary file otherwise. p.mu is held.
+func (p *localUpload) joinParts(ctx context.Context, w *assembledFile, reuseSharedFile bool) (err error) {
+	w.file, w.sums = p.sharedFile, local.NewSums(w.size)
+	if !reuseSharedFile {
+		w.file, err = p.dir.Stage(ctx, p.path)
 		if err != nil {
 			return err
 		}
 	}
-	shared, err := p.reader(ctx)
+	shared, err := p.openSharedFile(ctx)
 	if err == nil {
-		err = errors.Join(p.gather(ctx, w, shared), shared.Close())
+		err = errors.Join(p.addParts(ctx, w, shared), shared.Close())
 	}
 	if err == nil {
-		err = w.s.Flush(ctx)
+		err = w.file.Flush(ctx)
 	}
 	if err == nil {
-		err = w.s.W.Truncate(w.size)
+		err = w.file.Writer.Truncate(w.size)
 	}
-	err = local.Fail("join the parts", p.path, err)
+	err = local.WrapError("join the parts", p.path, err)
 	if err == nil {
-		err = w.s.Finish()
+		err = w.file.Finish()
 	}
-	if err != nil && !inPlace {
-		w.s.Discard()
+	if err != nil && !reuseSharedFile {
+		w.file.Discard()
 	}
 	return err
 }
 
-// reader returns a reader for the parts that share the temporary file. The caller
-// closes it. p.mu is held.
-func (p *parts) reader(ctx context.Context) (file vfs.File, err error) {
-	if !p.shared.Closed {
-		return unclosed{p.shared.W}, nil
+// openSharedFile returns a handle for reading the upload's shared temporary file. The caller closes the handle.
+// p.mu is held.
+func (p *localUpload) openSharedFile(ctx context.Context) (file vfs.File, err error) {
+	if !p.sharedFile.IsFinished {
+		return nopCloserFile{p.sharedFile.Writer}, nil
 	}
-	err = p.d.Files.OpenEvicting(ctx, func() (err error) {
-		file, err = p.d.FS.Open(p.shared.Temp)
+	err = p.dir.Files.OpenWithRetry(ctx, func() (err error) {
+		file, err = p.dir.FS.Open(p.sharedFile.TempPath)
 		return err
 	})
 	return file, err
 }
 
-// unclosed is a file that is read and stays open.
-type unclosed struct{ io.ReaderAt }
+// nopCloserFile wraps a file for reading, with a Close method that leaves the file open.
+type nopCloserFile struct{ io.ReaderAt }
 
-func (unclosed) Close() error { return nil }
+func (nopCloserFile) Close() error { return nil }
 
-// gather adds the parts to w. One that is in its place, and made of whole pieces, is not read.
-func (p *parts) gather(ctx context.Context, w *whole, shared io.ReaderAt) error {
+// addParts adds the data and checksums of each part to w. It does not read a part that is already at its final
+// offset and aligned to checksum pieces.
+func (p *localUpload) addParts(ctx context.Context, w *assembledFile, shared io.ReaderAt) error {
 	var off int64
-	for _, x := range w.list {
+	for _, x := range w.parts {
 		end := off + x.size
 		aligned := off%local.PieceSize == 0 && (end%local.PieceSize == 0 || end == w.size)
 		var err error
 		switch {
-		case errors.Is(context.Cause(ctx), stall.ErrBehind): // see writeTurn.finish
-			err = stall.ErrBehind
-		case x.s == w.s && aligned:
-			w.sums.Add(x.sums.Of(0, x.size), off)
-		case x.s == p.shared:
-			err = w.read(x, shared, off)
+		// writePathLock.finish has canceled the copy, since another operation needs the path
+		case errors.Is(context.Cause(ctx), stall.ErrTooSlow):
+			err = stall.ErrTooSlow
+		case x.file == w.file && aligned:
+			w.sums.Add(x.sums.PieceSums(0, x.size), off)
+		case x.file == p.sharedFile:
+			err = w.readPart(x, shared, off)
 		default:
-			err = w.read(x, x.s.W, off)
+			err = w.readPart(x, x.file.Writer, off)
 		}
 		if err != nil {
 			return err
@@ -455,23 +462,24 @@ func (p *parts) gather(ctx context.Context, w *whole, shared io.ReaderAt) error 
 	return nil
 }
 
-// read reads a part that belongs at an offset, checks it by the sums of its arrival, and adds it.
-func (w *whole) read(x *part, file io.ReaderAt, off int64) error {
-	buffer := make([]byte, min(source.CopySize, x.size))
-	for done := int64(0); done < x.size; done += source.CopySize {
-		data := buffer[:min(source.CopySize, x.size-done)]
+// readPart reads the part x from file, and verifies it against the checksums computed on its arrival. It adds the
+// part to w's checksums at the offset off, and copies it there unless it is already in w's file.
+func (w *assembledFile) readPart(x *localPart, file io.ReaderAt, off int64) error {
+	buffer := make([]byte, min(source.CopyBufferSize, x.size))
+	for done := int64(0); done < x.size; done += source.CopyBufferSize {
+		data := buffer[:min(source.CopyBufferSize, x.size-done)]
 		n, err := file.ReadAt(data, x.off+done)
 		if n < len(data) {
 			return fmt.Errorf("part %d: %w", x.number, cmp.Or(err, io.ErrUnexpectedEOF))
 		}
-		if !slices.Equal(x.sums.Shares(data, done), x.sums.Of(done, done+int64(n))) {
-			return fmt.Errorf("part %d: %w", x.number, local.ErrChanged)
+		if !slices.Equal(x.sums.Contributions(data, done), x.sums.PieceSums(done, done+int64(n))) {
+			return fmt.Errorf("part %d: %w", x.number, local.ErrTempFileCorrupt)
 		}
 		w.sums.Write(data, off+done)
-		if x.s == w.s {
+		if x.file == w.file {
 			continue
 		}
-		if _, err := w.s.W.WriteAt(data, off+done); err != nil {
+		if _, err := w.file.Writer.WriteAt(data, off+done); err != nil {
 			return err
 		}
 	}

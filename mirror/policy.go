@@ -9,24 +9,23 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// ReadRoute says where a Get is answered from.
+// ReadRoute selects the source from which a Get is served.
 type ReadRoute int
 
 const (
 	// ReadRemote reads from the remote only.
 	ReadRemote ReadRoute = iota
-	// ReadObserve reads from the remote; the whole object goes to
-	// Policy.Observe before the caller gets a result. The object is held in
-	// memory meanwhile, so use it for small objects only.
+	// ReadObserve reads from the remote, and passes the whole object to Policy.Observe before the caller gets a
+	// result. The object is held in memory meanwhile, so use this route only for small objects.
 	ReadObserve
-	// ReadLocal reads the local copy only. A miss is [NotLocal]. With Options.Verify or
-	// Options.StreamMisses, it is a ReadThrough if the mirror has dropped the copy as damaged or stale.
+	// ReadLocal reads only the local copy. A miss fails with [NotLocal]. With Options.Verify or
+	// Options.StreamMisses, ReadLocal acts like ReadThrough if the mirror has dropped the copy as damaged or stale.
 	ReadLocal
 	// ReadRefetch downloads the whole object again, replaces the local copy,
 	// and serves the call from it.
 	ReadRefetch
-	// ReadThrough reads the local copy, after downloading it when it is not
-	// there. It is not part of RFC 0034, which leaves it an open question.
+	// ReadThrough reads the local copy, and first downloads the object if there is no copy. This route is not part
+	// of RFC 0034, which leaves read-through as an open question.
 	ReadThrough
 )
 
@@ -48,17 +47,16 @@ func (r ReadRoute) String() string {
 	}
 }
 
-// WriteRoute says where a Put goes.
+// WriteRoute selects the destinations of a Put.
 type WriteRoute int
 
 const (
 	// WriteRemote writes to the remote only.
 	WriteRemote WriteRoute = iota
-	// WriteObserve writes to the remote, then the payload goes to
-	// Policy.Observe.
+	// WriteObserve writes to the remote, and then passes the payload to Policy.Observe.
 	WriteObserve
-	// WriteMirror writes to both. The call returns after the upload has
-	// succeeded and the local file is in place.
+	// WriteMirror writes to both the remote and the local disk. The call returns after the upload has succeeded and
+	// the local copy is installed.
 	WriteMirror
 )
 
@@ -76,14 +74,14 @@ func (r WriteRoute) String() string {
 	}
 }
 
-// MultipartRoute says where a multipart upload goes.
+// MultipartRoute selects the destinations of a multipart upload.
 type MultipartRoute int
 
 const (
 	// MultipartRemote writes to the remote only.
 	MultipartRemote MultipartRoute = iota
-	// MultipartMirror writes to both. Complete returns after the upload has
-	// completed and the local file is in place.
+	// MultipartMirror writes to both the remote and the local disk. Complete returns after the upload has completed
+	// and the local copy is installed.
 	MultipartMirror
 )
 
@@ -105,18 +103,16 @@ func (r MultipartRoute) String() string {
 // An error from a route or Observe reaches the caller as a [PolicyError], or as
 // a [WriteCommitted] if the write was done already.
 type Policy interface {
-	// ReadRoute runs on every Get; options.Head indicates a HEAD request. The options
-	// are never nil and must not be changed. It must be cheap.
+	// ReadRoute chooses the route of every Get, and must be cheap. options.Head indicates a HEAD request. options
+	// is never nil, and must not be changed.
 	ReadRoute(path objectstore.Path, options *objectstore.GetOptions) (ReadRoute, error)
 
-	// PutRoute runs on every Put. The options are never nil and must not be
-	// changed. It must be cheap.
+	// PutRoute chooses the route of every Put, and must be cheap. options is never nil, and must not be changed.
 	PutRoute(path objectstore.Path, options *objectstore.PutOptions) (WriteRoute, error)
 
-	// MultipartRoute runs on every multipart upload. The options are never nil and
-	// must not be changed. It must be cheap. When an upload that an earlier
-	// process began is completed by its id, it runs again, with only the
-	// conditions and extensions of the completion.
+	// MultipartRoute chooses the route of every multipart upload, and must be cheap. options is never nil, and must
+	// not be changed. If an upload that an earlier process began is completed by its id, MultipartRoute runs again,
+	// with only the conditions and extensions of the completion.
 	MultipartRoute(path objectstore.Path, options *objectstore.MultipartOptions) (MultipartRoute, error)
 
 	// Observe runs for the Observe routes, after the remote call has
@@ -129,48 +125,47 @@ type Policy interface {
 	Run(ctx context.Context, mirror Handle) error
 }
 
-// A LocalWatcher is an optional interface of a [Policy] that wants to know
-// which objects are local, such as one that bounds their size. Its methods run
-// while the mirror installs or removes the copy, so they must be cheap, and
-// may call Handle.Evict and Handle.Prefetch but never wait.
+// A LocalWatcher is an optional interface of a [Policy] that tracks which objects are local, for example to limit
+// their total size. Its methods run while the mirror installs or removes the copy, so they must be cheap. They may
+// call Handle.Evict and Handle.Prefetch, but must never block.
 type LocalWatcher interface {
-	// Installed runs after a local copy of size bytes appeared at path or replaced
-	// another, and in Open for every copy found in the directory.
+	// Installed runs after a local copy of size bytes was added or replaced at path. Open also calls it for every
+	// copy found in the directory.
 	Installed(path objectstore.Path, size int64, mirror Handle)
-	// Removed runs after the local copy at path went away.
+	// Removed runs after the local copy of path was removed.
 	Removed(path objectstore.Path)
 }
 
-// An Admitter is an optional interface of a [Policy] that keeps some objects
-// from becoming local by a [ReadThrough], such as those beyond a size.
+// An Admitter is an optional interface of a [Policy] that prevents a [ReadThrough] from making local copies of some
+// objects, such as those above a size limit.
 type Admitter interface {
-	// Admit runs when the remote has reported the size of an object that is about to be
-	// downloaded. False gives up the download: the read is answered by the remote, and
-	// a Fetch of the path fails with [NotLocal]. It must be cheap and never wait.
+	// Admit runs when the remote has reported the size of an object that is about to be downloaded. Returning false
+	// cancels the download: a read is served by the remote, and a Fetch of the path fails with [NotLocal]. Admit
+	// must be cheap, and must never block.
 	Admit(path objectstore.Path, size int64) bool
 }
 
-// A Limiter is an optional interface of a [Policy] that bounds the bytes of copies and temporary
-// files together. What it has no room for is read from and written to the remote alone, and a Fetch
-// of it fails with [NotLocal].
+// A Limiter is an optional interface of a [Policy] that limits the total bytes of local copies and temporary files.
+// An object that does not fit is read from and written to the remote only, and a Fetch of it fails with [NotLocal].
 type Limiter interface {
-	// Reserve runs before size bytes are written to a temporary file, and reports whether they may
-	// be. To make room it may call evict, which removes a copy at once unless its path is busy, and
-	// reports whether it did. It must hold no lock during that call, and never wait otherwise.
+	// Reserve runs before size bytes are written to a temporary file, and reports whether the write is allowed. To
+	// free space it may call evict, which removes a copy at once unless the copy's path is busy, and reports
+	// whether it did. Reserve must hold no lock while it calls evict, and must not block otherwise.
 	Reserve(size int64, evict func(objectstore.Path) bool) bool
-	// Release gives reserved bytes back, after their file was removed or has become a copy.
+	// Release returns reserved bytes to the policy, after their temporary file was removed or has become a local
+	// copy.
 	Release(size int64)
 }
 
-// A SpaceMaker is an optional interface of a [Policy] that can give up copies when the disk
-// is full.
+// A SpaceMaker is an optional interface of a [Policy] that can evict copies when the disk is full.
 type SpaceMaker interface {
-	// MakeSpace runs after a copy of size bytes did not fit; size is 0 when not known. It
-	// may call Handle.Evict but never wait.
+	// MakeSpace runs after a copy of size bytes did not fit on the disk. size is 0 if unknown. MakeSpace may call
+	// Handle.Evict, but must never block.
 	MakeSpace(size int64, mirror Handle)
 }
 
-// BasePolicy has the optional methods of [Policy] as no-ops, to be embedded.
+// BasePolicy implements Observe and Run of [Policy] as no-ops. Embed it in a policy that does not need those
+// methods.
 type BasePolicy struct{}
 
 // Observe implements Policy; it does nothing.
@@ -185,8 +180,8 @@ type Handle struct {
 	m *Mirror
 }
 
-// Fetch downloads the paths that aren't local. Its place in line is taken now,
-// not when Wait is called (RFC 0034, Ordering). Call Wait or Cancel.
+// Fetch downloads the paths that are not local. The downloads are ordered relative to other operations when Fetch
+// is called, not when Wait is called (RFC 0034, Ordering). The caller must call Wait or Cancel.
 func (h Handle) Fetch(paths ...objectstore.Path) *Fetch { return h.m.fetch(paths) }
 
 // Prefetch downloads the paths that aren't local in the background, best
@@ -203,10 +198,10 @@ func (h Handle) Contains(path objectstore.Path) bool { return h.m.contains(path)
 // meanwhile may or may not be included.
 func (h Handle) Entries() iter.Seq[objectstore.ObjectMeta] { return h.m.entries() }
 
-// Remote returns the wrapped store. Calls made there skip the policy.
+// Remote returns the store that the mirror wraps. Calls on that store bypass the policy.
 func (h Handle) Remote() objectstore.Store { return h.m.remote }
 
-// Identity returns the name under which the directory knows the remote; see [Options].Identity.
+// Identity returns the name of the remote that is recorded in the directory's LOCK file; see [Options].Identity.
 func (h Handle) Identity() string { return h.m.options.Identity }
 
 // GetRemote reads a whole object from the remote into memory, and retries
@@ -215,8 +210,8 @@ func (h Handle) GetRemote(ctx context.Context, path objectstore.Path) ([]byte, e
 	return h.m.getRemote(ctx, path)
 }
 
-// ListRemote lists the remote like its List. It continues after transient errors and
-// stalled connections, as downloads do. options may be nil.
+// ListRemote lists the objects in the remote. Like a download, it resumes after transient errors and stalled
+// connections. options may be nil.
 func (h Handle) ListRemote(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	if options == nil {
 		options = &objectstore.ListOptions{}
@@ -224,16 +219,16 @@ func (h Handle) ListRemote(ctx context.Context, options *objectstore.ListOptions
 	return h.m.list(ctx, h.m.retry, *options)
 }
 
-// Stats returns what the mirror has done and is doing.
+// Stats returns the mirror's counters, gauges and running downloads.
 func (h Handle) Stats() Stats { return h.m.stats() }
 
-// DiskErr returns [ErrDiskStalled] while the mirror goes around its disk (Options.DiskTimeout). It
-// returns another error while another mirror has taken its directory, and else nil. It is cheap.
-func (h Handle) DiskErr() error { return cmp.Or(h.m.local.Disk.Err(), h.m.guard.Err()) }
+// DiskErr returns [ErrDiskStalled] while the mirror bypasses a stalled disk (Options.DiskTimeout). It returns a
+// different error while another mirror has taken over the directory, and nil otherwise. It is cheap.
+func (h Handle) DiskErr() error { return cmp.Or(h.m.local.Disk.Err(), h.m.guardedFS.Err()) }
 
-// DiskIsSlow reports whether copies lag behind their transfers by more than Options.MaxCopyDelay. A caller
-// that can read through should not wait for a Fetch then. It is cheap.
+// DiskIsSlow reports whether local copies lag behind their network transfers by more than Options.MaxCopyDelay.
+// While it is true, a caller that can use ReadThrough should not wait for a Fetch. It is cheap.
 func (h Handle) DiskIsSlow() bool { return h.m.local.Disk.IsSlow() }
 
-// Warmth says which of the objects of Options.Retention are not local. It is cheap.
-func (h Handle) Warmth() Warmth { return h.m.keeper.warmth() }
+// Warmth reports how many of the objects selected by Options.Retention are not local. It is cheap.
+func (h Handle) Warmth() Warmth { return h.m.retention.warmth() }

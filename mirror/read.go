@@ -18,72 +18,72 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// maxReadTries bounds how often a read downloads its object and finds it
-// evicted before it could open it.
+// maxReadTries limits how often a read repeats a download because the new copy was evicted before the read could
+// open it.
 const maxReadTries = 8
 
-// Get implements objectstore.Store: the policy's route picks the source (RFC 0034,
-// Reads). The Body of a read of a local copy is an io.ReaderAt and io.ReadSeeker, and without
-// verification an objectstore.FileBody.
+// Get implements objectstore.Store. The policy's route chooses the source (RFC 0034, Reads). If the read is served
+// from a local copy, its Body is an io.ReaderAt and an io.ReadSeeker. Without
+// Options.Verify and Options.DiskTimeout, that Body is also an objectstore.FileBody.
 func (m *Mirror) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if options == nil {
 		options = &objectstore.GetOptions{}
 	}
 	if m.closed.Load() {
-		return nil, m.fail(objectstore.OpGet, path, objectstore.ErrClosed)
+		return nil, m.wrapError(objectstore.OpGet, path, objectstore.ErrClosed)
 	}
-	if err := ctx.Err(); err != nil { // also when a download for it is just done
-		return nil, m.fail(objectstore.OpGet, path, err)
+	if err := ctx.Err(); err != nil { // a canceled read fails even if the object is available locally
+		return nil, m.wrapError(objectstore.OpGet, path, err)
 	}
 	route, err := m.policy.ReadRoute(path, options)
 	if err != nil {
-		return nil, m.fail(objectstore.OpGet, path, &PolicyError{path, err})
+		return nil, m.wrapError(objectstore.OpGet, path, &PolicyError{path, err})
 	}
 	switch route {
 	case ReadRemote:
-		bump(&m.counters.RemoteReads, 1)
-		return m.witness.Get(ctx, path, options)
+		addToCounter(&m.counters.RemoteReads, 1)
+		return m.comparingRemote.Get(ctx, path, options)
 	case ReadObserve:
-		bump(&m.counters.RemoteReads, 1)
+		addToCounter(&m.counters.RemoteReads, 1)
 		return m.getObserved(ctx, path, options)
 	case ReadLocal:
 		return m.getLocal(ctx, path, options)
 	case ReadRefetch:
-		bump(&m.counters.Refetches, 1)
-		return m.getDownloaded(ctx, path, options)
+		addToCounter(&m.counters.Refetches, 1)
+		return m.getRefetched(ctx, path, options)
 	case ReadThrough:
 		return m.getThrough(ctx, path, options)
 	default:
-		return nil, m.fail(objectstore.OpGet, path, &PolicyError{path, fmt.Errorf("%v does not exist", route)})
+		return nil, m.wrapError(objectstore.OpGet, path, &PolicyError{path, fmt.Errorf("%v does not exist", route)})
 	}
 }
 
-// getLocal reads the local copy only. With options beyond the RFC, it reads through where the
-// mirror itself has dropped the copy.
+// getLocal serves the ReadLocal route from the local copy. With Options.Verify or Options.StreamMisses, it reads
+// through if the mirror itself has dropped the copy.
 func (m *Mirror) getLocal(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	result, err := m.serve(ctx, path, options)
+	result, err := m.serveLocal(ctx, path, options)
 	beyondRFC := m.options.Verify || m.options.StreamMisses
 	switch {
 	case err != nil:
-		return nil, m.fail(objectstore.OpGet, path, err)
-	case result == nil && beyondRFC && options.Version == "" && (m.dropped.has(path) || m.local.Contains(path)):
+		return nil, m.wrapError(objectstore.OpGet, path, err)
+	case result == nil && beyondRFC && options.Version == "" && (m.droppedPaths.has(path) || m.local.Contains(path)):
 		return m.getThrough(ctx, path, options)
 	case result == nil:
-		bump(&m.counters.NotLocal, 1)
-		return nil, m.fail(objectstore.OpGet, path, &NotLocal{path})
+		addToCounter(&m.counters.NotLocal, 1)
+		return nil, m.wrapError(objectstore.OpGet, path, &NotLocal{path})
 	}
-	bump(&m.counters.Hits, 1)
+	addToCounter(&m.counters.Hits, 1)
 	return result, nil
 }
 
-// serve answers from the local copy. The result is nil when there is none, or
-// not of the version asked for.
-func (m *Mirror) serve(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+// serveLocal serves a read from the local copy. It returns nil and no error if there is no copy, or if the copy is
+// not the requested version.
+func (m *Mirror) serveLocal(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	e := m.local.Index.Get(path)
 	if e == nil {
 		return nil, nil
 	}
-	if done, result, err := m.answer(path, e, options); done {
+	if done, result, err := m.answerFromMetadata(path, e, options); done {
 		return result, err
 	}
 	h, err := m.local.Open(ctx, path, e)
@@ -91,8 +91,8 @@ func (m *Mirror) serve(ctx context.Context, path objectstore.Path, options *obje
 		return nil, err
 	}
 	if h.Entry != e {
-		// It was replaced in between, so its metadata may have changed.
-		if done, result, err := m.answer(path, h.Entry, options); done {
+		// The copy was replaced meanwhile, so check the request against the new metadata.
+		if done, result, err := m.answerFromMetadata(path, h.Entry, options); done {
 			_ = m.local.Files.Release(h)
 			return result, err
 		}
@@ -105,10 +105,9 @@ func (m *Mirror) serve(ctx context.Context, path objectstore.Path, options *obje
 	return m.openBody(ctx, path, options.Version, h, start, end), nil
 }
 
-// answer handles requests that need no file, from the metadata in memory: another
-// version, conditions that don't hold, and HEAD. It returns false when the bytes are
-// needed.
-func (m *Mirror) answer(path objectstore.Path, e *local.Entry, options *objectstore.GetOptions) (done bool, result *objectstore.GetResult, err error) {
+// answerFromMetadata handles the requests that the in-memory metadata can decide without opening a file: a
+// different version id, a failed condition, and a HEAD. done is false if the request needs the object's bytes.
+func (m *Mirror) answerFromMetadata(path objectstore.Path, e *local.Entry, options *objectstore.GetOptions) (done bool, result *objectstore.GetResult, err error) {
 	if options.Version != "" && options.Version != e.Version() {
 		return true, nil, nil
 	}
@@ -125,19 +124,19 @@ func (m *Mirror) answer(path objectstore.Path, e *local.Entry, options *objectst
 		return true, nil, err
 	}
 	head := &objectstore.GetResult{}
-	describe(head, path, e, start, end)
+	fillResult(head, path, e, start, end)
 	return true, head, nil
 }
 
-// getDownloaded downloads the object again and answers from the new copy.
-func (m *Mirror) getDownloaded(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+// getRefetched serves the ReadRefetch route. It downloads the object again, and reads from the new copy.
+func (m *Mirror) getRefetched(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	for range maxReadTries {
-		if err := m.await(ctx, m.downloads.Launch(path, download.Demand{Force: true})); err != nil {
+		if err := m.awaitFlight(ctx, m.downloads.Launch(path, download.Request{Force: true})); err != nil {
 			return nil, err
 		}
-		result, err := m.serve(ctx, path, options)
+		result, err := m.serveLocal(ctx, path, options)
 		if err != nil {
-			return nil, m.fail(objectstore.OpGet, path, err)
+			return nil, m.wrapError(objectstore.OpGet, path, err)
 		}
 		if result != nil {
 			return result, nil
@@ -146,78 +145,80 @@ func (m *Mirror) getDownloaded(ctx context.Context, path objectstore.Path, optio
 			break
 		}
 	}
-	bump(&m.counters.NotLocal, 1)
-	return nil, m.fail(objectstore.OpGet, path, &NotLocal{path})
+	addToCounter(&m.counters.NotLocal, 1)
+	return nil, m.wrapError(objectstore.OpGet, path, &NotLocal{path})
 }
 
-// getThrough answers from the local copy, after downloading it when there is
-// none. When the local disk fails, it answers from the remote: a cache that
-// can't keep an object is slower, not broken.
+// getThrough serves the ReadThrough route from the local copy, and first downloads the object if there is no copy.
+// If the local disk fails, it reads from the remote, so that a disk failure makes reads slower but does not fail
+// them.
 func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	_, confirmed := objectstore.ExtensionOf[Confirmed](options.Extensions)
 	if !confirmed && !m.confirmBeforeRead(ctx, path) {
-		return m.witness.Get(ctx, path, options)
+		return m.comparingRemote.Get(ctx, path, options)
 	}
 	for try := range maxReadTries {
-		result, err := m.serve(ctx, path, options)
+		result, err := m.serveLocal(ctx, path, options)
 		if errors.Is(err, objectstore.ErrPrecondition) && options.Version == "" {
-			// The caller may know a newer version than the copy, or the remote's own time of it.
-			if err := m.confirmForRead(ctx, path, objectstore.Extensions{}, m.options.StallTimeout); err != nil {
+			// The caller's condition may refer to a newer version than the copy, or to the remote's exact
+			// last-modified time. Ask the remote before failing the read.
+			if err := m.confirmWithTimeout(ctx, path, objectstore.Extensions{}, m.options.StallTimeout); err != nil {
 				return nil, err
 			}
-			result, err = m.serve(ctx, path, options)
+			result, err = m.serveLocal(ctx, path, options)
 		}
 		switch {
-		case local.IsFailure(err):
-			return m.getAround(ctx, path, options, err)
+		case local.IsDiskError(err):
+			return m.getBypassingDisk(ctx, path, options, err)
 		case err != nil:
-			return nil, m.fail(objectstore.OpGet, path, err)
+			return nil, m.wrapError(objectstore.OpGet, path, err)
 		case result != nil:
 			if try == 0 {
-				bump(&m.counters.Hits, 1)
+				addToCounter(&m.counters.Hits, 1)
 			}
 			return result, nil
 		case options.Head, m.local.Contains(path) && options.Version != "":
-			// Metadata is not worth a download, and a download would not bring another
-			// version.
-			return m.witness.Get(ctx, path, options)
+			// A HEAD is not worth a download. A request for another version id cannot be served by a download,
+			// which fetches the latest version.
+			return m.comparingRemote.Get(ctx, path, options)
 		}
-		if err := m.local.MayCopy(path); err != nil && !m.options.StreamMisses {
-			return m.getAround(ctx, path, options, err) // needs no slot for a download
+		if err := m.local.CheckCanCopy(path); err != nil && !m.options.StreamMisses {
+			return m.getBypassingDisk(ctx, path, options, err) // avoids waiting for a download slot
 		}
 		if try == 0 {
-			bump(&m.counters.ReadThroughs, 1)
+			addToCounter(&m.counters.ReadThroughs, 1)
 		}
 		if m.options.StreamMisses {
 			return m.getMiss(ctx, path, options)
 		}
-		if err := m.await(ctx, m.downloads.Launch(path, download.Demand{})); err != nil {
+		if err := m.awaitFlight(ctx, m.downloads.Launch(path, download.Request{})); err != nil {
 			switch {
 			case isNotLocal(err):
-				return m.witness.Get(ctx, path, options) // not admitted
+				return m.comparingRemote.Get(ctx, path, options) // the policy did not admit a copy
 			case options.Version != "" && errors.Is(err, objectstore.ErrNotFound):
-				return m.witness.Get(ctx, path, options) // a deleted object may keep its versions
-			case local.IsFailure(err):
-				return m.getAround(ctx, path, options, err)
+				return m.comparingRemote.Get(ctx, path, options) // a deleted object may still have older versions
+			case local.IsDiskError(err):
+				return m.getBypassingDisk(ctx, path, options, err)
 			}
 			return nil, err
 		}
 	}
-	return m.getAround(ctx, path, options, &NotLocal{path})
+	return m.getBypassingDisk(ctx, path, options, &NotLocal{path})
 }
 
-// getAround answers from the remote because the local disk can't.
-func (m *Mirror) getAround(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions, cause error) (*objectstore.GetResult, error) {
+// getBypassingDisk logs why the local disk cannot serve a read, and serves the read from the remote.
+func (m *Mirror) getBypassingDisk(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions, cause error) (*objectstore.GetResult, error) {
 	level := slog.LevelWarn
 	if failure, ok := errors.AsType[*Local](cause); ok && failure.Untried {
 		level = slog.LevelDebug // the failure itself was already logged
 	}
 	m.logger.Log(ctx, level, "local read failed; falling back to the remote", "path", path, "error", cause)
-	return m.witness.Get(ctx, path, options)
+	return m.comparingRemote.Get(ctx, path, options)
 }
 
-// await waits for a flight, which may be nil, and leaves it when ctx ends.
-func (m *Mirror) await(ctx context.Context, f *download.Flight) error {
+// awaitFlight waits for a download, and returns its error. If ctx ends first, it withdraws the caller from the
+// download. f may be nil.
+func (m *Mirror) awaitFlight(ctx context.Context, f *download.Flight) error {
 	if f == nil {
 		return nil
 	}
@@ -226,22 +227,21 @@ func (m *Mirror) await(ctx context.Context, f *download.Flight) error {
 		return f.Err()
 	case <-ctx.Done():
 		f.Leave(nil)
-		return m.fail(objectstore.OpGet, f.Path(), ctx.Err())
+		return m.wrapError(objectstore.OpGet, f.Path(), ctx.Err())
 	}
 }
 
-// getObserved reads from the remote and shows the policy the whole object before the
-// caller gets what it asked for. The policy sees nothing for a HEAD, or when a
-// condition suppresses the body.
+// getObserved serves the ReadObserve route. It reads the whole object from the remote, passes it to Policy.Observe,
+// and then returns the requested range. Observe is not called for a HEAD, or if a condition suppresses the body.
 func (m *Mirror) getObserved(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if options.Head {
-		return m.witness.Get(ctx, path, options)
+		return m.comparingRemote.Get(ctx, path, options)
 	}
 	whole := *options
 	whole.Range = nil
-	// The caller retries it, also after a stall.
+	// Make only one attempt. The caller retries the Get, also after a stalled connection.
 	var src source.Get
-	result, err := src.Open(ctx, m.witness, path, &whole, m.options.StallTimeout)
+	result, err := src.Open(ctx, m.comparingRemote, path, &whole, m.options.StallTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -250,20 +250,20 @@ func (m *Mirror) getObserved(ctx context.Context, path objectstore.Path, options
 		return nil, &objectstore.Error{Op: objectstore.OpGet, Store: m.name, Path: string(path), Err: err}
 	}
 	if err := m.observe(ctx, path, data); err != nil {
-		return nil, m.fail(objectstore.OpGet, path, err)
+		return nil, m.wrapError(objectstore.OpGet, path, err)
 	}
 	start, end, err := options.Range.Resolve(int64(len(data)))
 	if err != nil {
-		return nil, m.fail(objectstore.OpGet, path, err)
+		return nil, m.wrapError(objectstore.OpGet, path, err)
 	}
 	result.Start, result.End = start, end
 	result.Body = memoryBody{bytes.NewReader(data[start:end])}
 	return result, nil
 }
 
-// observe shows data to the policy; the error is a PolicyError.
+// observe passes data to Policy.Observe. The error is a PolicyError.
 func (m *Mirror) observe(ctx context.Context, path objectstore.Path, data []byte) error {
-	bump(&m.counters.Observed, 1)
+	addToCounter(&m.counters.Observed, 1)
 	if err := m.policy.Observe(ctx, path, data, Handle{m}); err != nil {
 		return &PolicyError{path, err}
 	}
@@ -275,7 +275,7 @@ type memoryBody struct{ *bytes.Reader }
 
 func (memoryBody) Close() error { return nil }
 
-// getRemote implements Handle.GetRemote.
+// getRemote reads a whole object from the remote into memory, with retries. It implements Handle.GetRemote.
 func (m *Mirror) getRemote(ctx context.Context, path objectstore.Path) ([]byte, error) {
 	for retries := 0; ; {
 		var src source.Get
@@ -297,126 +297,128 @@ func (m *Mirror) getRemote(ctx context.Context, path objectstore.Path) ([]byte, 
 }
 
 const (
-	// An object is downloaded for its reads once it is no larger than freeBytes and
-	// downloadFactor times what they have taken.
-	freeBytes      = 1 << 20
-	downloadFactor = 3
-	// maxReadCounts bounds the objects whose reads are counted.
+	// Streamed misses trigger the download of an object once its size is at most alwaysDownloadSize plus
+	// downloadFactor times the bytes that they have read.
+	alwaysDownloadSize = 1 << 20
+	downloadFactor     = 3
+	// maxReadCounts limits the number of objects for which readCounts tracks the bytes read.
 	maxReadCounts = 10_000
 )
 
-// miss is a read of an object that is not local, and does not wait for its download
-// (Options.StreamMisses).
-type miss struct {
+// streamedMiss is a read of an object that has no local copy. It is served without waiting for the object's
+// download (Options.StreamMisses).
+type streamedMiss struct {
 	m       *Mirror
 	path    objectstore.Path
 	options *objectstore.GetOptions
 	draft   *draft.Draft
 }
 
-// getMiss answers a miss from the object's draft if that offers its bytes, and otherwise by a
-// GET. Every error is one that the remote gave.
+// getMiss serves a read that found no local copy. It uses the object's draft if that can supply the bytes, and
+// otherwise sends a GET. It returns only errors of the remote.
 func (m *Mirror) getMiss(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if options.Version != "" {
 		return m.remote.Get(ctx, path, options)
 	}
-	x := miss{m: m, path: path, options: options}
-	lead := false
-	if isWhole(options) {
-		x.draft, lead = m.drafts.Join(ctx, path, draft.AllBytes)
+	x := streamedMiss{m: m, path: path, options: options}
+	isLeader := false
+	if isWholeObjectRead(options) {
+		x.draft, isLeader = m.drafts.Join(ctx, path, draft.NeedAllBytes)
 	} else {
 		x.draft = m.drafts.Acquire(path)
 	}
 	defer func() { m.drafts.Release(x.draft) }()
-	if lead {
-		defer x.draft.Answered(ctx)
+	if isLeader {
+		defer x.draft.EndPendingGet(ctx)
 	} else if result, err := x.fromDraft(ctx); result != nil || err != nil {
 		return result, err
 	}
-	if result, err := m.serve(ctx, path, options); result != nil && err == nil {
-		return result, nil // it has just been installed
+	if result, err := m.serveLocal(ctx, path, options); result != nil && err == nil {
+		return result, nil // a copy has just been installed
 	}
-	if !lead && x.draft.IsRetired() {
+	if !isLeader && x.draft.IsRetired() {
 		m.drafts.Release(x.draft)
 		x.draft = m.drafts.Acquire(path)
 	}
 	return x.fromRemote(ctx)
 }
 
-// isWhole reports whether the answer to a read will have the whole object.
-func isWhole(options *objectstore.GetOptions) bool {
+// isWholeObjectRead reports whether a successful response to a read with these options contains the whole object.
+func isWholeObjectRead(options *objectstore.GetOptions) bool {
 	return options.Range == nil && options.IfNoneMatch == "" && options.IfModifiedSince.IsZero()
 }
 
-// fromDraft answers from the draft. It returns nil and no error when that is of no help.
+// fromDraft serves the read from the draft. It returns nil and no error if the draft cannot supply the bytes.
 //
-// A client that reads in ranges gets those that the draft lacks from the remote, and must not get
-// the others from an older version. So the remote is asked for the version first, unless one
-// running GET will bring the whole object, or the version is known.
-func (x *miss) fromDraft(ctx context.Context) (*objectstore.GetResult, error) {
-	offered, fresh := x.draft.Offers(x.options)
-	if !offered {
+// A client that reads an object in ranges gets some ranges from the remote, and must not get the others from a
+// draft of an older version. So fromDraft first confirms the version with a HEAD. It skips the HEAD if one running
+// GET delivers the whole object to a read without a range, if the caller has just confirmed the version, or if the
+// path is immutable.
+func (x *streamedMiss) fromDraft(ctx context.Context) (*objectstore.GetResult, error) {
+	servable, fresh := x.draft.CanServe(x.options)
+	if !servable {
 		return nil, nil
 	}
 	_, confirmed := objectstore.ExtensionOf[Confirmed](x.options.Extensions)
-	named := x.options.Range == nil && fresh
-	if !named && !confirmed && !x.m.isImmutable(x.path) {
-		_, err := x.m.witness.Get(ctx, x.path, &objectstore.GetOptions{Head: true, Extensions: x.options.Extensions})
+	isVersionCurrent := x.options.Range == nil && fresh
+	if !isVersionCurrent && !confirmed && !x.m.isImmutable(x.path) {
+		_, err := x.m.comparingRemote.Get(ctx, x.path, &objectstore.GetOptions{Head: true, Extensions: x.options.Extensions})
 		if err != nil {
 			return nil, err
 		}
 	}
-	// A download may have installed it meanwhile.
+	// Read may return nil, since a download may have installed the draft meanwhile.
 	result, r := x.draft.Read(ctx, x.options)
 	if r != nil {
-		result.Body = x.body(r, result.Meta.Size, r.CloseAfter)
+		result.Body = x.newBody(r, result.Meta.Size, r.CloseAfter)
 	}
 	return result, nil
 }
 
-// fromRemote makes the read's own GET. Unless it is a short range, its bytes go through the draft.
-func (x *miss) fromRemote(ctx context.Context) (*objectstore.GetResult, error) {
+// fromRemote serves the read with a GET of its own. Unless the range is short, the bytes are also written into the
+// draft.
+func (x *streamedMiss) fromRemote(ctx context.Context) (*objectstore.GetResult, error) {
 	m := x.m
 	from, to, err := x.options.Range.Resolve(math.MaxInt64)
-	if err != nil || to-from < draft.MinFeed {
-		result, err := m.witness.Get(ctx, x.path, x.options)
+	if err != nil || to-from < draft.MinFeedSize {
+		result, err := m.comparingRemote.Get(ctx, x.path, x.options)
 		if err != nil {
 			return nil, err
 		}
-		m.keeper.note(x.path)
-		return x.passOn(result, result.Body, true), nil
+		m.retention.trackMissing(x.path)
+		return x.passThrough(result, result.Body, true), nil
 	}
 	answer, err := m.drafts.Get(ctx, x.path, x.options)
 	if err != nil && ctx.Err() != nil {
-		err = m.fail(objectstore.OpGet, x.path, ctx.Err())
+		err = m.wrapError(objectstore.OpGet, x.path, ctx.Err())
 	}
 	if err != nil {
 		return nil, err
 	}
-	m.keeper.note(x.path)
+	m.retention.trackMissing(x.path)
 	result := answer.Result
-	if !m.canShare(x.path, result.Meta) {
-		return x.passOn(result, answer, true), nil
+	if !m.canUseDraft(x.path, result.Meta) {
+		return x.passThrough(result, answer, true), nil
 	}
-	r := x.draft.ReadAnswer(ctx, answer, x.options.Extensions)
+	r := x.draft.ReadFromResponse(ctx, answer, x.options.Extensions)
 	if r == nil {
-		return x.passOn(result, answer, false), nil // an object that may have no draft needs no download
+		return x.passThrough(result, answer, false), nil // an object that cannot have a draft needs no download
 	}
-	result.Body = x.body(r, result.Meta.Size, r.CloseAfter)
+	result.Body = x.newBody(r, result.Meta.Size, r.CloseAfter)
 	return result, nil
 }
 
-// canShare reports whether reads of a version may write into a draft. Whether an object that did not
-// fit fits now is for a download to find out.
-func (m *Mirror) canShare(path objectstore.Path, object objectstore.ObjectMeta) bool {
-	return source.IsStrong(object.ETag) && !m.local.Unfit.Lacked(path)
+// canUseDraft reports whether reads of this object version may write into a draft. It returns false if the last
+// copy did not fit on the disk, since only a download checks whether there is space again.
+func (m *Mirror) canUseDraft(path objectstore.Path, object objectstore.ObjectMeta) bool {
+	return source.IsStrongETag(object.ETag) && !m.local.NoSpace.Contains(path)
 }
 
-// passOn makes the remote's body that of the miss, which closes get. counts says that its bytes count
-// towards a download.
-func (x *miss) passOn(result *objectstore.GetResult, get io.Closer, counts bool) *objectstore.GetResult {
-	result.Body = x.body(result.Body, result.Meta.Size, func(count func()) {
-		_ = get.Close() // it was only read
+// passThrough returns the remote's result to the caller without writing to a draft. Closing the Body closes get. If
+// counts is true, the bytes read count towards triggering a download.
+func (x *streamedMiss) passThrough(result *objectstore.GetResult, get io.Closer, counts bool) *objectstore.GetResult {
+	result.Body = x.newBody(result.Body, result.Meta.Size, func(count func()) {
+		_ = get.Close() // the response was only read
 		if counts {
 			count()
 		}
@@ -424,53 +426,53 @@ func (x *miss) passOn(result *objectstore.GetResult, get io.Closer, counts bool)
 	return result
 }
 
-// body returns the Body of a miss. end closes r, and calls count if the bytes that were taken
-// count towards a download of the object, which has size bytes.
-func (x *miss) body(r io.Reader, size int64, end func(count func())) io.ReadCloser {
+// newBody wraps r as the Body of a miss of an object with size bytes. Closing the Body calls end. end must close r,
+// and must call count if the bytes read should count towards triggering a download.
+func (x *streamedMiss) newBody(r io.Reader, size int64, end func(count func())) io.ReadCloser {
 	m, path := x.m, x.path
-	b := &missBody{Reader: m.downloads.Prefer(r)}
-	b.end = sync.OnceFunc(func() {
+	b := &missBody{Reader: m.downloads.PrioritizeReader(r)}
+	b.onClose = sync.OnceFunc(func() {
 		end(func() {
-			if !m.local.Contains(path) && m.reads.worthDownloading(path, b.taken.Load(), size) {
-				m.downloads.Launch(path, download.Demand{Background: true, Detached: true})
+			if !m.local.Contains(path) && m.missedBytes.addAndCheckThreshold(path, b.bytesRead.Load(), size) {
+				m.downloads.Launch(path, download.Request{Background: true, Detached: true})
 			}
 		})
 	})
 	return b
 }
 
-// missBody counts the bytes that its reader takes.
+// missBody is the Body of a streamed miss. It counts the bytes that the caller reads.
 type missBody struct {
 	io.Reader
-	taken atomic.Int64
-	end   func()
+	bytesRead atomic.Int64
+	onClose   func()
 }
 
 func (b *missBody) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
-	b.taken.Add(int64(n))
+	b.bytesRead.Add(int64(n))
 	return n, err
 }
 
 func (b *missBody) Close() error {
-	b.end()
+	b.onClose()
 	return nil
 }
 
-// readCounts are the bytes that misses have taken, by object. The zero value is empty. It may be
+// readCounts tracks, for each object, how many bytes streamed misses have read. The zero value is empty. It may be
 // used concurrently.
 type readCounts struct {
 	mu    sync.Mutex
 	bytes map[objectstore.Path]int64
 }
 
-// worthDownloading counts a read that took length bytes, and reports whether the reads so far
-// justify a download of the whole object. Then their count begins again.
-func (c *readCounts) worthDownloading(path objectstore.Path, length, size int64) bool {
+// addAndCheckThreshold counts a read of length bytes, and reports whether the reads so far justify downloading the
+// whole object of size bytes. If they do, it resets the path's count.
+func (c *readCounts) addAndCheckThreshold(path objectstore.Path, length, size int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	read := c.bytes[path] + length
-	if size <= freeBytes+downloadFactor*read {
+	if size <= alwaysDownloadSize+downloadFactor*read {
 		delete(c.bytes, path)
 		return true
 	}

@@ -13,16 +13,17 @@ import (
 	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
-// needsOffset is the extension of a list that would rather fail than begin at the start of its prefix.
+// needsOffset is a listing extension. It makes Mirror.list fail if the remote rejects the start offset, instead of
+// listing from the beginning of the prefix.
 type needsOffset struct{}
 
-// list lists the remote, and resumes where it left off after a transient error. A remote that
-// refuses offsets, as S3's directory buckets do, may list in any order. It is listed from its
-// start each time, so an object may be yielded again.
+// list lists the remote, and resumes after the last listed object following a transient error. A remote that
+// rejects start offsets, as S3's directory buckets do, may list in any order. Such a remote is listed from the
+// beginning on each retry, so an object may be yielded twice.
 func (m *Mirror) list(ctx context.Context, retry *source.Retrier, options objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
 		rest, retries, whole := options, 0, m.refusesOffsets.Load()
-		see := func(object objectstore.ObjectMeta) bool {
+		visit := func(object objectstore.ObjectMeta) bool {
 			if !whole {
 				rest.Offset, retries = string(object.Path), 0
 			}
@@ -32,7 +33,7 @@ func (m *Mirror) list(ctx context.Context, retry *source.Retrier, options object
 			if whole {
 				rest.Offset = ""
 			}
-			err := m.listOnce(ctx, rest, see)
+			err := m.listOnce(ctx, rest, visit)
 			if err == nil {
 				m.refusesOffsets.CompareAndSwap(false, whole)
 				return
@@ -51,17 +52,17 @@ func (m *Mirror) list(ctx context.Context, retry *source.Retrier, options object
 	}
 }
 
-// listOnce makes one list call, and shows its objects to see until that returns false.
-func (m *Mirror) listOnce(ctx context.Context, options objectstore.ListOptions, see func(objectstore.ObjectMeta) bool) error {
-	call := source.Watch(ctx, m.options.StallTimeout)
+// listOnce lists the remote without retries, and calls visit for each object until visit returns false.
+func (m *Mirror) listOnce(ctx context.Context, options objectstore.ListOptions, visit func(objectstore.ObjectMeta) bool) error {
+	call := source.WithStallTimeout(ctx, m.options.StallTimeout)
 	defer call.Stop()
 	for object, err := range m.remote.List(call, &options) {
 		if err != nil {
-			return source.ExplainStall(call, err)
+			return source.WrapStallError(call, err)
 		}
 		call.Pause()
-		m.forms.learn(object.ETag)
-		if !see(object) {
+		m.etagForms.learn(object.ETag)
+		if !visit(object) {
 			break
 		}
 		call.Reset()
@@ -82,64 +83,71 @@ func (m *Mirror) head(ctx context.Context, retry *source.Retrier, path objectsto
 	}
 }
 
-// headOnce is one attempt to get an object's metadata and attributes.
+// headOnce requests an object's metadata and attributes from the remote, without retries.
 func (m *Mirror) headOnce(ctx context.Context, path objectstore.Path, extensions objectstore.Extensions) (*objectstore.GetResult, error) {
 	return source.Head(ctx, m.remote, path, extensions, m.options.StallTimeout)
 }
 
-// A proxy may answer in the remote's place, with a maintenance page and the status 200. No checksum
-// shows that, and a second GET or a HEAD gets the same page. But a page cannot pass for a listing. So a
-// listing must confirm an answer that is unlike the remote's, or unlike what was listed of its object.
+// A proxy may answer a GET instead of the remote, with a maintenance page and the status 200. No checksum reveals
+// that, and a second GET or a HEAD gets the same page. But such a page does not parse as a listing. So a listing
+// must confirm a response whose ETag looks unlike the remote's ETags, or whose size differs from an earlier
+// listing.
 
-// etagForms are the forms that the remote's ETags are known to have. A form is the length of an ETag
-// up to its first dash, so having none is a form too. The zero value knows none. It may be used
-// concurrently.
-type etagForms struct{ bits atomic.Uint64 }
+// etagFormSet is the set of forms that the remote's ETags are known to have. The form of an ETag is its length up
+// to the first dash, so a missing ETag has a form too. The zero value is empty. The set may be used concurrently.
+type etagFormSet struct{ bits atomic.Uint64 }
 
-func formOf(etag string) uint64 {
+// etagFormBit returns the bit that represents the form of etag in an etagFormSet.
+func etagFormBit(etag string) uint64 {
 	first, _, _ := strings.Cut(etag, "-")
 	return 1 << min(len(first), 63)
 }
 
-func (f *etagForms) learn(etag string) { f.bits.Or(formOf(etag)) }
+func (f *etagFormSet) learn(etag string) { f.bits.Or(etagFormBit(etag)) }
 
-func (f *etagForms) isEmpty() bool { return f.bits.Load() == 0 }
+func (f *etagFormSet) isEmpty() bool { return f.bits.Load() == 0 }
 
-func (f *etagForms) allow(etag string) bool { return f.isEmpty() || f.bits.Load()&formOf(etag) != 0 }
+// allows reports whether etag has a known form, or no form is known yet.
+func (f *etagFormSet) allows(etag string) bool {
+	return f.isEmpty() || f.bits.Load()&etagFormBit(etag) != 0
+}
 
-// learnFirstForm takes the form of a copy's ETag for the remote's, if no listing has shown one.
-func (m *Mirror) learnFirstForm(path objectstore.Path) {
-	if !m.forms.isEmpty() {
+// learnETagFormFromCopy records the ETag form of the local copy of path as the remote's form, if no form is known
+// yet.
+func (m *Mirror) learnETagFormFromCopy(path objectstore.Path) {
+	if !m.etagForms.isEmpty() {
 		return
 	}
 	e := m.local.Index.Get(path)
 	if e != nil {
-		m.forms.learn(e.ETag())
+		m.etagForms.learn(e.ETag())
 	}
 }
 
-// vouch returns a transient error if the answer to a GET may not be the remote's.
-func (m *Mirror) vouch(ctx context.Context, answer objectstore.ObjectMeta) error {
-	if m.forms.allow(answer.ETag) && !m.keeper.expectsOther(answer) {
+// confirmByListing returns a transient error if the response to a GET may be a proxy's page. It checks a response
+// with an unusual ETag or an unexpected size against a listing.
+func (m *Mirror) confirmByListing(ctx context.Context, response objectstore.ObjectMeta) error {
+	if m.etagForms.allows(response.ETag) && !m.retention.wasListedWithOtherSize(response) {
 		return nil
 	}
 	confirmed := false
-	options := objectstore.ListOptions{Prefix: string(answer.Path), Extensions: objectstore.WithExtension(objectstore.Extensions{}, retry.Once{})}
+	options := objectstore.ListOptions{Prefix: string(response.Path), Extensions: objectstore.WithExtension(objectstore.Extensions{}, retry.Once{})}
 	err := m.listOnce(ctx, options, func(listed objectstore.ObjectMeta) bool {
-		// One of the two is enough: some stores spell an ETag differently in listings, or count other bytes.
-		same := listed.Size == answer.Size || listed.ETag != "" && listed.ETag == answer.ETag
-		confirmed = listed.Path == answer.Path && same
-		return listed.Path != answer.Path
+		// A match of either size or ETag is enough, since some stores format the ETag or count the size differently
+		// in listings.
+		same := listed.Size == response.Size || listed.ETag != "" && listed.ETag == response.ETag
+		confirmed = listed.Path == response.Path && same
+		return listed.Path != response.Path
 	})
 	switch {
 	case confirmed:
 		return nil
-	case isRefusal(err) && !objectstore.IsTransient(err), errors.Is(err, objectstore.ErrNotFound):
-		m.forms.learn(answer.ETag) // a remote that does not list has only its answers
+	case isDefiniteRefusal(err) && !objectstore.IsTransient(err), errors.Is(err, objectstore.ErrNotFound):
+		m.etagForms.learn(response.ETag) // the remote does not allow listing, so trust the response
 		return nil
 	case err == nil:
 		err = errors.New("the listing has no such object")
 	}
 	const message = "an answer of %d bytes with the ETag %q may be a proxy's page, since no listing confirms it: %s"
-	return objectstore.Transient(fmt.Errorf(message, answer.Size, answer.ETag, err.Error()), objectstore.RetryAfter(err))
+	return objectstore.Transient(fmt.Errorf(message, response.Size, response.ETag, err.Error()), objectstore.RetryAfter(err))
 }

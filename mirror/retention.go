@@ -14,49 +14,53 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Retention says which objects must be local. A mirror counts those that are not, and
-// downloads them in the background, again and again, until they are.
+// Retention selects the objects that must be local. A mirror counts the selected objects that are missing, and
+// downloads them in the background, retrying until they are local.
 type Retention struct {
-	// Keeps reports whether an object must be local. It is called concurrently, and must be
-	// cheap and not call the mirror.
+	// Keeps reports whether an object must be local. It is called concurrently, must be cheap, and must not call
+	// the mirror.
 	Keeps func(path objectstore.Path) bool
-	// Prefixes are listed at Open and at the interval of the remote scan, to find such objects.
-	// Without any, the mirror learns of them from the policy's fetches and from reads, and
-	// one that the remote does not have stays missing as long as it is kept.
+	// Prefixes are listed at Open and at the interval of the remote scan, to find the objects to keep. Without
+	// prefixes, the mirror learns of objects only from the policy's fetches and from reads. An object that does not
+	// exist in the remote then counts as missing for as long as Keeps selects it.
 	Prefixes []string
 }
 
-// Warmth says how far a mirror is from having all objects of its [Retention].
+// Warmth reports how far a mirror is from having local copies of all objects of its [Retention].
 type Warmth struct {
-	// Listed says that the prefixes have been listed to their end, once at least.
+	// Listed is true once all prefixes of the Retention have been listed completely at least once.
 	Listed bool
-	// Missing objects are known to be kept and are not local. Failing are those of them whose
-	// last download failed.
+	// Missing counts the known objects that must be kept but are not local. Failing counts the missing objects
+	// whose last download failed.
 	Missing, Failing int
-	// Err is why the last listing failed, or else the last download of a failing object.
+	// Err is the error of the last listing, or else the last download error of a failing object. It is nil if there
+	// is neither.
 	Err error
-	// Unmirrorable objects are kept, but the remote refuses to give them: they are archived, say, or
-	// encrypted with a customer's key. They are not Missing, and are tried again at the interval of
-	// the scan. Refusal is the last such error. A retention without prefixes has none: an object
-	// that its policy needs is failing instead.
+	// Unmirrorable counts the objects that must be kept, but that the remote refuses to serve, for example because
+	// they are archived or encrypted with a customer's key. They do not count as Missing, and are retried at the
+	// interval of the remote scan. Refusal is the last such error. With a Retention that has no prefixes, such
+	// objects count as Failing instead.
 	Unmirrorable int
 	Refusal      error
 }
 
-// Retention returns what the policy keeps, for [Options].
+// Retention returns a value for Options.Retention that selects all objects under k.Prefix.
 func (k *KeepAll) Retention() *Retention {
 	prefix := k.Prefix
 	return &Retention{Keeps: func(path objectstore.Path) bool { return hasPrefix(path, prefix) }, Prefixes: []string{prefix}}
 }
 
-// Retention returns the objects whose reads the rules route to a local copy, for [Options].
+// Retention returns a value for Options.Retention that selects the objects whose reads the rules route to a local
+// copy.
 func (r *Rules) Retention() *Retention {
 	return &Retention{Keeps: r.keeps, Prefixes: r.prefixes()}
 }
 
+// keeps reports whether the rules route reads of path to a local copy.
 func (r *Rules) keeps(path objectstore.Path) bool { return r.find(path).Read != ReadRemote }
 
-// prefixes returns prefixes of all that the rules keep, of which none begins with another.
+// prefixes returns listing prefixes that cover every path that the rules keep. No returned prefix begins with
+// another.
 func (r *Rules) prefixes() (prefixes []string) {
 	var all []string
 	for _, rule := range r.rules {
@@ -81,119 +85,124 @@ func (r *Rules) prefixes() (prefixes []string) {
 }
 
 const (
-	// keepInterval is how often the keeper looks for missing objects to download.
-	keepInterval = time.Second
-	// damagePause follows damage in the remote, which only whole downloads show.
-	damagePause = 15 * time.Minute
-	// keepLogInterval is how often failing objects are logged.
-	keepLogInterval = time.Minute
+	// retentionInterval is how often the retention worker checks for missing objects to download.
+	retentionInterval = time.Second
+	// remoteDamagePause is the wait before retrying an object that is damaged in the remote. It is long because
+	// each retry must download the whole object to detect the damage.
+	remoteDamagePause = 15 * time.Minute
+	// retentionLogInterval is the minimum time between warnings about objects that fail to download.
+	retentionLogInterval = time.Minute
 )
 
-// keepBackoff gives the pauses after failed downloads and listings.
-var keepBackoff = objectstore.Backoff{Init: keepInterval, Max: 30 * time.Second}
+// retentionBackoff determines the pauses after failed downloads and listings.
+var retentionBackoff = objectstore.Backoff{Init: retentionInterval, Max: 30 * time.Second}
 
-// keeper knows which objects of a Retention are not local, and has them downloaded. The methods
-// of a nil keeper do nothing. It may be used concurrently.
-type keeper struct {
+// retentionWorker tracks which objects of a Retention are not local, and downloads them in the background. The
+// methods of a nil retentionWorker do nothing. It may be used concurrently.
+type retentionWorker struct {
 	Retention
-	m       *Mirror
-	window  chan struct{} // has an element for each download that the keeper waits for
-	scanned chan struct{} // has an element once the scan has listed; nil if the keeper lists by itself
-	work    sync.WaitGroup
+	m                *Mirror
+	downloadSlots    chan struct{} // semaphore with one element for each download that the worker has started
+	scanListedSignal chan struct{} // signaled after the scan has listed the prefixes; nil if the worker lists them itself
+	goroutines       sync.WaitGroup
 
-	mu      sync.Mutex
-	missing map[objectstore.Path]*absence
-	failing setbacks
-	refused setbacks
-	listed  bool
-	listErr error
+	mu        sync.Mutex
+	missing   map[objectstore.Path]*missingObject
+	failing   failureCount
+	refused   failureCount
+	hasListed bool
+	listErr   error
 }
 
-// setbacks counts the missing objects whose last download has failed in one way.
-type setbacks struct {
-	count int
-	last  error
+// failureCount counts the missing objects whose last download ended in one class of failure, and keeps the latest
+// such error.
+type failureCount struct {
+	count   int
+	lastErr error
 }
 
-// absence is what is known of a missing object.
-type absence struct {
-	among   *setbacks // nil before a failure
-	awaited bool      // by the keeper
-	pauses  int       // so far
-	due     time.Time // of the next download
-	listed  bool
-	size    int64 // as it was listed
+// missingObject is the download state of an object that must be kept but is not local.
+type missingObject struct {
+	countedIn     *failureCount // the count that includes this object; nil until a download fails
+	isDownloading bool          // the retention worker has started a download
+	backoffCount  int           // backoffs so far
+	nextAttempt   time.Time     // the earliest time of the next download
+	wasListed     bool
+	listedSize    int64 // the object's size in the last listing
 }
 
-// clear takes the object out of its count.
-func (a *absence) clear() {
-	if a.among == nil {
+// clearFailure removes the object from the failureCount that includes it, if any.
+func (a *missingObject) clearFailure() {
+	if a.countedIn == nil {
 		return
 	}
-	a.among.count--
-	if a.among.count == 0 {
-		a.among.last = nil
+	a.countedIn.count--
+	if a.countedIn.count == 0 {
+		a.countedIn.lastErr = nil
 	}
-	a.among = nil
+	a.countedIn = nil
 }
 
-func newKeeper(m *Mirror, retention Retention) *keeper {
-	k := &keeper{
-		Retention: retention, m: m, window: make(chan struct{}, warmWindow),
-		missing: map[objectstore.Path]*absence{}, listed: len(retention.Prefixes) == 0,
+func newRetentionWorker(m *Mirror, retention Retention) *retentionWorker {
+	k := &retentionWorker{
+		Retention: retention, m: m, downloadSlots: make(chan struct{}, maxWarmDownloads),
+		missing: map[objectstore.Path]*missingObject{}, hasListed: len(retention.Prefixes) == 0,
 	}
-	if m.options.ScanAcrossFolders && !m.options.WithoutRemoteScan && !k.listed {
-		k.scanned = make(chan struct{}, 1)
+	if m.options.ScanAcrossFolders && !m.options.WithoutRemoteScan && !k.hasListed {
+		k.scanListedSignal = make(chan struct{}, 1)
 	}
 	return k
 }
 
-// note records that path is missing, if it is kept and not local.
-func (k *keeper) note(path objectstore.Path) { k.update(path, func(*absence) {}) }
+// trackMissing records path as missing, if the Retention selects it and it has no local copy.
+func (k *retentionWorker) trackMissing(path objectstore.Path) {
+	k.update(path, func(*missingObject) {})
+}
 
-// expectsOther reports whether a missing object was listed with another size than an answer has.
-func (k *keeper) expectsOther(answer objectstore.ObjectMeta) bool {
+// wasListedWithOtherSize reports whether the last listing showed a missing object with a size that differs from the
+// size in response.
+func (k *retentionWorker) wasListedWithOtherSize(response objectstore.ObjectMeta) bool {
 	if k == nil {
 		return false
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	a := k.missing[answer.Path]
-	return a != nil && a.listed && a.size != answer.Size
+	a := k.missing[response.Path]
+	return a != nil && a.wasListed && a.listedSize != response.Size
 }
 
-// failed records that a copy of path could not be made.
-func (k *keeper) failed(path objectstore.Path, err error) {
-	if errors.Is(err, objectstore.ErrNotFound) && k.deleted(path) {
+// recordFailure records that a local copy of path could not be made, and schedules the next attempt.
+func (k *retentionWorker) recordFailure(path objectstore.Path, err error) {
+	if errors.Is(err, objectstore.ErrNotFound) && k.recordDeleted(path) {
 		return
 	}
-	if errors.Is(err, ErrDiskStalled) { // that says nothing of the object, which is due as soon as the disk answers
-		k.note(path)
+	if errors.Is(err, ErrDiskStalled) { // a stall is not the object's fault, so retry as soon as the disk responds
+		k.trackMissing(path)
 		return
 	}
-	k.update(path, func(a *absence) {
+	k.update(path, func(a *missingObject) {
 		now := k.m.options.Clock.Now()
-		a.clear()
-		a.among = &k.failing
+		a.clearFailure()
+		a.countedIn = &k.failing
 		switch {
-		case k.isLasting(err):
-			a.among = &k.refused
-			a.due = now.Add(k.m.options.RemoteScanInterval)
+		case k.isPermanentRefusal(err):
+			a.countedIn = &k.refused
+			a.nextAttempt = now.Add(k.m.options.RemoteScanInterval)
 		case errors.Is(err, download.ErrDamagedRemote):
-			a.due = now.Add(damagePause)
-		case !now.Before(a.due):
-			a.due = now.Add(keepBackoff.Bound(a.pauses))
-			a.pauses++
+			a.nextAttempt = now.Add(remoteDamagePause)
+		case !now.Before(a.nextAttempt):
+			a.nextAttempt = now.Add(retentionBackoff.Bound(a.backoffCount))
+			a.backoffCount++
 		}
-		a.among.count++
-		a.among.last = k.m.fail("fetch", path, err)
+		a.countedIn.count++
+		a.countedIn.lastErr = k.m.wrapError("fetch", path, err)
 	})
 }
 
-// isLasting reports whether the remote has refused an object for a reason that waiting does not remove.
-// A denial counts only beside copies of other objects: otherwise it is the credentials that are wrong.
-func (k *keeper) isLasting(err error) bool {
-	if len(k.Prefixes) == 0 || local.IsFailure(err) {
+// isPermanentRefusal reports whether the remote has refused an object for a reason that retrying will not fix. A
+// permission error counts only if other objects have local copies. Otherwise the credentials are probably wrong.
+func (k *retentionWorker) isPermanentRefusal(err error) bool {
+	if len(k.Prefixes) == 0 || local.IsDiskError(err) {
 		return false
 	}
 	copies, _, _ := k.m.local.Index.Totals()
@@ -202,87 +211,92 @@ func (k *keeper) isLasting(err error) bool {
 		errors.Is(err, objectstore.ErrPermissionDenied) && copies > 0
 }
 
-func (k *keeper) update(path objectstore.Path, change func(*absence)) {
+// update records path as missing and applies change to its state, if the Retention selects the path and it has no
+// local copy.
+func (k *retentionWorker) update(path objectstore.Path, change func(*missingObject)) {
 	if k == nil || !k.Keeps(path) {
 		return
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.m.local.Contains(path) { // under the lock, so that the drop of a later copy comes after
+	if k.m.local.Contains(path) { // checked under k.mu, so that the untrack call of a concurrent installation comes later
 		return
 	}
 	if k.missing[path] == nil {
-		k.missing[path] = &absence{}
+		k.missing[path] = &missingObject{}
 	}
 	change(k.missing[path])
 }
 
-// deleted records that the remote has no object at path, and reports whether none is needed then.
-func (k *keeper) deleted(path objectstore.Path) bool {
+// recordDeleted records that the remote has no object at path, and reports whether the path has stopped counting as
+// missing. Without prefixes, the path stays missing, since the policy has asked for it.
+func (k *retentionWorker) recordDeleted(path objectstore.Path) bool {
 	if k == nil || len(k.Prefixes) == 0 {
 		return false
 	}
-	k.drop(path)
+	k.untrack(path)
 	return true
 }
 
-// drop records that path is not missing.
-func (k *keeper) drop(path objectstore.Path) {
+// untrack removes path from the set of missing objects.
+func (k *retentionWorker) untrack(path objectstore.Path) {
 	if k == nil {
 		return
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.dropLocked(path)
+	k.untrackLocked(path)
 }
 
-func (k *keeper) dropLocked(path objectstore.Path) {
+func (k *retentionWorker) untrackLocked(path objectstore.Path) {
 	a := k.missing[path]
 	if a != nil {
-		a.clear()
+		a.clearFailure()
 	}
 	delete(k.missing, path)
 }
 
-func (k *keeper) warmth() Warmth {
+// warmth returns the current counts of missing, failing and refused objects. It implements Handle.Warmth.
+func (k *retentionWorker) warmth() Warmth {
 	if k == nil {
 		return Warmth{Listed: true}
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return Warmth{
-		Listed: k.listed, Missing: len(k.missing) - k.refused.count,
-		Failing: k.failing.count, Err: cmp.Or(k.listErr, k.failing.last),
-		Unmirrorable: k.refused.count, Refusal: k.refused.last,
+		Listed: k.hasListed, Missing: len(k.missing) - k.refused.count,
+		Failing: k.failing.count, Err: cmp.Or(k.listErr, k.failing.lastErr),
+		Unmirrorable: k.refused.count, Refusal: k.refused.lastErr,
 	}
 }
 
-// run downloads what is missing until ctx ends.
-func (k *keeper) run(ctx context.Context) {
-	defer k.work.Wait()
+// run periodically downloads the missing objects, until ctx ends.
+func (k *retentionWorker) run(ctx context.Context) {
+	defer k.goroutines.Wait()
 	if len(k.Prefixes) > 0 {
-		k.work.Go(func() { k.keepListing(ctx) })
+		k.goroutines.Go(func() { k.listLoop(ctx) })
 	}
 	clock := k.m.options.Clock
 	var logged time.Time
-	for clock.Sleep(ctx, keepInterval) == nil {
-		if w := k.warmth(); w.Err != nil && clock.Now().Sub(logged) >= keepLogInterval {
+	for clock.Sleep(ctx, retentionInterval) == nil {
+		if w := k.warmth(); w.Err != nil && clock.Now().Sub(logged) >= retentionLogInterval {
 			logged = clock.Now()
 			k.m.logger.Warn("not all that is to be kept is local; trying again", "missing", w.Missing, "failing", w.Failing, "error", w.Err)
 		}
-		k.download(ctx)
+		k.startDueDownloads(ctx)
 	}
 }
 
-// keepListing lists the prefixes at once and at every remote scan, and sooner after a failure.
-func (k *keeper) keepListing(ctx context.Context) {
+// listLoop lists the Retention's prefixes at once, then at the interval of the remote scan, and sooner after a
+// failure. If the scan makes the listings, listLoop waits for them instead.
+func (k *retentionWorker) listLoop(ctx context.Context) {
 	o := &k.m.options
 	for failures := 0; ; {
-		if k.scanned == nil || failures > 0 {
+		if k.scanListedSignal == nil || failures > 0 {
 			k.list(ctx, func(objectstore.ObjectMeta) {})
 		} else {
 			select {
-			case <-k.scanned:
+			case <-k.scanListedSignal:
 			case <-ctx.Done():
 			}
 		}
@@ -292,15 +306,15 @@ func (k *keeper) keepListing(ctx context.Context) {
 		k.mu.Lock()
 		err := k.listErr
 		k.mu.Unlock()
-		k.download(ctx)
+		k.startDueDownloads(ctx)
 		wait := o.RemoteScanInterval
 		switch {
 		case err != nil:
-			wait = min(wait, keepBackoff.Bound(failures))
+			wait = min(wait, retentionBackoff.Bound(failures))
 			failures++
 		case o.WithoutRemoteScan:
 			return
-		case k.scanned != nil:
+		case k.scanListedSignal != nil:
 			failures = 0
 			continue
 		default:
@@ -312,83 +326,86 @@ func (k *keeper) keepListing(ctx context.Context) {
 	}
 }
 
-// listForScan lists the prefixes if the scan shares their listings, and returns the copies that are current.
-func (k *keeper) listForScan(ctx context.Context) map[*local.Entry]bool {
-	if k == nil || k.scanned == nil {
+// listForScan lists the Retention's prefixes on behalf of the remote scan. The result is true for each local copy
+// that the listing shows to be current. It is nil if the scan does not share these listings.
+func (k *retentionWorker) listForScan(ctx context.Context) map[*local.Entry]bool {
+	if k == nil || k.scanListedSignal == nil {
 		return nil
 	}
 	current := map[*local.Entry]bool{}
 	k.list(ctx, func(object objectstore.ObjectMeta) {
 		if e := k.m.local.Index.Get(object.Path); e != nil {
-			current[e] = k.m.noteListed(suspect{path: object.Path, entry: e}, &object)
+			current[e] = k.m.updateTrustFromListing(scannedCopy{path: object.Path, entry: e}, &object)
 		}
 	})
 	select {
-	case k.scanned <- struct{}{}:
+	case k.scanListedSignal <- struct{}{}:
 	default:
 	}
 	return current
 }
 
-// list finds the missing objects under the prefixes, and shows every object to see.
-func (k *keeper) list(ctx context.Context, see func(objectstore.ObjectMeta)) {
+// list lists the Retention's prefixes, records the objects that are missing, and calls visit for every listed
+// object.
+func (k *retentionWorker) list(ctx context.Context, visit func(objectstore.ObjectMeta)) {
 	var failed error
-	retry := k.m.retry.AtMost(download.DetachedRetries)
+	retry := k.m.retry.WithMaxRetries(download.DetachedRetries)
 	for _, prefix := range k.Prefixes {
 		for object, err := range k.m.list(ctx, retry, objectstore.ListOptions{Prefix: prefix}) {
 			if err = cmp.Or(err, ctx.Err()); err != nil {
 				failed = err
 				break
 			}
-			see(object)
-			k.m.Compare(ctx, object) // a stale copy is a missing one
-			k.update(object.Path, func(a *absence) { a.listed, a.size = true, object.Size })
+			visit(object)
+			k.m.Compare(ctx, object) // drops a stale copy, so that it counts as missing
+			k.update(object.Path, func(a *missingObject) { a.wasListed, a.listedSize = true, object.Size })
 		}
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.listed, k.listErr = k.listed || failed == nil, failed
+	k.hasListed, k.listErr = k.hasListed || failed == nil, failed
 }
 
-// download begins the downloads that are due.
-func (k *keeper) download(ctx context.Context) {
+// startDueDownloads starts a background download for each missing object whose next attempt is due.
+func (k *retentionWorker) startDueDownloads(ctx context.Context) {
 	if k.m.local.Disk.Err() != nil {
 		return
 	}
-	for _, path := range k.due() {
+	for _, path := range k.takeDuePaths() {
 		select {
-		case k.window <- struct{}{}:
+		case k.downloadSlots <- struct{}{}:
 		case <-ctx.Done():
 			return
 		}
 		var f *download.Flight
-		if k.Keeps(path) { // the window may have been full for long
-			f = k.m.downloads.Launch(path, download.Demand{Background: true, Detached: true})
+		if k.Keeps(path) { // check again, since the wait for a slot may have been long
+			f = k.m.downloads.Launch(path, download.Request{Background: true, Detached: true})
 		}
-		k.work.Go(func() {
+		k.goroutines.Go(func() {
 			if f != nil {
-				<-f.Done() // as all are at Close
+				<-f.Done() // needs no ctx, since Close ends all downloads
 			}
-			<-k.window
+			<-k.downloadSlots
 			k.mu.Lock()
 			defer k.mu.Unlock()
 			if a := k.missing[path]; a != nil {
-				a.awaited = false
+				a.isDownloading = false
 			}
 		})
 	}
 }
 
-// due returns the missing objects to download now, in order, and drops those that are no longer kept.
-func (k *keeper) due() (paths []objectstore.Path) {
+// takeDuePaths returns the sorted paths of the missing objects that are due, and flags them as downloading. It also
+// stops tracking objects that the Retention has ceased to select.
+func (k *retentionWorker) takeDuePaths() (paths []objectstore.Path) {
 	now := k.m.options.Clock.Now()
 	k.mu.Lock()
 	for path, a := range k.missing {
 		switch {
 		case !k.Keeps(path):
-			k.dropLocked(path)
-		case !a.awaited && !now.Before(a.due):
-			a.awaited = true
+			k.untrackLocked(path)
+		case !a.isDownloading && !now.Before(a.nextAttempt):
+			a.isDownloading = true
 			paths = append(paths, path)
 		}
 	}

@@ -11,36 +11,36 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A Rule gives routes to the paths that it matches: those that have the Prefix, the
-// Suffix and match the Glob, ignoring any of these that is empty.
+// A Rule assigns routes to the paths that it matches. A path matches if it has the Prefix, has the Suffix, and
+// matches the Glob. An empty Prefix, Suffix or Glob is ignored.
 type Rule struct {
-	// Prefix and Suffix are plain strings.
+	// Prefix and Suffix are compared literally, without wildcards.
 	Prefix, Suffix string
 	// Glob matches whole paths: * within a segment, ** across segments,
 	// ? one character, [a-z] a class, {a,b} alternatives.
 	Glob string
-	// The routes. Observe routes are not allowed: Rules has no use for the observed
-	// data.
+	// Read, Write and Multipart are the routes for matching paths. The Observe routes are not allowed, since Rules
+	// has no use for the observed data.
 	Read      ReadRoute
 	Write     WriteRoute
 	Multipart MultipartRoute
 }
 
-// Keep is a Rule that keeps the paths under a prefix: it reads through and
-// writes to both.
+// Keep returns a Rule that keeps local copies of the paths under prefix. It routes reads through the local copy,
+// and writes to both the remote and the local disk.
 func Keep(prefix string) Rule {
 	return Rule{Prefix: prefix, Read: ReadThrough, Write: WriteMirror, Multipart: MultipartMirror}
 }
 
-// Rules is a Policy made of rules: the first that matches a path counts, and a
-// path that none matches goes to the remote only. Make one with [NewRules].
+// Rules is a Policy made of a list of rules. The first rule that matches a path applies. A path that matches no
+// rule goes to the remote only. Create one with [NewRules].
 type Rules struct {
 	BasePolicy
 	rules []Rule
 }
 
-// NewRules checks the rules; the error is an [InvalidConfig] that names the invalid
-// rule.
+// NewRules validates the rules, and returns them as a Policy. The error is an [InvalidConfig] that names the
+// invalid rule.
 func NewRules(rules ...Rule) (*Rules, error) {
 	for i, rule := range rules {
 		if err := rule.validate(); err != nil {
@@ -71,7 +71,8 @@ func (r Rule) matches(path objectstore.Path) bool {
 		(r.Glob == "" || doublestar.MatchUnvalidated(r.Glob, string(path)))
 }
 
-// find returns the rule for a path; the zero Rule is remote only.
+// find returns the first rule that matches path. If none matches, it returns the zero Rule, which routes to the
+// remote only.
 func (r *Rules) find(path objectstore.Path) Rule {
 	for _, rule := range r.rules {
 		if rule.matches(path) {
@@ -100,13 +101,12 @@ func hasPrefix(path objectstore.Path, prefix string) bool {
 	return strings.HasPrefix(string(path), prefix)
 }
 
-// isGone reports whether err is nil or says that the object was deleted.
-func isGone(err error) bool { return err == nil || errors.Is(err, objectstore.ErrNotFound) }
+// isNilOrNotFound reports whether err is nil or matches objectstore.ErrNotFound.
+func isNilOrNotFound(err error) bool { return err == nil || errors.Is(err, objectstore.ErrNotFound) }
 
-// KeepAll is a Policy that keeps every object under a prefix. In the background
-// it downloads those that the remote already has, and skips those that it can't
-// get; until then, reads download what they need. The zero value keeps the
-// whole remote.
+// KeepAll is a Policy that keeps every object under a prefix. It downloads the remote's existing objects in the
+// background, and skips those that fail. Meanwhile, reads download the objects that they need. The zero value keeps
+// the whole remote.
 type KeepAll struct {
 	BasePolicy
 	// Prefix is a plain string prefix of the paths to keep.
@@ -139,7 +139,8 @@ func (k *KeepAll) MultipartRoute(path objectstore.Path, _ *objectstore.Multipart
 	return MultipartMirror, nil
 }
 
-// Run implements Policy: it downloads what the remote has, and returns.
+// Run implements Policy. It downloads the existing objects under k.Prefix, unless WithoutWarming is set, and then
+// returns.
 func (k *KeepAll) Run(ctx context.Context, mirror Handle) error {
 	if k.WithoutWarming {
 		return nil

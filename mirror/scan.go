@@ -18,34 +18,33 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// scanner finds local copies of objects that others have deleted remotely (RFC
-// 0034, Remote Scan) or that were overwritten there.
+// scanner finds local copies of objects that other clients have deleted or overwritten in the remote (RFC 0034,
+// Remote Scan).
 //
-// It lists each folder that has copies, or with Options.ScanAcrossFolders all of them together.
-// A copy that the listing does not confirm is judged alone, by a
-// HEAD, and is hidden from reads at once if it is stale. Removals and downloads follow, and no judgment
-// waits for them.
+// It lists each folder that has copies, or with Options.ScanAcrossFolders all folders together. A copy that the
+// listing does not confirm is checked individually with a HEAD, and is hidden from reads at once if it is stale.
+// Removals and downloads follow later, and do not delay the remaining checks.
 type scanner struct {
 	m     *Mirror
-	mu    sync.Mutex      // one scan at a time
-	retry *source.Retrier // of that scan
+	mu    sync.Mutex      // allows one scan at a time
+	retry *source.Retrier // the retry policy of the running scan
 
 	resultMu sync.Mutex
 	result   ScanResult
 }
 
-// scanRetries bounds the retries of a call in a periodic scan. The next scan tries again, and
-// meanwhile a prefix or an object that keeps failing must not hold up the others.
-const scanRetries = 10
+// maxScanRetries limits the retries of each remote call in a periodic scan. A prefix or object that keeps failing
+// must not hold up the others, and the next scan tries it again.
+const maxScanRetries = 10
 
 // loop scans at once and then every interval, until ctx ends.
 func (s *scanner) loop(ctx context.Context, interval time.Duration) {
-	retry := s.m.retry.AtMost(scanRetries)
+	retry := s.m.retry.WithMaxRetries(maxScanRetries)
 	for {
-		if s.m.keeper != nil {
-			s.m.local.ForgetVanished()
+		if s.m.retention != nil {
+			s.m.local.DropVanishedEntries()
 		}
-		result, err := s.scan(ctx, retry, s.m.keeper.listForScan(ctx), false)
+		result, err := s.scan(ctx, retry, s.m.retention.listForScan(ctx), false)
 		if err != nil && ctx.Err() == nil {
 			s.m.logger.Warn("remote scan partly failed", "failed_prefixes", result.Failed, "error", err)
 		}
@@ -55,11 +54,11 @@ func (s *scanner) loop(ctx context.Context, interval time.Duration) {
 	}
 }
 
-// Scan makes one remote scan now: it removes the local copies of objects that are no longer in the
-// remote or that it denies, and refetches those that were overwritten. It returns what it did, and an
-// error that has the first failed call of each prefix. Copies that it could not judge are left alone.
+// Scan runs one remote scan now. It removes the local copies of objects that the remote has deleted or denies
+// access to, and downloads overwritten objects again. The returned error joins the first failed call of each
+// prefix. Copies that Scan could not check are left alone.
 func (m *Mirror) Scan(ctx context.Context) (ScanResult, error) {
-	leave, err := m.enter("scan", "")
+	leave, err := m.beginCall("scan", "")
 	if err != nil {
 		return ScanResult{}, err
 	}
@@ -73,64 +72,65 @@ func (s *scanner) lastResult() ScanResult {
 	return s.result
 }
 
-// suspect is a local file as the snapshot found it.
-type suspect struct {
+// scannedCopy is a local copy that a scan has found in the directory and must check against the remote.
+type scannedCopy struct {
 	path  objectstore.Path
-	entry *local.Entry // nil: the map has lost track of it
-	// listedOther says that the listing has shown another version.
-	listedOther bool
+	entry *local.Entry // nil if the files exist but the index has no entry
+	// isListedAsOtherVersion is true if the remote's listing showed another version of the object.
+	isListedAsOtherVersion bool
 }
 
-// findings are the stale copies of one scan, which are hidden already.
-type findings struct {
+// scanFindings collects the removals and downloads for the stale copies that one scan has found. Those copies are
+// already hidden from reads.
+type scanFindings struct {
 	removals  []objectstore.Path
 	refetches []*download.Flight
 }
 
-// scan makes one scan, of all copies but those that were just listed.
-// awaitRefetches has it end only with the downloads that it has begun.
+// scan checks all local copies against the remote, except those for which listed is true, since a listing has just
+// confirmed them. If awaitRefetches is true, scan also waits for the downloads that it has started.
 func (s *scanner) scan(ctx context.Context, retry *source.Retrier, listed map[*local.Entry]bool, awaitRefetches bool) (ScanResult, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.retry = retry
 	m := s.m
 	result := ScanResult{Started: m.options.Clock.Now()}
-	suspects, err := s.snapshot(ctx)
-	result.Local = len(suspects)
-	suspects = slices.DeleteFunc(suspects, func(x suspect) bool { return listed[x.entry] })
-	slices.SortFunc(suspects, func(a, b suspect) int { return strings.Compare(string(a.path), string(b.path)) })
-	// A path may have files under both its plain and its hashed name, but is listed once.
-	suspects = slices.CompactFunc(suspects, func(a, b suspect) bool { return a.path == b.path })
+	copies, err := s.listLocalCopies(ctx)
+	result.Local = len(copies)
+	copies = slices.DeleteFunc(copies, func(x scannedCopy) bool { return listed[x.entry] })
+	slices.SortFunc(copies, func(a, b scannedCopy) int { return strings.Compare(string(a.path), string(b.path)) })
+	// A path may have files under both its plain and its hashed name, but needs only one check.
+	copies = slices.CompactFunc(copies, func(a, b scannedCopy) bool { return a.path == b.path })
 	var errs error
 	if err != nil {
-		errs = m.fail("scan", "", local.Fail("list the directory", "", err))
+		errs = m.wrapError("scan", "", local.WrapError("list the directory", "", err))
 	}
-	var found findings
-	judgeAll := func(doubted []suspect, err error) {
+	var found scanFindings
+	checkAll := func(unconfirmed []scannedCopy, err error) {
 		result.Prefixes++
-		for _, x := range doubted {
-			err = cmp.Or(err, s.judge(ctx, x, &found))
+		for _, x := range unconfirmed {
+			err = cmp.Or(err, s.checkWithHead(ctx, x, &found))
 		}
 		if err != nil {
 			result.Failed++
 			errs = errors.Join(errs, err)
 		}
 	}
-	if m.options.ScanAcrossFolders && !m.refusesOffsets.Load() && len(suspects) > 0 {
-		var doubted []suspect
-		doubted, suspects = s.compareAcrossFolders(ctx, suspects)
-		judgeAll(doubted, nil)
+	if m.options.ScanAcrossFolders && !m.refusesOffsets.Load() && len(copies) > 0 {
+		var unconfirmed []scannedCopy
+		unconfirmed, copies = s.compareAcrossFolders(ctx, copies)
+		checkAll(unconfirmed, nil)
 	}
-	groups := map[string][]suspect{}
-	for _, x := range suspects {
+	groups := map[string][]scannedCopy{}
+	for _, x := range copies {
 		groups[x.path.Parent()] = append(groups[x.path.Parent()], x)
 	}
 	for _, parent := range slices.Sorted(maps.Keys(groups)) {
 		if ctx.Err() != nil {
-			errs = errors.Join(errs, m.fail("scan", "", ctx.Err()))
+			errs = errors.Join(errs, m.wrapError("scan", "", ctx.Err()))
 			break
 		}
-		judgeAll(s.compareFolder(ctx, parent, groups[parent]))
+		checkAll(s.compareFolder(ctx, parent, groups[parent]))
 	}
 	result.Removed, result.Refetched = s.remove(found.removals), len(found.refetches)
 	if awaitRefetches {
@@ -138,13 +138,13 @@ func (s *scanner) scan(ctx context.Context, retry *source.Retrier, listed map[*l
 		result.Removed += failed
 		result.Refetched -= failed
 		if err != nil {
-			errs = errors.Join(errs, m.fail("scan", "", err))
+			errs = errors.Join(errs, m.wrapError("scan", "", err))
 		}
 	}
 	result.Finished = m.options.Clock.Now()
-	bump(&m.counters.ScanRemoved, int64(result.Removed))
+	addToCounter(&m.counters.ScanRemoved, int64(result.Removed))
 	if errs != nil {
-		bump(&m.counters.ScanFailures, 1)
+		addToCounter(&m.counters.ScanFailures, 1)
 	}
 	m.logger.Debug("remote scan", "local", result.Local, "prefixes", result.Prefixes, "removed", result.Removed)
 	s.resultMu.Lock()
@@ -153,7 +153,7 @@ func (s *scanner) scan(ctx context.Context, retry *source.Retrier, listed map[*l
 	return result, errs
 }
 
-// countFailures waits for downloads. The error is that of ctx.
+// countFailures waits for the flights, and returns how many of them failed. The only error is ctx.Err().
 func countFailures(ctx context.Context, flights []*download.Flight) (failed int, _ error) {
 	for _, f := range flights {
 		select {
@@ -168,16 +168,15 @@ func countFailures(ctx context.Context, flights []*download.Flight) (failed int,
 	return failed, nil
 }
 
-// snapshot returns the local files. It
-// reads the directory, not the map, and it comes before every LIST: files are
-// installed only after they exist remotely, so one that appears later is never
-// taken for a deleted one.
-func (s *scanner) snapshot(ctx context.Context) (suspects []suspect, err error) {
+// listLocalCopies returns the copies whose files are in the directory, including files without an index entry. The
+// scan calls it before any listing of the remote. Files are installed only after their objects exist remotely, so a
+// copy that appears later is never mistaken for the copy of a deleted object.
+func (s *scanner) listLocalCopies(ctx context.Context) (copies []scannedCopy, err error) {
 	d := s.m.local
 	seen := map[local.FileName]bool{}
 	nameless := map[local.FileName]bool{}
 	add := func(path objectstore.Path) {
-		suspects = append(suspects, suspect{path: path, entry: d.Index.Get(path)})
+		copies = append(copies, scannedCopy{path: path, entry: d.Index.Get(path)})
 	}
 	for file, err := range d.FS.List(d.Dir) {
 		if err == nil {
@@ -200,8 +199,8 @@ func (s *scanner) snapshot(ctx context.Context) (suspects []suspect, err error) 
 		}
 		add(path)
 	}
-	// A copy with a hashed name is served even if its .meta file is damaged, also after a
-	// start from the index.
+	// A hashed file name does not reveal its path, and the .meta file may be damaged. Such a copy is still served,
+	// even after a restart from the startup index, so look up its path in the in-memory index.
 	if len(nameless) > 0 {
 		for _, x := range d.Index.All() {
 			if nameless[d.Layout.Name(x.Path, true)] {
@@ -209,14 +208,14 @@ func (s *scanner) snapshot(ctx context.Context) (suspects []suspect, err error) 
 			}
 		}
 	}
-	return suspects, nil
+	return copies, nil
 }
 
-// readPath returns the path in a .meta file, for names that don't tell it. A
-// file that neither it nor the map knows is left to the next startup.
+// readPath reads the object path from a copy's .meta file, for file names that do not reveal the path. A file whose
+// path is in neither its .meta file nor the index is left for the next startup to remove.
 func (s *scanner) readPath(ctx context.Context, name local.FileName) (objectstore.Path, bool) {
 	d := s.m.local
-	data, err := d.Files.ReadFile(ctx, d.Join(name.Meta()), local.MaxMeta)
+	data, err := d.Files.ReadFile(ctx, d.Join(name.Meta()), local.MaxMetaSize)
 	if err != nil {
 		return "", false
 	}
@@ -227,50 +226,51 @@ func (s *scanner) readPath(ctx context.Context, name local.FileName) (objectstor
 	return path, true
 }
 
-// differsFrom reports whether the copy is of another version.
-func (x suspect) differsFrom(object *objectstore.ObjectMeta) bool {
+// differsFrom reports whether the local copy is of another version than object.
+func (x scannedCopy) differsFrom(object *objectstore.ObjectMeta) bool {
 	return x.entry != nil && source.Differs(x.entry.Meta(x.path), *object)
 }
 
-// judge asks for one object by name, and hides its copy if that is stale. A listing alone does not
-// decide, since some stores spell an ETag differently there. But it counts if the HEAD fails.
-func (s *scanner) judge(ctx context.Context, x suspect, found *findings) error {
+// checkWithHead checks one copy with a HEAD, and hides the copy if it is stale. A listing alone is not proof, since
+// some stores format ETags differently in listings. But if the HEAD fails, a listing that showed another version
+// decides.
+func (s *scanner) checkWithHead(ctx context.Context, x scannedCopy, found *scanFindings) error {
 	m := s.m
 	object, err := m.head(ctx, s.retry, x.path)
 	switch {
-	// To those who may not list, S3 says 403 for a deleted object.
+	// S3 returns 403 for a deleted object if the caller lacks permission to list.
 	case errors.Is(err, objectstore.ErrNotFound), errors.Is(err, objectstore.ErrPermissionDenied):
 		if x.entry != nil {
-			m.discard(x.path, reason{cause: deletedByOthers, of: x.entry})
+			m.discard(x.path, discardReason{cause: causeDeletedByOthers, entry: x.entry})
 		}
 		found.removals = append(found.removals, x.path)
 		return nil
 	case err == nil && !x.differsFrom(&object):
 		m.local.Index.SetTrust(x.entry, local.Trusted)
-	case err == nil, x.listedOther && ctx.Err() == nil:
-		idle := m.ordering.Idle(x.path) // or a download would cancel an eviction that waits
-		if m.discard(x.path, overwritten(x.entry)).had && idle {
-			found.refetch(m.downloads.Launch(x.path, download.Demand{Background: true, Detached: true}))
+	case err == nil, x.isListedAsOtherVersion && ctx.Err() == nil:
+		idle := m.queues.IsIdle(x.path) // on a busy path, a download could cancel a waiting eviction
+		if m.discard(x.path, overwrittenReason(x.entry)).hadCopy && idle {
+			found.addRefetch(m.downloads.Launch(x.path, download.Request{Background: true, Detached: true}))
 		}
 	}
 	return err
 }
 
-// refetch adds a download, which is nil if the new version is local already.
-func (f *findings) refetch(flight *download.Flight) {
+// addRefetch records the download of an overwritten object. flight is nil if the new version is already local.
+func (f *scanFindings) addRefetch(flight *download.Flight) {
 	if flight != nil {
 		f.refetches = append(f.refetches, flight)
 	}
 }
 
-// remove removes the files of paths that have no copy, each in its turn like an eviction. It waits
-// for them and returns how many it removed.
+// remove queues an eviction for each path, which deletes the path's files unless the path has a new copy. It waits
+// for the evictions, and returns how many of them succeeded.
 func (s *scanner) remove(paths []objectstore.Path) int {
 	var wg sync.WaitGroup
 	var removed atomic.Int64
 	for _, path := range paths {
 		wg.Add(1)
-		s.m.evictions.enqueue(path, &eviction{guarded: true, done: func(did bool, _ error) {
+		s.m.evictions.enqueue(path, &eviction{onlyIfNoEntry: true, onDone: func(did bool, _ error) {
 			defer wg.Done()
 			if did {
 				removed.Add(1)
@@ -278,60 +278,64 @@ func (s *scanner) remove(paths []objectstore.Path) int {
 			}
 		}})
 	}
-	wg.Wait() // each ends by itself, at Close too: they are the evictor's
+	wg.Wait() // needs no ctx: the evictor ends every eviction, even during Close
 	return int(removed.Load())
 }
 
-// A scan checks some copies, its suspects, against a listing of the remote. It merges the two in the order of their
-// paths, and holds one page of the listing at a time. To skip a long stretch without suspects, it starts a new listing.
-// Not every store lists in byte order, so a suspect that the listing passes over may still exist.
+// A scan checks local copies against a listing of the remote. It merges the two in path order, and holds only one
+// page of the listing at a time. To skip a long run of objects that have no copies, it starts a new listing at a
+// later offset. Not every store lists in byte order, so an object that the listing appears to skip may still exist.
 
-// scanPage is how many objects a page of a listing has.
-const scanPage = 1000
+// listPageSize is the assumed number of objects in one page of a remote listing.
+const listPageSize = 1000
 
-// compareFolder returns the suspects under a parent that the remote does not list as they are, also beside
-// an error. Where listing is not allowed, all are returned.
-func (s *scanner) compareFolder(ctx context.Context, parent string, suspects []suspect) ([]suspect, error) {
+// compareFolder lists the folder parent, and returns the copies that the listing does not confirm. It may return
+// copies together with an error. If the remote denies the listing, it returns all unchecked copies too, and no
+// error.
+func (s *scanner) compareFolder(ctx context.Context, parent string, copies []scannedCopy) ([]scannedCopy, error) {
 	if parent != "" {
 		parent += "/"
 	}
-	doubted, rest, err := s.compare(ctx, objectstore.ListOptions{Prefix: parent}, suspects)
+	unconfirmed, rest, err := s.compare(ctx, objectstore.ListOptions{Prefix: parent}, copies)
 	if errors.Is(err, objectstore.ErrPermissionDenied) {
-		return append(doubted, rest...), nil
+		return append(unconfirmed, rest...), nil
 	}
-	return doubted, err
+	return unconfirmed, err
 }
 
-// compareAcrossFolders is compareFolder for the folder that has all suspects. After a failure it returns the
-// rest, to be listed by their own folders: the remote may allow only those, or no offsets.
-func (s *scanner) compareAcrossFolders(ctx context.Context, suspects []suspect) (doubted, rest []suspect) {
-	prefix, last := string(suspects[0].path), string(suspects[len(suspects)-1].path)
+// compareAcrossFolders is like compareFolder, but lists the deepest folder that contains all copies. After a
+// failure it returns the unchecked copies as rest, for listing folder by folder. The remote may allow listing only
+// those folders, or may reject start offsets.
+func (s *scanner) compareAcrossFolders(ctx context.Context, copies []scannedCopy) (unconfirmed, rest []scannedCopy) {
+	prefix, last := string(copies[0].path), string(copies[len(copies)-1].path)
 	for !strings.HasPrefix(last, prefix) {
 		prefix = prefix[:len(prefix)-1]
 	}
 	prefix = prefix[:strings.LastIndexByte(prefix, '/')+1]
 	options := objectstore.ListOptions{Prefix: prefix, Extensions: objectstore.WithExtension(objectstore.Extensions{}, needsOffset{})}
-	doubted, rest, _ = s.compare(ctx, options, suspects)
-	return doubted, rest
+	unconfirmed, rest, _ = s.compare(ctx, options, copies)
+	return unconfirmed, rest
 }
 
-// compare returns the suspects that are not listed as they are, and after an error those that it has not reached.
-func (s *scanner) compare(ctx context.Context, options objectstore.ListOptions, suspects []suspect) (doubted, rest []suspect, err error) {
-	note := func(x suspect, listed *objectstore.ObjectMeta) {
-		x.listedOther = listed != nil && x.differsFrom(listed)
-		if !s.m.noteListed(x, listed) {
-			doubted = append(doubted, x)
+// compare merges the sorted copies with a listing, and returns the copies that the listing does not confirm. After
+// an error, rest has the copies that were not reached.
+func (s *scanner) compare(ctx context.Context, options objectstore.ListOptions, copies []scannedCopy) (unconfirmed, rest []scannedCopy, err error) {
+	report := func(x scannedCopy, listed *objectstore.ObjectMeta) {
+		x.isListedAsOtherVersion = listed != nil && x.differsFrom(listed)
+		if !s.m.updateTrustFromListing(x, listed) {
+			unconfirmed = append(unconfirmed, x)
 		}
 	}
-	for len(suspects) > 0 && err == nil {
-		suspects, err = s.listFrom(ctx, options, suspects, note)
+	for len(copies) > 0 && err == nil {
+		copies, err = s.listFrom(ctx, options, copies, report)
 	}
-	return doubted, suspects, err
+	return unconfirmed, copies, err
 }
 
-// noteListed reports whether a listing has a copy's version; listed is nil if it lacks the object. It
-// sets the trust in the copy, so that reads need not wait for the scan's judgment.
-func (m *Mirror) noteListed(x suspect, listed *objectstore.ObjectMeta) bool {
+// updateTrustFromListing reports whether the listing shows the version of the copy x. listed is nil if the listing
+// lacks the object. It also updates the copy's trust level, so that reads benefit before the scan has sent its
+// HEAD.
+func (m *Mirror) updateTrustFromListing(x scannedCopy, listed *objectstore.ObjectMeta) bool {
 	switch {
 	case listed == nil:
 		m.local.Index.SetTrust(x.entry, local.Unconfirmed)
@@ -339,51 +343,51 @@ func (m *Mirror) noteListed(x suspect, listed *objectstore.ObjectMeta) bool {
 	case x.differsFrom(listed):
 		m.local.Index.SetTrust(x.entry, local.Suspect)
 		return false
-	case m.local.Index.TrustOf(x.path) != local.Suspect: // only a HEAD ends that
+	case m.local.Index.TrustOf(x.path) != local.Suspect: // only a HEAD can clear Suspect
 		m.local.Index.SetTrust(x.entry, local.Trusted)
 	}
 	return true
 }
 
-// listFrom makes one list that begins at the first suspect, and notes those that it passes. It
-// returns the others.
-func (s *scanner) listFrom(ctx context.Context, options objectstore.ListOptions, suspects []suspect, note func(suspect, *objectstore.ObjectMeta)) ([]suspect, error) {
+// listFrom runs one listing that starts at the first copy, and calls report for each copy that the listing reaches
+// or passes. It returns the remaining copies.
+func (s *scanner) listFrom(ctx context.Context, options objectstore.ListOptions, copies []scannedCopy, report func(scannedCopy, *objectstore.ObjectMeta)) ([]scannedCopy, error) {
 	next, count, others := 0, 0, 0
-	options.Offset = justBefore(suspects[0].path)
+	options.Offset = offsetJustBefore(copies[0].path)
 	for object, err := range s.m.list(ctx, s.retry, options) {
 		if err != nil {
-			return suspects[next:], err
+			return copies[next:], err
 		}
 		count++
 		others++
-		for ; next < len(suspects) && suspects[next].path < object.Path; next++ {
+		for ; next < len(copies) && copies[next].path < object.Path; next++ {
 			others = 0
-			note(suspects[next], nil)
+			report(copies[next], nil)
 		}
-		if next < len(suspects) && suspects[next].path == object.Path {
+		if next < len(copies) && copies[next].path == object.Path {
 			others = 0
-			note(suspects[next], new(object))
+			report(copies[next], new(object))
 			next++
 		}
-		if next == len(suspects) {
+		if next == len(copies) {
 			return nil, nil
 		}
-		mayLeap := others >= scanPage
+		maySkipAhead := others >= listPageSize
 		if s.m.options.ScanAcrossFolders && !s.m.refusesOffsets.Load() {
-			mayLeap = count%scanPage == 0 // the next page costs a call either way
+			maySkipAhead = count%listPageSize == 0 // at a page boundary, a new listing costs the same as the next page
 		}
-		if mayLeap && next > 0 && justBefore(suspects[next].path) > string(object.Path) {
-			return suspects[next:], nil
+		if maySkipAhead && next > 0 && offsetJustBefore(copies[next].path) > string(object.Path) {
+			return copies[next:], nil
 		}
 	}
-	for _, x := range suspects[next:] {
-		note(x, nil)
+	for _, x := range copies[next:] {
+		report(x, nil)
 	}
 	return nil, nil
 }
 
-// justBefore returns a string that sorts before a path, with few paths between.
-func justBefore(path objectstore.Path) string {
+// offsetJustBefore returns a listing offset that sorts before path, with few other paths in between.
+func offsetJustBefore(path objectstore.Path) string {
 	_, size := utf8.DecodeLastRuneInString(string(path))
 	stem := string(path[:len(path)-size])
 	if size == 1 {

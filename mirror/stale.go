@@ -15,25 +15,27 @@ import (
 	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
-// Other clients may overwrite an object. The mirror does not ask before it reads a copy, but it
-// uses every answer of the remote that passes:
+// Other clients may overwrite an object. The mirror normally does not contact the remote before it reads a copy,
+// but it checks every response of the remote that passes through it:
 //
-//   - The answer to a GET or HEAD is proof. A copy or draft that contradicts it is dropped before the
-//     caller gets the answer.
-//   - An entry of a listing is a hint, and so is a caller's If-Match. Some stores spell an ETag
-//     differently in listings, and a page may be older than the copy. A HEAD decides.
+//   - The response to a GET or HEAD is proof. A copy or draft that contradicts the response is dropped before the
+//     caller gets the response.
+//   - An entry of a listing is only a hint, and so is a caller's If-Match. Some stores format an ETag differently
+//     in listings, and a listing page may be older than the copy. A HEAD then decides.
 //
-// A read on the route ReadThrough first asks the remote about a copy that is not trusted (local.Trust):
+// A read on the route ReadThrough first sends a HEAD for a copy that is not trusted (local.Trust):
 //
-//   - A copy is unconfirmed if the scan's listing lacks it, and with Options.ConfirmRecovered from Open on.
-//   - It is suspect if that listing has another version, while a failed write may still be applied, or if
-//     Open has found a marker (evict.go).
+//   - A copy is unconfirmed if the scan's listing lacks its object. With Options.ConfirmRecovered, every copy that
+//     Open finds starts as unconfirmed.
+//   - A copy is suspect if the scan's listing shows another version, while a failed write may still be applied, or
+//     if Open has found a marker file (see staleMarker).
 
 const (
-	// confirmations is how many HEADs are made at a time for one listing.
-	confirmations = 16
-	// confirmTimeout is how long a read waits for the remote's word on an unconfirmed copy. If that
-	// does not come, no read asks for confirmPause: copies must be of use in an outage.
+	// maxConcurrentConfirms is how many HEADs one call of Mirror.Compare sends at a time.
+	maxConcurrentConfirms = 16
+	// confirmTimeout is how long a read waits for the remote to confirm an unconfirmed copy. After a timeout or
+	// another transient error, reads skip the confirmation for confirmPause, so that copies stay usable during an
+	// outage.
 	confirmTimeout = 2 * time.Second
 	confirmPause   = 10 * time.Second
 )
@@ -42,34 +44,36 @@ func (m *Mirror) isImmutable(path objectstore.Path) bool {
 	return m.options.Immutable != nil && m.options.Immutable(path)
 }
 
-// confirms reports whether Options.ConfirmRecovered applies to a path.
-func (m *Mirror) confirms(path objectstore.Path) bool {
+// needsConfirmation reports whether Options.ConfirmRecovered applies to path: the option is set, and the path is
+// not immutable.
+func (m *Mirror) needsConfirmation(path objectstore.Path) bool {
 	return m.options.ConfirmRecovered && !m.isImmutable(path)
 }
 
-// witness is the remote as reads call it: it compares each answer with what is local.
-type witness struct {
+// comparingRemote wraps the remote for reads. It compares each response with the path's local copy and draft, and
+// drops them if they are stale.
+type comparingRemote struct {
 	objectstore.Store
 	m *Mirror
 }
 
 // Get implements objectstore.Store.
-func (w witness) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+func (w comparingRemote) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	m := w.m
 	before := m.local.Index.Get(path)
 	result, err := w.Store.Get(ctx, path, options)
 	if options.Version != "" {
 		return result, err
 	}
-	// The draft comes first: it may be installed until it is retired.
+	// Check the draft before the copy, since the draft can become the copy until it is retired.
 	d := m.drafts.Find(path)
 	if err == nil {
 		if d != nil {
-			d.Compare(result.Meta)
+			d.RetireIfDifferent(result.Meta)
 		}
 		e := m.local.Index.Get(path)
 		if e != nil && source.Differs(e.Meta(path), result.Meta) {
-			m.discard(path, overwritten(e))
+			m.discard(path, overwrittenReason(e))
 		} else {
 			m.local.Index.SetTrust(e, local.Trusted)
 		}
@@ -77,23 +81,25 @@ func (w witness) Get(ctx context.Context, path objectstore.Path, options *object
 	}
 	if d != nil {
 		version, ok := d.Version()
-		if ok && refutes(err, options, version) {
+		if ok && errorRefutesVersion(err, options, version) {
 			d.Retire()
 		}
 	}
-	// A copy that has appeared since the call began may be newer than the refusal.
+	// Judge only the copy that existed before the call. A copy installed since then may be newer than the error
+	// response.
 	switch {
-	case before == nil || !refutes(err, options, before.Meta(path)):
+	case before == nil || !errorRefutesVersion(err, options, before.Meta(path)):
 	case !errors.Is(err, objectstore.ErrNotFound):
-		m.discard(path, overwritten(before))
+		m.discard(path, overwrittenReason(before))
 	default:
-		m.discard(path, reason{cause: deletedByOthers, of: before})
+		m.discard(path, discardReason{cause: causeDeletedByOthers, entry: before})
 	}
 	return nil, err
 }
 
-// refutes reports whether the remote's error shows that it does not have a version.
-func refutes(err error, options *objectstore.GetOptions, version objectstore.ObjectMeta) bool {
+// errorRefutesVersion reports whether err, from a Get with these options, proves that version is not the remote's
+// current version.
+func errorRefutesVersion(err error, options *objectstore.GetOptions, version objectstore.ObjectMeta) bool {
 	switch {
 	case errors.Is(err, objectstore.ErrPrecondition):
 		return options.IfMatch != "" && objectstore.MatchETag(options.IfMatch, version.ETag)
@@ -103,79 +109,79 @@ func refutes(err error, options *objectstore.GetOptions, version objectstore.Obj
 	return errors.Is(err, objectstore.ErrNotFound)
 }
 
-// confirm asks the remote for the version of an object, which drops what differs.
-func (m *Mirror) confirm(ctx context.Context, path objectstore.Path) (*objectstore.GetResult, error) {
-	return source.Head(ctx, m.witness, path, objectstore.Extensions{}, m.options.StallTimeout)
+// headAndCompare sends a HEAD for path, and drops a local copy or draft that differs from the response.
+func (m *Mirror) headAndCompare(ctx context.Context, path objectstore.Path) (*objectstore.GetResult, error) {
+	return source.Head(ctx, m.comparingRemote, path, objectstore.Extensions{}, m.options.StallTimeout)
 }
 
-// confirmForRead is a [Mirror.Confirm] that ends after a silence of limit.
-func (m *Mirror) confirmForRead(ctx context.Context, path objectstore.Path, extensions objectstore.Extensions, limit time.Duration) error {
-	call := source.Watch(ctx, limit)
+// confirmWithTimeout calls [Mirror.Confirm], and fails if the remote does not respond within limit.
+func (m *Mirror) confirmWithTimeout(ctx context.Context, path objectstore.Path, extensions objectstore.Extensions, limit time.Duration) error {
+	call := source.WithStallTimeout(ctx, limit)
 	defer call.Stop()
 	_, err := m.Confirm(call, path, &objectstore.GetOptions{Extensions: extensions})
-	return source.ExplainStall(call, err)
+	return source.WrapStallError(call, err)
 }
 
-// confirmBeforeRead asks the remote about a copy that is not trusted, and drops it if it is stale. It
-// returns false if only the remote may answer the read.
+// confirmBeforeRead sends a HEAD for a copy that is not trusted, and drops the copy if it is stale. It returns
+// false if a suspect copy could not be confirmed, so that the read must go to the remote.
 func (m *Mirror) confirmBeforeRead(ctx context.Context, path objectstore.Path) bool {
 	trust, clock := m.local.Index.TrustOf(path), m.options.Clock
-	pausedUntil := m.confirmPaused.Load()
+	pausedUntil := m.confirmPausedUntil.Load()
 	if trust == local.Unconfirmed && (pausedUntil == nil || !clock.Now().Before(*pausedUntil)) {
-		err := m.confirmForRead(ctx, path, objectstore.Extensions{}, confirmTimeout)
+		err := m.confirmWithTimeout(ctx, path, objectstore.Extensions{}, confirmTimeout)
 		if objectstore.IsTransient(err) && ctx.Err() == nil {
-			m.confirmPaused.Store(new(clock.Now().Add(confirmPause)))
+			m.confirmPausedUntil.Store(new(clock.Now().Add(confirmPause)))
 		}
-		trust = m.local.Index.TrustOf(path) // the scan may have listed it meanwhile
+		trust = m.local.Index.TrustOf(path) // the scan may have changed the trust level meanwhile
 	}
 	if trust != local.Suspect {
 		return true
 	}
-	once := objectstore.WithExtension(objectstore.Extensions{}, retry.Once{}) // the read has retries of its own
-	return m.confirmForRead(ctx, path, once, m.options.StallTimeout) == nil
+	once := objectstore.WithExtension(objectstore.Extensions{}, retry.Once{}) // the read has its own retries
+	return m.confirmWithTimeout(ctx, path, once, m.options.StallTimeout) == nil
 }
 
-// Compare tells the mirror what the remote has said of some objects in an answer that went past it,
-// such as a listing. It returns once no read gets another version from a copy or a download. Where
-// one differs, it asks the remote again; if that fails, the copy is dropped all the same. The
-// mirror's own List and Get compare by themselves.
+// Compare checks local copies and downloads against object metadata that the caller got from the remote without the
+// mirror, such as from a listing. Once it returns, no read gets a different version from a copy or a download. If a
+// version differs, Compare confirms that with a HEAD. If the HEAD fails, the copy is dropped anyway. The mirror's
+// own List and Get do this comparison automatically.
 func (m *Mirror) Compare(ctx context.Context, objects ...objectstore.ObjectMeta) {
-	var asking *errgroup.Group
+	var heads *errgroup.Group
 	for _, object := range objects {
 		d, e := m.drafts.Find(object.Path), m.local.Index.Get(object.Path)
-		doubted := e != nil && source.Differs(e.Meta(object.Path), object)
+		differs := e != nil && source.Differs(e.Meta(object.Path), object)
 		if d != nil {
 			version, known := d.Version()
 			if !known {
-				d.Compare(object)
+				d.RetireIfDifferent(object)
 			}
-			doubted = doubted || known && source.Differs(version, object)
+			differs = differs || known && source.Differs(version, object)
 		}
-		if !doubted {
+		if !differs {
 			continue
 		}
-		if asking == nil {
-			asking = new(errgroup.Group)
-			asking.SetLimit(confirmations)
+		if heads == nil {
+			heads = new(errgroup.Group)
+			heads.SetLimit(maxConcurrentConfirms)
 		}
-		asking.Go(func() error {
-			if _, err := m.confirm(ctx, object.Path); !isGone(err) && ctx.Err() == nil {
+		heads.Go(func() error {
+			if _, err := m.headAndCompare(ctx, object.Path); !isNilOrNotFound(err) && ctx.Err() == nil {
 				m.drafts.Retire(object.Path)
 				e := m.local.Index.Get(object.Path)
 				if e != nil && source.Differs(e.Meta(object.Path), object) {
-					m.discard(object.Path, overwritten(e))
+					m.discard(object.Path, overwrittenReason(e))
 				}
 			}
 			return nil
 		})
 	}
-	if asking != nil {
-		_ = asking.Wait() // none fails
+	if heads != nil {
+		_ = heads.Wait() // the goroutines always return nil
 	}
 }
 
-// CompareETag is [Mirror.Compare] for the answer to a GET or HEAD of the latest version, which needs
-// no second question. etag is empty if the remote has no object.
+// CompareETag is like [Mirror.Compare], for the response to a GET or HEAD of the latest version. Such a response is
+// proof, so CompareETag sends no HEAD. etag is empty if the object does not exist.
 func (m *Mirror) CompareETag(path objectstore.Path, etag string) {
 	d := m.drafts.Find(path)
 	if d != nil {
@@ -184,72 +190,75 @@ func (m *Mirror) CompareETag(path objectstore.Path, etag string) {
 			d.Retire()
 		}
 	}
-	if e := m.local.Index.Get(path); e != nil && !e.IsOf(etag) {
-		m.discard(path, overwritten(e))
+	if e := m.local.Index.Get(path); e != nil && !e.HasETag(etag) {
+		m.discard(path, overwrittenReason(e))
 	}
 }
 
-// Revalidate asks the remote about an object that has a copy, and drops a copy that is stale. grown
-// reports that the object is longer than the copy was. A deleted object is no error. Without a
-// copy it makes no call. It may be called concurrently.
+// Revalidate sends a HEAD for an object that has a local copy, and drops the copy if it is stale. grown is true if
+// the object is longer than the copy was. A deleted object is not an error. If there is no copy, Revalidate makes
+// no remote call. It may be called concurrently.
 func (m *Mirror) Revalidate(ctx context.Context, path objectstore.Path) (grown bool, err error) {
 	e := m.local.Index.Get(path)
 	if e == nil {
 		return false, nil
 	}
-	now, err := m.confirm(ctx, path)
+	now, err := m.headAndCompare(ctx, path)
 	if errors.Is(err, objectstore.ErrNotFound) {
 		return false, nil
 	}
 	return err == nil && now.Meta.Size > e.Size, err
 }
 
-// Confirm makes a HEAD in the remote if the mirror has bytes of the object, and returns its answer.
-// Once it has succeeded, no read gets an older version. If the mirror has no bytes and awaits none, it
-// returns nil and makes no call: whatever is read then comes from a later call to the remote. Of the options,
-// which may be nil, it uses Version and Extensions. The errors are the remote's. It may be called concurrently.
+// Confirm sends a HEAD to the remote if the mirror holds or is receiving bytes of the object, and returns the
+// response. After Confirm has succeeded, no read gets an older version. If the mirror has no bytes and expects
+// none, Confirm returns nil without a remote call, since any later read must then go to the remote. It uses only
+// Version and Extensions of options, which may be nil. It returns the remote's errors, and may be called
+// concurrently.
 func (m *Mirror) Confirm(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	// The draft comes first: it may become the copy in between.
-	if m.drafts.Find(path) == nil && m.hasNothingOf(path) {
+	// Check for a draft before checking for a copy, since the draft may become the copy in between.
+	if m.drafts.Find(path) == nil && m.hasNoCopyOrOperation(path) {
 		return nil, nil
 	}
 	options = cmp.Or(options, &objectstore.GetOptions{})
 	e, trust := m.local.Index.Get(path), m.local.Index.TrustOf(path)
-	now, err := m.witness.Get(ctx, path, &objectstore.GetOptions{
+	now, err := m.comparingRemote.Get(ctx, path, &objectstore.GetOptions{
 		Head: true, Version: options.Version, Extensions: objectstore.WithExtension(options.Extensions, objectstore.AskChecksum{}),
 	})
-	if err == nil && e != nil && options.Version == "" && isMislabeled(path, e, trust, now) {
-		m.tryRelabel(ctx, path, e, now)
+	if err == nil && e != nil && options.Version == "" && hasOutdatedMetadata(path, e, trust, now) {
+		m.tryUpdateMetadata(ctx, path, e, now)
 	}
 	return now, err
 }
 
-// Confirmed is the extension of a Get whose caller has just called [Mirror.Confirm]. The mirror does not ask again.
+// Confirmed is an extension for a Get whose caller has just called [Mirror.Confirm]. It makes the mirror skip its
+// own confirming HEAD.
 type Confirmed struct{}
 
-// GetMissing answers a read that neither a copy nor a running download could, by one GET of its own. So
-// that read needs no [Mirror.Confirm]. It returns nil and no error for any other read, and without
-// Options.StreamMisses. options is not nil. The errors are the remote's. It may be called concurrently.
+// GetMissing serves a read that neither a local copy nor a running download can serve, with one GET to the remote.
+// Such a read needs no [Mirror.Confirm]. GetMissing returns nil and no error for any other read, and always without
+// Options.StreamMisses. options must not be nil. It returns the remote's errors, and may be called concurrently.
 func (m *Mirror) GetMissing(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	route, err := m.policy.ReadRoute(path, options)
 	streams := err == nil && route == ReadThrough && m.options.StreamMisses && !options.Head && !m.closed.Load()
-	if !streams || !m.lacks(path, options) {
+	if !streams || !m.isTrackedButCannotServe(path, options) {
 		return nil, nil
 	}
-	bump(&m.counters.ReadThroughs, 1)
+	addToCounter(&m.counters.ReadThroughs, 1)
 	if m.local.Contains(path) || options.Version != "" {
-		return m.witness.Get(ctx, path, options)
+		return m.comparingRemote.Get(ctx, path, options)
 	}
-	x := miss{m: m, path: path, options: options, draft: m.drafts.Acquire(path)}
+	x := streamedMiss{m: m, path: path, options: options, draft: m.drafts.Acquire(path)}
 	defer m.drafts.Release(x.draft)
-	if isWhole(options) && x.draft.Lead() {
-		defer x.draft.Answered(ctx)
+	if isWholeObjectRead(options) && x.draft.TryBeginPendingGet() {
+		defer x.draft.EndPendingGet(ctx)
 	}
 	return x.fromRemote(ctx)
 }
 
-// lacks reports whether the mirror has or awaits something of an object, but not what a read asks for.
-func (m *Mirror) lacks(path objectstore.Path, options *objectstore.GetOptions) bool {
+// isTrackedButCannotServe reports whether path has a copy, a draft or a queued operation, but none that can serve a
+// read with these options.
+func (m *Mirror) isTrackedButCannotServe(path objectstore.Path, options *objectstore.GetOptions) bool {
 	d, e := m.drafts.Find(path), m.local.Index.Get(path)
 	switch {
 	case e != nil:
@@ -257,91 +266,96 @@ func (m *Mirror) lacks(path objectstore.Path, options *objectstore.GetOptions) b
 		otherETag := options.IfMatch != "" && !objectstore.MatchETag(options.IfMatch, e.ETag())
 		return otherVersion || otherETag
 	case d != nil:
-		coming := isWhole(options) && d.IsAsked()
-		offered, _ := d.Offers(options)
+		coming := isWholeObjectRead(options) && d.HasPendingGet()
+		offered, _ := d.CanServe(options)
 		available := coming || offered
 		return options.Version != "" || !available
 	}
-	return !m.ordering.Idle(path)
+	return !m.queues.IsIdle(path)
 }
 
-// isMislabeled reports whether a copy has an object's bytes, with another time or other attributes.
-// A suspect one may also have missed a change of its tags or its lock.
-func isMislabeled(path objectstore.Path, e *local.Entry, trust local.Trust, now *objectstore.GetResult) bool {
+// hasOutdatedMetadata reports whether the copy e has the object's current bytes, but a different last-modified time
+// or different attributes. For a suspect copy it also compares the S3 headers, since that copy may have missed a
+// change of tags or object lock.
+func hasOutdatedMetadata(path objectstore.Path, e *local.Entry, trust local.Trust, now *objectstore.GetResult) bool {
 	sameTime := e.Meta(path).LastModified.Unix() == now.Meta.LastModified.Unix()
 	sameAttributes := now.Attributes.Equal(*cmp.Or(e.Attributes, &objectstore.Attributes{}))
 	sameHeaders := trust != local.Suspect || e.Headers() == now.Headers
 	same := sameTime && sameAttributes && sameHeaders
-	return standsFor(e, now) && !same
+	return hasSameContent(e, now) && !same
 }
 
-// tryRelabel gives a copy the metadata of an answer, unless its path is busy.
-func (m *Mirror) tryRelabel(ctx context.Context, path objectstore.Path, e *local.Entry, now *objectstore.GetResult) {
+// tryUpdateMetadata replaces the metadata of the copy e with the metadata in the response now. It does nothing if
+// the path is busy.
+func (m *Mirror) tryUpdateMetadata(ctx context.Context, path objectstore.Path, e *local.Entry, now *objectstore.GetResult) {
 	if !m.gate.enter() {
 		return
 	}
 	defer m.gate.leave()
-	release, ok := m.ordering.TryTurn(path)
+	release, ok := m.queues.TryLock(path)
 	if ok {
-		m.setLabels(ctx, path, e, now, func(error) { release() }) // the startup index has them all the same
+		// Ignore a write error: the startup index still gets the new metadata.
+		m.updateMetadata(ctx, path, e, now, func(error) { release() })
 	}
 }
 
-// setLabels gives a copy the metadata of an answer, and has its .meta file follow. It then calls end, which
-// ends the path's turn.
-func (m *Mirror) setLabels(ctx context.Context, path objectstore.Path, old *local.Entry, now *objectstore.GetResult, end func(error)) {
+// updateMetadata replaces the in-memory metadata of the copy old with the metadata in the response now, and
+// rewrites the .meta file, possibly in the background. It then calls end with the write's error. end must release
+// the path lock.
+func (m *Mirror) updateMetadata(ctx context.Context, path objectstore.Path, old *local.Entry, now *objectstore.GetResult, end func(error)) {
 	md := local.MetadataOf(now)
-	md.Attributes = md.Attributes.Clone() // the answer is the caller's
-	e := m.local.Relabel(path, old, md)
+	md.Attributes = md.Attributes.Clone() // the response belongs to the caller
+	e := m.local.UpdateMetadata(path, old, md)
 	if e == nil {
 		end(nil)
 		return
 	}
-	m.local.Disk.Background(func() { end(m.local.SaveLabels(context.WithoutCancel(ctx), path, e, md)) })
+	m.local.Disk.RunInBackground(func() { end(m.local.SaveMetadata(context.WithoutCancel(ctx), path, e, md)) })
 }
 
-// Refresh tells the mirror of a request that went past it, has ended, and may have changed the object
-// at path or only what describes it, such as its tags. It makes a HEAD. If the ETag stands, the copy
-// keeps its bytes and gets the new metadata. Otherwise it is [Mirror.Invalidate]. It may be called
-// concurrently.
+// Refresh notifies the mirror of a finished request that bypassed it, and that may have changed the object at path
+// or only its metadata, such as its tags. Refresh sends a HEAD. If the ETag is unchanged, the local copy keeps its
+// bytes and gets the new metadata. Otherwise Refresh acts like [Mirror.Invalidate]. It may be called concurrently.
 func (m *Mirror) Refresh(ctx context.Context, path objectstore.Path) {
-	if !m.local.Contains(path) || !m.relabel(ctx, path) {
+	if !m.local.Contains(path) || !m.refreshMetadata(ctx, path) {
 		m.Invalidate(ctx, path, nil)
 	}
 }
 
-// relabel gives a copy the remote's metadata in its path's turn, and reports whether it could.
-func (m *Mirror) relabel(ctx context.Context, path objectstore.Path) bool {
+// refreshMetadata updates the metadata of the local copy from a HEAD, under the path lock. It returns false if the
+// copy must be dropped instead.
+func (m *Mirror) refreshMetadata(ctx context.Context, path objectstore.Path) bool {
 	if !m.gate.enter() {
 		return false
 	}
 	defer m.gate.leave()
-	release, err := m.takeTurn(ctx, order.Delete, path)
+	release, err := m.lockPaths(ctx, order.Delete, path)
 	if err != nil {
 		return false
 	}
-	unmarked := m.mark(path) // after a crash, no listing would then show the old labels to be wrong
+	// A marker file is required: after a crash, no listing would reveal that the old metadata is outdated.
+	isMarkerMissing := m.ensureStaleMarker(path)
 	now, err := m.headOnce(ctx, path, objectstore.WithExtension(objectstore.Extensions{}, objectstore.AskChecksum{}))
 	e := m.local.Index.Get(path)
-	if unmarked || err != nil || e == nil || !standsFor(e, now) {
+	if isMarkerMissing || err != nil || e == nil || !hasSameContent(e, now) {
 		release()
 		return false
 	}
-	m.setLabels(ctx, path, e, now, func(err error) {
+	m.updateMetadata(ctx, path, e, now, func(err error) {
 		if err != nil {
-			m.discard(path, reason{cause: outdated})
+			m.discard(path, discardReason{cause: causeOutdated})
 		}
 		release()
 	})
 	return true
 }
 
-// standsFor reports whether a copy has the bytes that a GET of an object would bring.
-func standsFor(e *local.Entry, object *objectstore.GetResult) bool {
+// hasSameContent reports whether the copy e has exactly the bytes that a GET of object would return.
+func hasSameContent(e *local.Entry, object *objectstore.GetResult) bool {
 	for name, value := range object.Headers.All() {
 		if name == "X-Amz-Storage-Class" && (value == "GLACIER" || value == "DEEP_ARCHIVE") {
-			return false // it cannot be read
+			return false // a GET of an archived object would fail
 		}
 	}
-	return source.IsStrong(object.Meta.ETag) && e.IsOf(object.Meta.ETag) && e.Size == object.Meta.Size
+	return source.IsStrongETag(object.Meta.ETag) && e.HasETag(object.Meta.ETag) && e.Size == object.Meta.Size
 }

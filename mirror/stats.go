@@ -9,33 +9,33 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Stats is what a Mirror has done since Open, and what it is doing now.
+// Stats holds a Mirror's counters since Open, and its current state.
 type Stats struct {
 	Gauges
 	Counters
-	// Downloads are in flight now, in the order of their paths.
+	// Downloads lists the running downloads, in path order.
 	Downloads []DownloadProgress
 	// LastScan is the latest finished remote scan; zero before the first.
 	LastScan ScanResult
-	// Startup is what Open found in the directory.
+	// Startup counts what Open found in the directory.
 	Startup local.StartupResult
 }
 
-// DownloadProgress is a download in flight.
+// DownloadProgress describes a running download.
 type DownloadProgress struct {
 	Path objectstore.Path
-	// Size is the object's size in bytes, -1 before the remote has said it.
+	// Size is the object's size in bytes, or -1 until the remote has reported it.
 	Size int64
-	// Done is how many bytes are in the temporary file.
+	// Done is how many bytes the download's current attempt has received.
 	Done int64
 	// Retries counts the retries after transient errors.
 	Retries int
-	// Err is the error of the last retry, nil before the first.
+	// Err is the error that caused the last retry, or nil if there was no retry.
 	Err error
 }
 
-// Gauges say how things are now. Their tags name them in JSON and as metrics
-// (package mirrormetrics).
+// Gauges are a mirror's current values, which can rise and fall. The struct tags give their names in JSON and as
+// metrics (package mirrormetrics).
 type Gauges struct {
 	Objects          int64 `json:"objects" metric:"objects" help:"Local copies."`
 	Bytes            int64 `json:"bytes" metric:"bytes" help:"Bytes of the local copies."`
@@ -53,7 +53,7 @@ type Gauges struct {
 	Unmirrorable     int   `json:"unmirrorable" metric:"unmirrorable_objects" help:"Objects that are to be kept and that the remote refuses to give; they do not count as missing."`
 }
 
-// Counters only grow. Their tags name them in JSON and as metrics.
+// Counters are a mirror's cumulative counts since Open. The struct tags give their names in JSON and as metrics.
 type Counters struct {
 	Hits                int64 `json:"hits" metric:"hits_total" help:"Reads that found the local copy."`
 	NotLocal            int64 `json:"notLocal" metric:"not_local_total" help:"Local reads that missed."`
@@ -87,33 +87,33 @@ type Counters struct {
 // ScanResult describes one remote scan.
 type ScanResult struct {
 	Started, Finished time.Time
-	// Local is the number of local files looked at, Prefixes the number of
-	// LIST calls made, Removed the local copies absent remotely.
+	// Local is the number of local copies examined. Prefixes is the number of prefixes listed. Removed is the
+	// number of copies removed because their objects are absent from the remote.
 	Local, Prefixes, Removed int
-	// Refetched counts copies of overwritten objects that are downloaded again. [Mirror.Scan] waits
-	// for those, and counts the failed ones in Removed.
+	// Refetched counts the overwritten objects that are downloaded again. [Mirror.Scan] waits for those downloads,
+	// and counts the failed ones in Removed instead.
 	Refetched int
 	// Failed counts prefixes in which a LIST or a HEAD failed.
 	Failed int
 }
 
-// StartupResult is what Open found in the directory.
+// StartupResult counts the valid, invalid and temporary files that Open found in the directory.
 type StartupResult = local.StartupResult
 
-// counters are Counters that many goroutines count with; only bump and load
-// touch the numbers.
+// counters wraps Counters for concurrent use. Only addToCounter and load may access the fields.
 type counters struct {
-	_ [0]atomic.Int64 // aligns the numbers on 32-bit machines
+	_ [0]atomic.Int64 // aligns the int64 fields for atomic access on 32-bit machines
 	Counters
 }
 
-// bump adds to one of the counters.
-func bump(counter *int64, n int64) { atomic.AddInt64(counter, n) }
+// addToCounter atomically adds n to a field of counters.
+func addToCounter(counter *int64, n int64) { atomic.AddInt64(counter, n) }
 
-// received counts bytes that have arrived for copies.
-func (c *counters) received(n int64) { bump(&c.DownloadedBytes, n) }
+// received adds n to the count of downloaded bytes.
+func (c *counters) received(n int64) { addToCounter(&c.DownloadedBytes, n) }
 
-// load reads every number, one at a time.
+// load returns a copy of the counters. Each field is read atomically, but the copy as a whole is not a consistent
+// snapshot.
 func (c *counters) load() Counters {
 	var now Counters
 	from, to := reflect.ValueOf(&c.Counters).Elem(), reflect.ValueOf(&now).Elem()

@@ -16,26 +16,25 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Verify reads every local copy, in the order of their paths, and compares it
-// with its block checksums. It yields each path with nil or what is wrong: a
-// [Local], or a [NotLocal] if the copy went away meanwhile. It repairs nothing:
-// evict and fetch the damaged paths, or read them with verification.
+// Verify reads every local copy, in path order, and compares it with its block checksums. It yields each path with
+// nil or an error: a [Local] for a damaged copy, or a [NotLocal] if the copy was removed meanwhile. It repairs
+// nothing. To repair a copy, evict and fetch its path, or read it with Options.Verify.
 func (m *Mirror) Verify(ctx context.Context) iter.Seq2[objectstore.Path, error] {
 	return m.checkEach(ctx, m.verify)
 }
 
-// checkEach yields the outcome of a check for each copy, in the order of their paths.
+// checkEach runs check on each local copy, in path order, and yields the results.
 func (m *Mirror) checkEach(ctx context.Context, check func(context.Context, objectstore.Path) error) iter.Seq2[objectstore.Path, error] {
 	return func(yield func(objectstore.Path, error) bool) {
 		all := m.local.Index.All()
-		slices.SortFunc(all, func(a, b local.Indexed) int { return strings.Compare(string(a.Path), string(b.Path)) })
+		slices.SortFunc(all, func(a, b local.PathEntry) int { return strings.Compare(string(a.Path), string(b.Path)) })
 		for _, x := range all {
 			err := ctx.Err()
 			if err == nil {
 				err = check(ctx, x.Path)
 			}
 			if err != nil {
-				err = m.fail("verify", x.Path, err)
+				err = m.wrapError("verify", x.Path, err)
 			}
 			if !yield(x.Path, err) || ctx.Err() != nil {
 				return
@@ -44,7 +43,7 @@ func (m *Mirror) checkEach(ctx context.Context, check func(context.Context, obje
 	}
 }
 
-// verify checks one local copy.
+// verify compares the local copy of path with its block checksums.
 func (m *Mirror) verify(ctx context.Context, path objectstore.Path) error {
 	h, err := m.local.Open(ctx, path, m.local.Index.Get(path))
 	switch {
@@ -56,32 +55,32 @@ func (m *Mirror) verify(ctx context.Context, path objectstore.Path) error {
 	return m.verifyFile(ctx, path, h)
 }
 
-// Heal checks the files of one copy as another process finds them, and drops a copy that is missing
-// or damaged, as a verified read does. It reports whether it did. It reads the whole copy, does not
-// wait for the new one, and may be called concurrently.
+// Heal opens the files of one local copy afresh, as another process would, and verifies them. Like a verified read,
+// it drops a copy that is missing or damaged, and reports whether it did. It reads the whole copy, does not wait
+// for the replacement download, and may be called concurrently.
 func (m *Mirror) Heal(ctx context.Context, path objectstore.Path) bool {
 	e := m.local.Index.Get(path)
 	if e == nil {
 		return false
 	}
-	h, err := m.local.OpenAnew(ctx, path, e)
+	h, err := m.local.OpenUncached(ctx, path, e)
 	if h != nil {
 		err = m.verifyFile(ctx, path, h)
 	}
 	if err == nil || ctx.Err() != nil || local.IsTooManyFiles(err) || errors.Is(err, ErrDiskStalled) || m.local.Index.Get(path) != e {
 		return false
 	}
-	m.discard(path, damaged(e, err))
-	bump(&m.counters.Heals, 1)
+	m.discard(path, damagedReason(e, err))
+	addToCounter(&m.counters.Heals, 1)
 	return true
 }
 
-// verifyFile checks the open file of a copy, and releases it.
+// verifyFile compares the open file h with its copy's block checksums, and then releases h.
 func (m *Mirror) verifyFile(ctx context.Context, path objectstore.Path, h *local.OpenFile) error {
 	defer func() { _ = m.local.Files.Release(h) }()
-	blocks, err := m.local.Blocks(ctx, path, h.Entry)
+	blocks, err := m.local.ReadBlockSums(ctx, path, h.Entry)
 	if err != nil {
-		return local.Fail("verify the local copy", path, err)
+		return local.WrapError("verify the local copy", path, err)
 	}
 	buffer := m.local.Files.Buffer()
 	defer m.local.Files.Buffers.Put(buffer)
@@ -92,46 +91,47 @@ func (m *Mirror) verifyFile(ctx context.Context, path objectstore.Path, h *local
 		off := int64(i) * local.BlockSize
 		data := (*buffer)[:min(local.BlockSize, h.Entry.Size-off)]
 		if n, err := h.File.ReadAt(data, off); n < len(data) {
-			return local.Fail("verify the local copy", path, fmt.Errorf("block %d has %d of %d bytes: %w", i, n, len(data), err))
+			return local.WrapError("verify the local copy", path, fmt.Errorf("block %d has %d of %d bytes: %w", i, n, len(data), err))
 		}
 		if crc := crc32.Checksum(data, local.Castagnoli()); crc != want {
-			return local.Fail("verify the local copy", path, fmt.Errorf("block %d has CRC32C %08x, not %08x", i, crc, want))
+			return local.WrapError("verify the local copy", path, fmt.Errorf("block %d has CRC32C %08x, not %08x", i, crc, want))
 		}
 	}
 	return nil
 }
 
-// A copy's checksums are of the bytes that arrived, and so cannot show that those were wrong. This file
-// has the ways to find that out: before a download is installed, from a reader, and from the remote.
+// A copy's checksums are computed from the bytes that arrived, so they cannot reveal that those bytes were already
+// corrupt. Three mechanisms can: an Inspector before a download is installed, a reader's call of Mirror.Doubt, and
+// Mirror.VerifyRemote.
 
-// An Inspector knows a format that has checksums of its own. Its methods are called concurrently.
+// An Inspector verifies objects in a file format that has embedded checksums. Its methods are called concurrently.
 type Inspector interface {
-	// Knows reports whether the object at a path should have that format. It must be cheap.
+	// Knows reports whether the object at path is expected to be in the Inspector's format. It must be cheap.
 	Knows(path objectstore.Path) bool
-	// Inspect returns nil if all size bytes of an object agree with its checksums, and an error that
-	// matches errors.ErrUnsupported if it cannot tell. It passes on the errors of content. After any
-	// other error the object is read again, and kept only if the same bytes come.
+	// Inspect returns nil if all size bytes of content match their embedded checksums. If it cannot decide, it
+	// returns an error that matches errors.ErrUnsupported. It must return read errors of content unchanged or
+	// wrapped. After any other error, the mirror reads the object again, and keeps it only if the same bytes
+	// arrive.
 	Inspect(content io.ReaderAt, size int64) error
 }
 
-var errDoubted = errors.New("a reader has found wrong bytes in it")
+var errReportedCorrupt = errors.New("a reader has found wrong bytes in it")
 
-// Doubt drops the copy of a path because a reader has found its bytes wrong, and has it downloaded
-// again. It reports whether there was one. It does not wait for the download, and may be
-// called concurrently.
+// Doubt drops the local copy of path because a reader has found its bytes to be corrupt, and starts a new download.
+// It reports whether there was a copy. It does not wait for the download, and may be called concurrently.
 func (m *Mirror) Doubt(path objectstore.Path) bool {
-	m.drafts.Retire(path) // the bytes may have come from there
+	m.drafts.Retire(path) // the corrupt bytes may have come from the draft
 	e := m.local.Index.Get(path)
-	if e == nil || !m.discard(path, damaged(e, errDoubted)).had {
+	if e == nil || !m.discard(path, damagedReason(e, errReportedCorrupt)).hadCopy {
 		return false
 	}
-	bump(&m.counters.Heals, 1)
+	addToCounter(&m.counters.Heals, 1)
 	return true
 }
 
-// VerifyRemote is [Mirror.Verify] that also reads each object from the remote. It yields a [Local] for
-// a copy that differs, which matches objectstore.ErrNotFound if its object is gone. Other errors of the
-// remote say nothing about the copy, and are yielded as they are.
+// VerifyRemote is like [Mirror.Verify], but also reads each object from the remote and compares it with the copy.
+// It yields a [Local] for a copy that differs. That error matches objectstore.ErrNotFound if the object was
+// deleted. Other errors of the remote do not mean that the copy is bad, and are yielded unchanged.
 func (m *Mirror) VerifyRemote(ctx context.Context) iter.Seq2[objectstore.Path, error] {
 	return m.checkEach(ctx, func(ctx context.Context, path objectstore.Path) error {
 		e := m.local.Index.Get(path)
@@ -149,23 +149,23 @@ func (m *Mirror) VerifyRemote(ctx context.Context) iter.Seq2[objectstore.Path, e
 	})
 }
 
-// compareBytes compares the checksums of a copy with those of the remote's bytes.
+// compareBytes reads the object from the remote, and compares its block checksums with those of the local copy e.
 func (m *Mirror) compareBytes(ctx context.Context, path objectstore.Path, e *local.Entry) error {
 	const op = "compare the local copy"
-	ours, err := m.local.Blocks(ctx, path, e)
+	ours, err := m.local.ReadBlockSums(ctx, path, e)
 	if err != nil {
-		return local.Fail(op, path, err)
+		return local.WrapError(op, path, err)
 	}
-	retry := m.retry.AtMost(download.DetachedRetries)
+	retry := m.retry.WithMaxRetries(download.DetachedRetries)
 	for retries := 0; ; {
-		theirs, err := m.sumRemote(ctx, path, e)
+		theirs, err := m.remoteBlockSums(ctx, path, e)
 		switch {
 		case errors.Is(err, objectstore.ErrNotFound):
-			return local.Fail(op, path, fmt.Errorf("the remote no longer has it: %w", objectstore.ErrNotFound))
+			return local.WrapError(op, path, fmt.Errorf("the remote no longer has it: %w", objectstore.ErrNotFound))
 		case errors.Is(err, source.ErrReplaced):
-			return local.Fail(op, path, errors.New("the remote has another version"))
+			return local.WrapError(op, path, errors.New("the remote has another version"))
 		case err == nil && !slices.Equal(ours, theirs):
-			return local.Fail(op, path, errors.New("the remote has other bytes"))
+			return local.WrapError(op, path, errors.New("the remote has other bytes"))
 		case err == nil:
 			return nil
 		}
@@ -175,9 +175,9 @@ func (m *Mirror) compareBytes(ctx context.Context, path objectstore.Path, e *loc
 	}
 }
 
-// sumRemote reads the object of a copy, and returns the checksums of its blocks. The error is
-// source.ErrReplaced if it is another version.
-func (m *Mirror) sumRemote(ctx context.Context, path objectstore.Path, e *local.Entry) ([]uint32, error) {
+// remoteBlockSums reads the object at path from the remote, and returns the checksums of its blocks. The error is
+// source.ErrReplaced if the remote has another version than the copy e.
+func (m *Mirror) remoteBlockSums(ctx context.Context, path objectstore.Path, e *local.Entry) ([]uint32, error) {
 	var get source.Get
 	result, err := get.Open(ctx, m.remote, path, &objectstore.GetOptions{}, m.options.StallTimeout)
 	if err != nil {
@@ -188,13 +188,13 @@ func (m *Mirror) sumRemote(ctx context.Context, path objectstore.Path, e *local.
 		return nil, source.ErrReplaced
 	}
 	sums := local.NewSums(e.Size)
-	buffer := make([]byte, min(source.CopySize, e.Size))
-	for at := int64(0); at < e.Size; at = get.At {
-		n, err := get.ReadToEnd(buffer[:min(source.CopySize, e.Size-at)])
+	buffer := make([]byte, min(source.CopyBufferSize, e.Size))
+	for at := int64(0); at < e.Size; at = get.Offset {
+		n, err := get.ReadAndCheckEnd(buffer[:min(source.CopyBufferSize, e.Size-at)])
 		if err != nil {
 			return nil, err
 		}
 		sums.Write(buffer[:n], at)
 	}
-	return sums.Blocks(), nil
+	return sums.BlockSums(), nil
 }

@@ -28,80 +28,82 @@ func (m *Mirror) Put(ctx context.Context, path objectstore.Path, body objectstor
 	if options == nil {
 		options = &objectstore.PutOptions{}
 	}
-	leave, err := m.enter(objectstore.OpPut, path)
+	leave, err := m.beginCall(objectstore.OpPut, path)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
 	route, err := m.policy.PutRoute(path, options)
 	if err != nil {
-		return nil, m.fail(objectstore.OpPut, path, &PolicyError{path, err})
+		return nil, m.wrapError(objectstore.OpPut, path, &PolicyError{path, err})
 	}
 	switch route {
 	case WriteRemote:
 		result, err := m.remote.Put(ctx, path, body, options)
-		m.supersede(ctx, path, result, err)
+		m.dropSupersededCopy(ctx, path, result, err)
 		return result, err
 	case WriteObserve:
 		return m.putObserved(ctx, path, body, options)
 	case WriteMirror:
 		return m.putMirrored(ctx, path, body, options)
 	default:
-		return nil, m.fail(objectstore.OpPut, path, &PolicyError{path, fmt.Errorf("%v does not exist", route)})
+		return nil, m.wrapError(objectstore.OpPut, path, &PolicyError{path, fmt.Errorf("%v does not exist", route)})
 	}
 }
 
-// putObserved writes to the remote and then shows the policy the payload.
+// putObserved writes to the remote, and then passes the payload to Policy.Observe.
 func (m *Mirror) putObserved(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	data, err := body.ReadAll()
 	if err != nil {
-		return nil, m.fail(objectstore.OpPut, path, err)
+		return nil, m.wrapError(objectstore.OpPut, path, err)
 	}
 	result, err := m.remote.Put(ctx, path, objectstore.Bytes(data), options)
-	m.supersede(ctx, path, result, err)
+	m.dropSupersededCopy(ctx, path, result, err)
 	if err != nil {
 		return nil, err
 	}
 	if err := m.observe(ctx, path, data); err != nil {
-		return nil, m.committed(objectstore.OpPut, path, result, err)
+		return nil, m.committedError(objectstore.OpPut, path, result, err)
 	}
 	return result, nil
 }
 
-// committed counts a write that the remote has and returns its error.
-func (m *Mirror) committed(op string, path objectstore.Path, result *objectstore.PutResult, cause error) error {
-	bump(&m.counters.WriteCommitted, 1)
-	return m.fail(op, path, &WriteCommitted{path, cause, *result})
+// committedError counts and returns the WriteCommitted error for a write that succeeded in the remote, but then
+// failed locally.
+func (m *Mirror) committedError(op string, path objectstore.Path, result *objectstore.PutResult, cause error) error {
+	addToCounter(&m.counters.WriteCommitted, 1)
+	return m.wrapError(op, path, &WriteCommitted{path, cause, *result})
 }
 
 // putMirrored writes to the remote and a temporary file at the same time, and
 // installs the file once the remote has the object.
 func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	if err := body.Validate(); err != nil {
-		return nil, m.fail(objectstore.OpPut, path, err)
+		return nil, m.wrapError(objectstore.OpPut, path, err)
 	}
-	turn, err := m.beginWrite(ctx, path)
-	if errors.Is(err, errBusy) {
+	lock, err := m.beginWrite(ctx, path)
+	if errors.Is(err, errPathBusy) {
 		result, err := m.remote.Put(ctx, path, body, options)
-		m.afterOvertaking(ctx, path, result, err)
+		m.afterUnlockedWrite(ctx, path, result, err)
 		return result, err
 	}
 	if err != nil {
-		return nil, m.fail(objectstore.OpPut, path, err)
+		return nil, m.wrapError(objectstore.OpPut, path, err)
 	}
-	defer turn.end()
-	room := reservation{m: m}
-	turn.hold(room.Release)
-	if !room.GrowTo(body.Size()) {
-		return m.putWithoutCopy(ctx, turn, body, options)
+	defer lock.release()
+	space := reservation{m: m}
+	lock.addCleanup(space.Release)
+	if !space.GrowTo(body.Size()) {
+		return m.putWithoutCopy(ctx, lock, body, options)
 	}
 	s, err := m.local.Stage(ctx, path)
-	if err != nil && !local.IsFailure(err) {
-		return nil, m.fail(objectstore.OpPut, path, err)
+	if err != nil && !local.IsDiskError(err) {
+		return nil, m.wrapError(objectstore.OpPut, path, err)
 	}
-	tee := &tee{to: s, sums: local.NewSums(body.Size()), err: err} // a file that can't be made is reported in the end
+	// A failure to create the file is reported after the remote write.
+	tee := &localTee{file: s, sums: local.NewSums(body.Size()), err: err}
 	if s != nil {
-		turn.hold(s.Discard)
+		lock.addCleanup(s.Discard)
 	}
 	var result *objectstore.PutResult
 	err = tee.send(body, func(body objectstore.Body) (err error) {
@@ -109,34 +111,35 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 		return err
 	})
 	if err != nil {
-		m.afterFailedWrite(ctx, turn, options.Mode, err)
-		return nil, m.fail(objectstore.OpPut, path, err)
+		m.afterFailedWrite(ctx, lock, options.Mode, err)
+		return nil, m.wrapError(objectstore.OpPut, path, err)
 	}
 	md := local.Metadata{Size: body.Size(), Attributes: options.Attributes.Clone(), Sums: tee.sums}
-	m.describeWritten(ctx, path, &md, result, result.MoreHeaders)
-	err = turn.finish(ctx, func(ctx context.Context) error {
+	m.fillWrittenMetadata(ctx, path, &md, result, result.MoreHeaders)
+	err = lock.finish(ctx, func(ctx context.Context) error {
 		return m.finishWrite(ctx, path, s, md, tee.err)
 	})
 	if err != nil {
-		return nil, m.committed(objectstore.OpPut, path, result, err)
+		return nil, m.committedError(objectstore.OpPut, path, result, err)
 	}
 	return result, nil
 }
 
-// putWithoutCopy writes an object that the policy has no room for.
-func (m *Mirror) putWithoutCopy(ctx context.Context, turn *writeTurn, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
-	result, err := m.remote.Put(ctx, turn.path, body, options)
+// putWithoutCopy writes an object to the remote only, because the policy has no capacity for a local copy. It drops
+// any older copy.
+func (m *Mirror) putWithoutCopy(ctx context.Context, lock *writePathLock, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
+	result, err := m.remote.Put(ctx, lock.path, body, options)
 	if err != nil {
-		m.afterFailedWrite(ctx, turn, options.Mode, err)
-		return nil, m.fail(objectstore.OpPut, turn.path, err)
+		m.afterFailedWrite(ctx, lock, options.Mode, err)
+		return nil, m.wrapError(objectstore.OpPut, lock.path, err)
 	}
-	turn.dropCopy(ctx)
+	lock.dropCopy(ctx)
 	return result, nil
 }
 
-// describeWritten adds to the metadata of a copy what the remote has answered to its write. With
-// ask it makes a HEAD too, since the remote knows more of the object than it has said.
-func (m *Mirror) describeWritten(ctx context.Context, path objectstore.Path, md *local.Metadata, result *objectstore.PutResult, ask bool) {
+// fillWrittenMetadata fills md from the remote's response to a write. If ask or Options.DescribeWrites is set, it
+// also sends a HEAD, since the write's response lacks some of the object's metadata.
+func (m *Mirror) fillWrittenMetadata(ctx context.Context, path objectstore.Path, md *local.Metadata, result *objectstore.PutResult, ask bool) {
 	md.Modified, md.ETag, md.Version, md.Headers = m.options.Clock.Now(), result.ETag, result.Version, result.Headers
 	if !ask && !m.options.DescribeWrites {
 		return
@@ -147,55 +150,55 @@ func (m *Mirror) describeWritten(ctx context.Context, path objectstore.Path, md 
 	}
 }
 
-// finishWrite installs the local copy of a write that the remote has, unless
-// the copy failed already. The path's turn is held.
-func (m *Mirror) finishWrite(ctx context.Context, path objectstore.Path, s *local.Staged, md local.Metadata, failed error) error {
+// finishWrite installs the staged copy of a write that the remote has accepted. If failed is not nil, writing the
+// copy has already failed, and finishWrite only cleans up. The caller holds the path lock.
+func (m *Mirror) finishWrite(ctx context.Context, path objectstore.Path, s *local.StagedCopy, md local.Metadata, failed error) error {
 	if failed == nil {
 		failed = s.Flush(ctx)
 	}
 	if failed == nil {
-		s.OfWrite = true
+		s.IsFromWrite = true
 		_, failed = s.Install(ctx, md)
 	}
 	if errors.Is(failed, local.ErrRevoked) {
-		return nil // a later write has overtaken it
+		return nil // a later write or delete has superseded this write
 	}
-	m.noteOutcome(path, md.Size, failed)
+	m.recordCopyOutcome(path, md.Size, failed)
 	if failed != nil {
-		m.discard(path, reason{cause: outdated})
-		m.keeper.failed(path, failed)
+		m.discard(path, discardReason{cause: causeOutdated})
+		m.retention.recordFailure(path, failed)
 		return failed
 	}
-	bump(&m.counters.MirrorWrites, 1)
+	addToCounter(&m.counters.MirrorWrites, 1)
 	return nil
 }
 
-// tee copies a body to the local disk while the remote reads it. A local
-// failure does not disturb the remote.
-type tee struct {
-	to    *local.Staged
-	start int64         // of the body in that file
-	stop  chan struct{} // closed when the copy is no longer of use
-	sums  *local.Sums
-	at    int64
-	err   error // a Local, or that of the body
+// localTee copies a request body to a temporary file while the body is sent to the remote. A local failure does not
+// affect the remote write.
+type localTee struct {
+	file   *local.StagedCopy
+	start  int64         // file offset of the body's first byte
+	stop   chan struct{} // closed when the remote write has failed, to stop the copy
+	sums   *local.Sums
+	copied int64
+	err    error // a Local, or an error from reading the body
 }
 
-// send copies the body while put sends it to the remote. It returns put's
-// error; the copy's is in t.err.
-func (t *tee) send(body objectstore.Body, put func(objectstore.Body) error) error {
+// send copies body to the local file while put sends it to the remote. It returns put's error. The error of the
+// local copy is stored in t.err.
+func (t *localTee) send(body objectstore.Body, put func(objectstore.Body) error) error {
 	t.stop = make(chan struct{})
 	if !body.Replayable() {
-		// What is read for the remote is copied on the way.
+		// The body can be read only once, so copy the bytes as the remote reads them.
 		err := put(objectstore.Stream(io.TeeReader(body.Open(), t), body.Size()))
-		t.check(body.Size())
+		t.checkLength(body.Size())
 		return err
 	}
 	copied := make(chan struct{})
 	go func() {
 		defer close(copied)
 		t.copy(body.Open())
-		t.check(body.Size())
+		t.checkLength(body.Size())
 	}()
 	err := put(body)
 	if err != nil {
@@ -205,16 +208,16 @@ func (t *tee) send(body objectstore.Body, put func(objectstore.Body) error) erro
 	return err
 }
 
-// copy copies r until its end or stop.
-func (t *tee) copy(r io.Reader) {
+// copy copies r to the local file until r ends, an error occurs, or t.stop is closed.
+func (t *localTee) copy(r io.Reader) {
 	if whole, ok := r.(io.WriterTo); ok {
-		// The bytes are in memory already: no need to copy them again.
+		// The bytes are already in memory, so write them without an intermediate buffer.
 		if _, err := whole.WriteTo(t); err != nil && t.err == nil {
 			t.err = err
 		}
 		return
 	}
-	buffer := make([]byte, source.CopySize)
+	buffer := make([]byte, source.CopyBufferSize)
 	for t.err == nil {
 		n, err := r.Read(buffer)
 		_, _ = t.Write(buffer[:n])
@@ -227,19 +230,19 @@ func (t *tee) copy(r io.Reader) {
 	}
 }
 
-// Write implements io.Writer: it never fails, since the remote must get its
-// bytes all the same.
-func (t *tee) Write(p []byte) (int, error) {
+// Write implements io.Writer. It stores any failure in t.err and never returns an error, because the remote must
+// still receive the whole body.
+func (t *localTee) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0 && t.err == nil; {
 		select {
 		case <-t.stop:
-			t.err = errStopped
+			t.err = errRemoteWriteFailed
 		default:
-			piece := rest[:min(source.CopySize, len(rest))]
+			piece := rest[:min(source.CopyBufferSize, len(rest))]
 			t.err = t.write(piece)
 			if t.err == nil {
-				t.sums.Write(piece, t.at)
-				t.at += int64(len(piece))
+				t.sums.Write(piece, t.copied)
+				t.copied += int64(len(piece))
 			}
 			rest = rest[len(piece):]
 		}
@@ -247,87 +250,91 @@ func (t *tee) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// write writes the next bytes, unless the disk has fallen behind.
-func (t *tee) write(p []byte) error {
-	if err := t.to.CheckPace(); err != nil {
+// write appends p to the local file. It fails if the disk is too slow for the transfer.
+func (t *localTee) write(p []byte) error {
+	if err := t.file.CheckDiskSpeed(); err != nil {
 		return err
 	}
-	return t.to.Write(p, t.start+t.at)
+	return t.file.Write(p, t.start+t.copied)
 }
 
-var errStopped = errors.New("the remote did not accept the object")
+var errRemoteWriteFailed = errors.New("the remote did not accept the object")
 
-func (t *tee) check(size int64) {
-	if t.err == nil && t.at != size {
-		t.err = fmt.Errorf("%d of %d bytes reached the local copy: %w", t.at, size, io.ErrUnexpectedEOF)
+// checkLength sets t.err if the number of bytes copied differs from size.
+func (t *localTee) checkLength(size int64) {
+	if t.err == nil && t.copied != size {
+		t.err = fmt.Errorf("%d of %d bytes reached the local copy: %w", t.copied, size, io.ErrUnexpectedEOF)
 	}
 }
 
-// writeTurn is the turn of a mirrored write on its path, and what is held with it. With
-// Options.MaxCopyDelay it may outlast the write, whose copy then trails.
-type writeTurn struct {
-	m    *Mirror
-	path objectstore.Path
-	held []func() // each gives something back
+// writePathLock is the path lock of a mirrored write, with the resources to release together with the lock. With
+// Options.MaxCopyDelay it may be held after the write has returned, while the local copy is finished in the
+// background.
+type writePathLock struct {
+	m        *Mirror
+	path     objectstore.Path
+	cleanups []func() // run by release, in reverse order
 }
 
-// beginWrite waits for the turn of a write. The caller ends it.
-func (m *Mirror) beginWrite(ctx context.Context, path objectstore.Path) (*writeTurn, error) {
-	m.mark(path)
-	release, err := m.takeTurn(ctx, order.Write, path)
+// beginWrite waits for the path lock for a mirrored write. The caller must release the result.
+func (m *Mirror) beginWrite(ctx context.Context, path objectstore.Path) (*writePathLock, error) {
+	m.ensureStaleMarker(path)
+	release, err := m.lockPaths(ctx, order.Write, path)
 	if err != nil {
 		return nil, err
 	}
-	return &writeTurn{m, path, []func(){release}}, nil
+	return &writePathLock{m, path, []func(){release}}, nil
 }
 
-// hold has a function called at the end, before those that were given earlier.
-func (t *writeTurn) hold(giveBack func()) { t.held = append(t.held, giveBack) }
+// addCleanup registers a function for release to call. Like deferred calls, cleanups run in reverse order.
+func (t *writePathLock) addCleanup(cleanup func()) { t.cleanups = append(t.cleanups, cleanup) }
 
-// end ends the turn, unless finish has passed it on.
-func (t *writeTurn) end() {
-	for _, giveBack := range slices.Backward(t.held) {
-		giveBack()
+// release runs the cleanups and releases the path lock. It does nothing if finish has passed them to its background
+// goroutine.
+func (t *writePathLock) release() {
+	for _, cleanup := range slices.Backward(t.cleanups) {
+		cleanup()
 	}
 }
 
-// finish runs the local rest of a write that the remote has, and returns its error. If that takes too
-// long, it returns nil, and install goes on with the turn. Its context then ends if another operation
-// needs the path.
-func (t *writeTurn) finish(ctx context.Context, install func(context.Context) error) error {
+// finish runs install, the local work that remains after the remote write, and returns its error. If install takes
+// longer than Options.MaxCopyDelay, finish returns nil, and install continues in the background with the path lock.
+// From then on, install's context is canceled if another operation needs the path.
+func (t *writePathLock) finish(ctx context.Context, install func(context.Context) error) error {
 	m, path := t.m, t.path
-	ctx = context.WithoutCancel(ctx) // giving up now would leave the write half done
+	ctx = context.WithoutCancel(ctx) // canceling now would leave the write half done
 	if m.options.MaxCopyDelay == 0 || !m.gate.enter() {
 		return install(ctx)
 	}
-	// Once the write has returned, no read may get what it has replaced.
+	// The write may return before install ends, so hide the old draft and copy now. No later read may get the
+	// replaced version.
 	m.drafts.Retire(path)
-	m.dropped.add(path)
-	m.evictions.forget(path, "")
+	m.droppedPaths.add(path)
+	m.evictions.hideUnlessETag(path, "")
 
-	rest := &writeTurn{m, path, t.held}
-	t.held = nil
-	ctx, giveUp := context.WithCancelCause(ctx)
-	var failure error // of a copy that has not trailed
-	done, trails := make(chan struct{}), make(chan struct{})
-	endTrail := m.local.Disk.Trail(func() {
-		m.keeper.note(path)
-		m.ordering.YieldBy(path, func() { giveUp(stall.ErrBehind) })
-		close(trails)
+	rest := &writePathLock{m, path, t.cleanups}
+	t.cleanups = nil
+	ctx, cancelInstall := context.WithCancelCause(ctx)
+	var failure error // install's error, if install ended while finish was still waiting
+	done, detached := make(chan struct{}), make(chan struct{})
+	stopCopyTimer := m.local.Disk.StartCopyTimer(func() {
+		m.retention.trackMissing(path)
+		m.queues.OnContention(path, func() { cancelInstall(stall.ErrTooSlow) })
+		close(detached)
 	})
 	go func() {
 		defer m.gate.leave()
-		defer giveUp(nil)
+		defer cancelInstall(nil)
 		defer close(done)
-		defer rest.end()
+		defer rest.release()
 		err := install(ctx)
-		endTrail()
-		if errors.Is(err, stall.ErrBehind) && ctx.Err() == nil {
-			m.downloads.Launch(path, download.Demand{Background: true, Detached: true})
+		stopCopyTimer()
+		if errors.Is(err, stall.ErrTooSlow) && ctx.Err() == nil {
+			m.downloads.Launch(path, download.Request{Background: true, Detached: true})
 		}
 		select {
-		case <-trails:
-			m.noteTrailed(ctx, path, err)
+		case <-detached:
+			m.afterAsyncInstall(ctx, path, err)
 		default:
 			failure = err
 		}
@@ -335,22 +342,25 @@ func (t *writeTurn) finish(ctx context.Context, install func(context.Context) er
 	select {
 	case <-done:
 		return failure
-	case <-trails:
+	case <-detached:
 		return nil
 	}
 }
 
-// dropCopy is finish for a write that leaves no copy.
-func (t *writeTurn) dropCopy(ctx context.Context) {
-	_ = t.finish(ctx, func(context.Context) error { // a failure is logged, and tried again
-		return t.m.discard(t.path, reason{cause: outdated}).err
+// dropCopy removes the path's old local copy after a write that produces no new copy. It waits for the disk no
+// longer than finish does.
+func (t *writePathLock) dropCopy(ctx context.Context) {
+	_ = t.finish(ctx, func(context.Context) error { // a failed removal is logged and retried later
+		return t.m.discard(t.path, discardReason{cause: causeOutdated}).err
 	})
 }
 
-// noteTrailed follows the work on a copy whose write has returned. The path's turn is held.
-func (m *Mirror) noteTrailed(ctx context.Context, path objectstore.Path, err error) {
-	// An answer that showed a newer version meanwhile has found no copy to drop.
-	if m.confirms(path) {
+// afterAsyncInstall handles the result of an installation that ended after its write had returned. The caller holds
+// the path lock.
+func (m *Mirror) afterAsyncInstall(ctx context.Context, path objectstore.Path, err error) {
+	// A response may have shown a newer version meanwhile, when there was no copy to drop. So the new copy needs a
+	// confirmation.
+	if m.needsConfirmation(path) {
 		m.local.Index.SetTrust(m.local.Index.Get(path), local.Unconfirmed)
 	}
 	if err != nil && ctx.Err() == nil {
@@ -358,27 +368,26 @@ func (m *Mirror) noteTrailed(ctx context.Context, path objectstore.Path, err err
 	}
 }
 
-// Mirrored paths are written once (RFC 0034, Guarantees). When one is
-// overwritten all the same, no local copy may stay that the remote no longer
-// has, however the write ended:
+// Mirrored paths should be written once (RFC 0034, Guarantees). If a path is overwritten anyway, no local copy of a
+// replaced version may remain, however the write ended:
 //
-//   - After a write that succeeded, only a copy with the ETag of its result
-//     stays, if it has the remote's attributes: an ETag may be of the bytes alone.
-//   - After one whose condition was refused, only a copy with the remote's
-//     current ETag: the refusal may answer a driver's second attempt, after the
-//     first was stored.
-//   - After a plain refusal of the write or its connection, the copy stays.
-//   - After any other failure none stays: the remote may have stored the
-//     object, and only the answer was lost.
+//   - After a successful write, a copy is retained only if it has the ETag of the write's result and the remote's
+//     attributes. The attributes matter because an ETag may depend on the bytes alone.
+//   - After a failed condition, a copy is retained only if it has the remote's current ETag. The failure may come
+//     from a driver's second attempt, after the first attempt was stored.
+//   - After a definite refusal of the write or its connection, the copy is retained.
+//   - After any other failure, no copy is retained. The remote may have stored the object, and only the response
+//     was lost.
 //
-// The remote may also apply a failed write later, when the old version has a new copy. So with
-// Options.ConfirmRecovered, every read of the path is confirmed for settleTime.
+// The remote may also apply a failed write later, after the old version has been downloaded again. So with
+// Options.ConfirmRecovered, every read of the path is confirmed with the remote for lateWriteWindow.
 
-// settleTime is how long a failed write may still be applied. S3 accepts a signature for so long.
-const settleTime = 15 * time.Minute
+// lateWriteWindow is how long after a failed write the remote may still apply that write. S3 accepts a request
+// signature for this long.
+const lateWriteWindow = 15 * time.Minute
 
-// isRefusal reports whether a write that ended with err is known to have changed nothing.
-func isRefusal(err error) bool {
+// isDefiniteRefusal reports whether a write that ended with err is known to have changed nothing in the remote.
+func isDefiniteRefusal(err error) bool {
 	if err == nil || errors.Is(err, retry.ErrAmbiguous) {
 		return false
 	}
@@ -390,25 +399,26 @@ func isRefusal(err error) bool {
 			return true
 		}
 	}
-	return false // a failed dial may be that of a driver's second attempt
+	return false // even a failed dial may be a driver's second attempt, after the first was sent
 }
 
-// isUnsettled reports whether reads must allow for a write that ended with err to be applied later.
-func (m *Mirror) isUnsettled(path objectstore.Path, err error) bool {
+// mayApplyLater reports whether the remote may still apply a write that ended with err, so that reads of path must
+// allow for it. It is false for paths to which Options.ConfirmRecovered does not apply.
+func (m *Mirror) mayApplyLater(path objectstore.Path, err error) bool {
 	pending := objectstore.MayTakeEffect(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, retry.ErrAmbiguous)
-	return m.confirms(path) && pending && !isRefusal(err)
+	return m.needsConfirmation(path) && pending && !isDefiniteRefusal(err)
 }
 
-// noteUnsettled follows every write or delete of path that may have failed.
-func (m *Mirror) noteUnsettled(path objectstore.Path, err error) {
-	if m.isUnsettled(path, err) {
-		m.local.Index.SuspectUntil(path, m.options.Clock.Now().Add(settleTime))
+// suspectIfMayApplyLater makes reads of path confirm their copy for lateWriteWindow, if the write or delete that
+// ended with err may still be applied.
+func (m *Mirror) suspectIfMayApplyLater(path objectstore.Path, err error) {
+	if m.mayApplyLater(path, err) {
+		m.local.Index.SuspectUntil(path, m.options.Clock.Now().Add(lateWriteWindow))
 	}
 }
 
-// validETag returns the ETag that a local copy of path must have to match the
-// remote's object, after a write of it ended with result and err. It is empty
-// when no copy will do.
+// validETag returns the ETag that a local copy of path must have to be current, after a write ended with result and
+// err. It returns "" if no copy can be trusted.
 func (m *Mirror) validETag(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) string {
 	switch {
 	case err == nil && m.hasOlderAttributes(ctx, path, result.ETag):
@@ -418,7 +428,7 @@ func (m *Mirror) validETag(ctx context.Context, path objectstore.Path, result *o
 	case !errors.Is(err, objectstore.ErrAlreadyExists) && !errors.Is(err, objectstore.ErrPrecondition):
 		return ""
 	}
-	// One attempt: if the remote doesn't answer, the copy is dropped.
+	// Make only one attempt. If the HEAD fails, the copy is dropped.
 	now, err := m.headOnce(ctx, path, objectstore.Extensions{})
 	if err != nil {
 		return ""
@@ -426,95 +436,100 @@ func (m *Mirror) validETag(ctx context.Context, path objectstore.Path, result *o
 	return now.Meta.ETag
 }
 
-// hasOlderAttributes reports whether path has a local copy with an ETag, whose attributes are
-// not known to be the remote's. Those of the write do not tell: a remote adds its defaults.
+// hasOlderAttributes reports whether path has a local copy with this etag whose attributes may differ from the
+// remote's. It asks with a HEAD, since the remote adds defaults to the attributes of a write.
 func (m *Mirror) hasOlderAttributes(ctx context.Context, path objectstore.Path, etag string) bool {
 	e := m.local.Index.Get(path)
-	if e == nil || !e.IsOf(etag) {
+	if e == nil || !e.HasETag(etag) {
 		return false
 	}
 	now, err := m.headOnce(ctx, path, objectstore.Extensions{})
 	return err != nil || !now.Attributes.Equal(*cmp.Or(e.Attributes, &objectstore.Attributes{}))
 }
 
-// afterFailedWrite drops the local copy of path after a remote write of it that
-// failed, unless the copy is known to be right.
-func (m *Mirror) afterFailedWrite(ctx context.Context, turn *writeTurn, mode objectstore.PutMode, err error) {
-	path := turn.path
+// afterFailedWrite drops the local copy after a mirrored write has failed in the remote, unless the copy is known
+// to be current.
+func (m *Mirror) afterFailedWrite(ctx context.Context, lock *writePathLock, mode objectstore.PutMode, err error) {
+	path := lock.path
 	e := m.local.Index.Get(path)
-	if mode == objectstore.Create && m.isUnsettled(path, err) {
-		m.local.Index.SetTrust(e, local.Unconfirmed) // it replaces nothing, unless another client has deleted the object
+	if mode == objectstore.Create && m.mayApplyLater(path, err) {
+		// A create-only write cannot replace the object, unless another client has deleted the object first. So one
+		// confirmation is enough.
+		m.local.Index.SetTrust(e, local.Unconfirmed)
 		return
 	}
-	m.noteUnsettled(path, err)
-	if e == nil || isRefusal(err) || e.IsOf(m.validETag(ctx, path, nil, err)) {
+	m.suspectIfMayApplyLater(path, err)
+	if e == nil || isDefiniteRefusal(err) || e.HasETag(m.validETag(ctx, path, nil, err)) {
 		return
 	}
 	m.logger.Warn("dropping local copy after failed write", "path", path, "error", err)
-	turn.dropCopy(ctx)
+	lock.dropCopy(ctx)
 }
 
-// supersede makes sure that no local copy of path stays that a remote write has
-// replaced; the write ended with result and err and took no turn. Reads that
-// begin later don't see such a copy. When ctx ends it returns at once, and the
-// removal goes on.
-func (m *Mirror) supersede(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) {
-	m.noteUnsettled(path, err)
-	if isRefusal(err) || !m.mayHaveCopy(path) {
+// dropSupersededCopy drops a local copy of path that a remote write may have replaced. The write ran without the
+// path lock, and ended with result and err. Reads that begin after the call do not see such a copy. If ctx ends,
+// the call returns at once, and the removal continues in the background.
+func (m *Mirror) dropSupersededCopy(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) {
+	m.suspectIfMayApplyLater(path, err)
+	if isDefiniteRefusal(err) || !m.invalidateDraftAndCheckCopy(path) {
 		return
 	}
 	etag := m.validETag(ctx, path, result, err)
-	if e := m.local.Index.Get(path); e != nil && !e.IsOf(etag) {
+	if e := m.local.Index.Get(path); e != nil && !e.HasETag(etag) {
 		m.logger.Warn("dropping local copy of overwritten object", "path", path, "error", err)
 	}
 	m.evictions.supersede(ctx, path, etag)
 }
 
-// afterOvertaking follows a mirrored write whose turn did not come. Its copy is downloaded.
-func (m *Mirror) afterOvertaking(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) {
-	m.dropped.add(path)
-	m.supersede(ctx, path, result, err)
-	m.keeper.note(path)
+// afterUnlockedWrite handles a mirrored write that went to the remote only, because its wait for the path lock
+// timed out. It drops the old copy, and downloads the new object in the background.
+func (m *Mirror) afterUnlockedWrite(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) {
+	m.droppedPaths.add(path)
+	m.dropSupersededCopy(ctx, path, result, err)
+	m.retention.trackMissing(path)
 	if err == nil {
-		m.downloads.Launch(path, download.Demand{Background: true, Detached: true})
+		m.downloads.Launch(path, download.Request{Background: true, Detached: true})
 	}
 }
 
-// Invalidate tells the mirror of a request that went past it, may have changed the object at path,
-// and has ended with err. Unless err is a plain refusal, such as objectstore.ErrPermissionDenied,
-// no read that begins later gets the copy. When ctx ends it returns at once, and the removal goes on.
+// Invalidate notifies the mirror of a request that bypassed it, may have changed the object at path, and has ended
+// with err. No read that begins later gets the local copy, unless err is a definite refusal such as
+// objectstore.ErrPermissionDenied. If ctx ends, Invalidate returns at once, and the removal continues in the
+// background.
 func (m *Mirror) Invalidate(ctx context.Context, path objectstore.Path, err error) {
-	if isRefusal(err) || !m.gate.enter() {
+	if isDefiniteRefusal(err) || !m.gate.enter() {
 		return
 	}
 	defer m.gate.leave()
-	m.noteUnsettled(path, err)
-	if m.mayHaveCopy(path) {
+	m.suspectIfMayApplyLater(path, err)
+	if m.invalidateDraftAndCheckCopy(path) {
 		m.evictions.supersede(ctx, path, "")
 	}
-	m.keeper.note(path)
+	m.retention.trackMissing(path)
 }
 
-// Deleted is [Mirror.Invalidate] for a request that is known to have deleted the object.
+// Deleted notifies the mirror that a request which bypassed it has deleted the object at path. It drops the local
+// copy like [Mirror.Invalidate], and does not schedule a new download.
 func (m *Mirror) Deleted(ctx context.Context, path objectstore.Path) {
 	m.Invalidate(ctx, path, nil)
-	m.keeper.deleted(path)
+	m.retention.recordDeleted(path)
 }
 
-// mayHaveCopy retires the draft of a path whose object has changed, and reports whether the path
-// has a copy, or an operation that may bring one.
-func (m *Mirror) mayHaveCopy(path objectstore.Path) bool {
+// invalidateDraftAndCheckCopy is called after the object at path has changed. It retires the path's draft, and
+// creates the stale marker file if necessary. It reports whether the path has a local copy, or an operation that
+// may install a copy.
+func (m *Mirror) invalidateDraftAndCheckCopy(path objectstore.Path) bool {
 	m.drafts.Retire(path)
-	m.mark(path)
-	return !m.hasNothingOf(path)
+	m.ensureStaleMarker(path)
+	return !m.hasNoCopyOrOperation(path)
 }
 
-// hasNothingOf reports whether a path has neither a copy nor an operation.
-func (m *Mirror) hasNothingOf(path objectstore.Path) bool {
-	return m.ordering.IsIdle(path, func() bool { return !m.local.Contains(path) })
+// hasNoCopyOrOperation reports whether path has neither a local copy nor a running or queued operation.
+func (m *Mirror) hasNoCopyOrOperation(path objectstore.Path) bool {
+	return m.queues.IsIdleAnd(path, func() bool { return !m.local.Contains(path) })
 }
 
-// remoteUpload is an upload to the remote only.
+// remoteUpload is a multipart upload that goes to the remote only. Its completion drops any superseded local copy.
 type remoteUpload struct {
 	objectstore.Upload
 	m    *Mirror
@@ -522,42 +537,41 @@ type remoteUpload struct {
 }
 
 func (u *remoteUpload) Complete(ctx context.Context) (*objectstore.PutResult, error) {
-	leave, err := u.m.enter(objectstore.OpCompleteMultipart, u.path)
+	leave, err := u.m.beginCall(objectstore.OpCompleteMultipart, u.path)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
 	result, err := u.Upload.Complete(ctx)
-	u.m.supersede(ctx, u.path, result, err)
+	u.m.dropSupersededCopy(ctx, u.path, result, err)
 	return result, err
 }
 
-// maxBulk is how many paths a bulk delete takes turns on at a time.
-const maxBulk = 1000
+// maxBulkDelete is how many paths DeleteAll locks and deletes in one batch.
+const maxBulkDelete = 1000
 
-// Delete implements objectstore.Store. It waits for the path's turn, so that
-// it doesn't overtake an earlier write, and then deletes the remote object and
-// the local copy in parallel. A failure of one does not affect the other; the
-// remote's error is returned before a [Local]. With Options.MaxCopyDelay it takes no turn, and
-// waits no longer than that for the disk.
+// Delete implements objectstore.Store. It waits for earlier operations on the path, so that it does not overtake an
+// earlier write. It then deletes the remote object and the local copy in parallel. A failure of one does not affect
+// the other, and the remote's error takes precedence over a [Local]. With Options.MaxCopyDelay, Delete does not
+// wait for earlier operations, and waits at most that long for the disk.
 func (m *Mirror) Delete(ctx context.Context, path objectstore.Path) error {
-	leave, err := m.enter(objectstore.OpDelete, path)
+	leave, err := m.beginCall(objectstore.OpDelete, path)
 	if err != nil {
 		return err
 	}
 	defer leave()
-	if m.local.Disk.Trails() {
+	if m.local.Disk.IsAsync() {
 		err := m.remote.Delete(ctx, path)
 		m.afterDelete(ctx, path, err)
 		return err
 	}
-	release, err := m.takeTurn(ctx, order.Delete, path)
+	release, err := m.lockPaths(ctx, order.Delete, path)
 	if err != nil {
-		return m.fail(objectstore.OpDelete, path, err)
+		return m.wrapError(objectstore.OpDelete, path, err)
 	}
 	defer release()
 	removed := make(chan error, 1)
-	go func() { removed <- m.discard(path, reason{cause: outdated}).err }()
+	go func() { removed <- m.discard(path, discardReason{cause: causeOutdated}).err }()
 	err = m.remote.Delete(ctx, path)
 	localErr := <-removed
 	m.afterDelete(ctx, path, err)
@@ -565,24 +579,25 @@ func (m *Mirror) Delete(ctx context.Context, path objectstore.Path) error {
 	case err != nil:
 		return err
 	case localErr != nil:
-		return m.fail(objectstore.OpDelete, path, localErr)
+		return m.wrapError(objectstore.OpDelete, path, localErr)
 	}
 	return nil
 }
 
-// afterDelete follows the remote's delete. If that took no turn, it drops the copy.
+// afterDelete updates the mirror's state after a remote delete that ended with err. With Options.MaxCopyDelay the
+// delete ran without the path lock, so afterDelete also drops the local copy.
 func (m *Mirror) afterDelete(ctx context.Context, path objectstore.Path, err error) {
-	m.noteUnsettled(path, err)
-	if m.local.Disk.Trails() && m.mayHaveCopy(path) {
-		m.dropped.remove(path)
+	m.suspectIfMayApplyLater(path, err)
+	if m.local.Disk.IsAsync() && m.invalidateDraftAndCheckCopy(path) {
+		m.droppedPaths.remove(path)
 		m.evictions.supersede(ctx, path, "")
 	}
-	if isGone(err) {
-		m.keeper.deleted(path)
+	if isNilOrNotFound(err) {
+		m.retention.recordDeleted(path)
 	}
 }
 
-// DeleteAll implements objectstore.BulkDeleter, in bulk where the remote does.
+// DeleteAll implements objectstore.BulkDeleter. It uses the remote's bulk delete if there is one.
 func (m *Mirror) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path]) iter.Seq2[objectstore.Path, error] {
 	return func(yield func(objectstore.Path, error) bool) {
 		var batch []objectstore.Path
@@ -592,7 +607,7 @@ func (m *Mirror) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path]
 			return m.deleteBatch(ctx, batch, yield)
 		}
 		for path := range paths {
-			if seen[path] || len(batch) == maxBulk {
+			if seen[path] || len(batch) == maxBulkDelete {
 				if !flush() {
 					return
 				}
@@ -606,8 +621,7 @@ func (m *Mirror) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path]
 	}
 }
 
-// deleteBatch deletes different paths. It returns false when the consumer
-// stops.
+// deleteBatch deletes distinct paths, and yields the result for each. It returns false if yield does.
 func (m *Mirror) deleteBatch(ctx context.Context, paths []objectstore.Path, yield func(objectstore.Path, error) bool) bool {
 	errs := m.deleteTogether(ctx, paths)
 	for _, path := range paths {
@@ -618,30 +632,30 @@ func (m *Mirror) deleteBatch(ctx context.Context, paths []objectstore.Path, yiel
 	return true
 }
 
-// deleteTogether deletes different paths and returns their errors. It holds the
-// turns of all, so it does not call the consumer meanwhile.
+// deleteTogether deletes distinct paths, and returns their errors by path. It may hold the locks of all paths, so
+// it collects the errors instead of yielding them to the caller's loop.
 func (m *Mirror) deleteTogether(ctx context.Context, paths []objectstore.Path) map[objectstore.Path]error {
 	errs := map[objectstore.Path]error{}
 	failAll := func(err error) map[objectstore.Path]error {
 		for _, path := range paths {
-			errs[path] = m.fail(objectstore.OpDelete, path, err)
+			errs[path] = m.wrapError(objectstore.OpDelete, path, err)
 		}
 		return errs
 	}
-	leave, err := m.enter(objectstore.OpDelete, "")
+	leave, err := m.beginCall(objectstore.OpDelete, "")
 	if err != nil {
 		return failAll(objectstore.ErrClosed)
 	}
 	defer leave()
-	if !m.local.Disk.Trails() {
-		release, err := m.takeTurn(ctx, order.Delete, paths...)
+	if !m.local.Disk.IsAsync() {
+		release, err := m.lockPaths(ctx, order.Delete, paths...)
 		if err != nil {
 			return failAll(err)
 		}
 		defer release()
 		for _, path := range paths {
-			if err := m.discard(path, reason{cause: outdated}).err; err != nil {
-				errs[path] = m.fail(objectstore.OpDelete, path, err)
+			if err := m.discard(path, discardReason{cause: causeOutdated}).err; err != nil {
+				errs[path] = m.wrapError(objectstore.OpDelete, path, err)
 			}
 		}
 	}
@@ -656,7 +670,7 @@ func (m *Mirror) deleteTogether(ctx context.Context, paths []objectstore.Path) m
 		errs[path] = cmp.Or(err, errs[path])
 	}
 	for path := range left {
-		errs[path] = m.fail(objectstore.OpDelete, path, errors.New("the remote did not say whether it deleted it"))
+		errs[path] = m.wrapError(objectstore.OpDelete, path, errors.New("the remote did not say whether it deleted it"))
 		m.afterDelete(ctx, path, cmp.Or(ctx.Err(), errs[path]))
 	}
 	return errs

@@ -322,7 +322,7 @@ func TestPutWhoseCallerGivesUpWhileWaiting(t *testing.T) {
 	})
 }
 
-func isCommitted(err error) bool {
+func isWriteCommitted(err error) bool {
 	var committed *mirror.WriteCommitted
 	return errors.As(err, &committed)
 }

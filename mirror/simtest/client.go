@@ -67,7 +67,7 @@ func (s *simulation) endOp(l *life, o *op, err error) {
 	if err != nil {
 		text = err.Error()
 	}
-	s.sched.note(l, fmt.Sprintf("client %d op %d ends: %s", o.client, o.id, text))
+	s.sched.record(l, fmt.Sprintf("client %d op %d ends: %s", o.client, o.id, text))
 	s.judge(l, o, err)
 }
 

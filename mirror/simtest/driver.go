@@ -75,7 +75,7 @@ func (s *simulation) run() {
 		s.disk.Kill()
 		s.bury(l)
 	}
-	s.sched.settle()
+	s.sched.flushTrace()
 	if s.failed() {
 		s.sched.log("FAILED: " + s.failure)
 	}
@@ -87,7 +87,7 @@ func (s *simulation) wait() bool {
 	for {
 		synctest.Wait()
 		s.timeStep()
-		s.sched.settle()
+		s.sched.flushTrace()
 		s.result.Steps++
 		if s.result.Steps > maxSteps {
 			s.failf("no end after %d steps", maxSteps)

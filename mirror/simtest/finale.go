@@ -54,7 +54,7 @@ func (s *simulation) closeNow() bool {
 // waitClosed takes one step towards the end of a life.
 func (s *simulation) waitClosed(l *life) bool {
 	synctest.Wait()
-	s.sched.settle()
+	s.sched.flushTrace()
 	if s.failed() {
 		return false
 	}

@@ -143,7 +143,7 @@ func (s *simulation) passQuietly(l *life, op vfs.Op, base string) error {
 	if err != nil {
 		text = " -> " + err.Error()
 	}
-	s.sched.note(l, fmt.Sprintf("disk %s %s%s", op, base, text))
+	s.sched.record(l, fmt.Sprintf("disk %s %s%s", op, base, text))
 	return err
 }
 

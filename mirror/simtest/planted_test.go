@@ -11,13 +11,13 @@ func TestTheSimulationCatchesPlantedBugs(t *testing.T) {
 	need.Long(t)
 	for name, bug := range map[string]plant.Bug{
 		"a stale copy is never dropped": {
-			File: "../evict.go", Right: "!= why.of ||", Wrong: "!= why.of || why.cause == overwrittenByOthers ||",
+			File: "../evict.go", Right: "!= why.entry ||", Wrong: "!= why.entry || why.cause == causeOverwrittenByOthers ||",
 		},
 		"every answer drops the copy": {
 			File: "../stale.go", Right: " && source.Differs(e.Meta(path), result.Meta)", Wrong: "",
 		},
 		"the earlier object file stays until the rename": {
-			File: "../internal/local/stage.go", Right: "err := s.removeEarlier();", Wrong: "err := error(nil);",
+			File: "../internal/local/stage.go", Right: "err := s.removeOldObjectFile();", Wrong: "err := error(nil);",
 		},
 	} {
 		t.Run(name, func(t *testing.T) { bug.Check(t, "TestEverySeedKeepsTheGuarantees") })

@@ -155,8 +155,8 @@ func hash(salt uint64, text string) uint64 {
 	return h ^ h>>29
 }
 
-// note records something that a goroutine saw.
-func (s *scheduler) note(l *life, text string) {
+// record logs something that a goroutine saw.
+func (s *scheduler) record(l *life, text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l == nil || !l.ended {
@@ -164,9 +164,9 @@ func (s *scheduler) note(l *life, text string) {
 	}
 }
 
-// settle moves what was noted into the trace. The driver calls it when all
+// flushTrace moves what was recorded into the trace. The driver calls it when all
 // goroutines are at their gates.
-func (s *scheduler) settle() {
+func (s *scheduler) flushTrace() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	slices.Sort(s.burst)

@@ -26,19 +26,19 @@ func (s *Simulated) Sync() {
 	s.disk = maps.Clone(s.now.names)
 	s.changes = nil
 	for _, node := range s.disk {
-		settle(node)
+		makeDurable(node)
 	}
 }
 
-// settle makes a file's bytes durable.
-func settle(node *inode) {
+// makeDurable makes a file's bytes durable.
+func makeDurable(node *inode) {
 	node.synced = slices.Clone(node.data)
 	node.dirty = false
 }
 
 // syncNode makes a file durable, with its names. s.mu is held.
 func (s *Simulated) syncNode(node *inode) {
-	settle(node)
+	makeDurable(node)
 	for name, n := range s.now.names {
 		if n == node {
 			s.disk[name] = node
@@ -127,7 +127,7 @@ func (s *Simulated) crash(kept func(i int) bool, fate func(name string) Fate) {
 			}
 			node.info.Size = int64(len(node.data))
 		}
-		settle(node)
+		makeDurable(node)
 		s.now.names[name] = node
 	}
 	s.kill()

@@ -11,10 +11,10 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A Watcher is told when a flight that it waits for has ended.
-type Watcher interface{ Landed(err error) }
+// A Watcher is notified when a download that it has requested ends.
+type Watcher interface{ FlightEnded(err error) }
 
-// Progress describes a flight that runs; mirror.DownloadProgress has the meanings.
+// Progress describes a running download. Its fields are documented at mirror.DownloadProgress.
 type Progress struct {
 	Path       objectstore.Path
 	Size, Done int64
@@ -22,45 +22,45 @@ type Progress struct {
 	Err        error
 }
 
-// A Flight is one download of a path, shared by all who asked for it while it was next
-// to them in line. It goes on as long as one of them is interested.
+// A Flight is one download of a path. It is shared by all callers that request the path while the download is last
+// in the path's queue. It continues as long as one of those callers waits for it, or it is detached.
 //
-// Its mutex may be locked under that of the lines, never the other way round.
+// Flight.mu may be locked while the mutex of order.PathQueues is held, never the other way round.
 type Flight struct {
-	path      objectstore.Path
-	turn      *order.Turn
-	leaveLine func()        // takes the turn out of its line
-	done      chan struct{} // closed when entry and err are final
+	path         objectstore.Path
+	ticket       *order.Ticket
+	cancelTicket func()        // removes the ticket from the path's queue
+	done         chan struct{} // closed when entry and err are final
 
 	entry *local.Entry // the local copy, when err is nil
 	err   error
 
-	mu         sync.Mutex
-	state      flightState
-	force      bool // download even if there is a local copy
-	background bool // nobody waits: others go first
-	prefetched bool // somebody prefetches: a failure is to be counted
-	queued     bool // for a slot
-	joined     bool // somebody joined since the remote was asked
-	interest   int
-	watchers   []Watcher
-	cancel     context.CancelFunc // while running
+	mu            sync.Mutex
+	state         flightState
+	force         bool // download even if there is a local copy
+	isBackground  bool // low priority: downloads that callers wait for go first
+	isPrefetch    bool // requested by a prefetch, so a failure is counted and logged
+	isQueued      bool // the flight has entered the queue for a download slot
+	hasLateJoiner bool // a caller joined after the request to the remote was sent
+	waiterCount   int
+	watchers      []Watcher
+	cancel        context.CancelFunc // set once the flight is running
 
-	// detached: it goes on without interest, until another operation waits for its path.
-	detached bool
-	failure  error // what the last retry was for
+	// detached makes the flight continue without waiters, until another operation waits for its path.
+	detached     bool
+	lastRetryErr error // the error that caused the last retry
 
-	slotted                 bool                        // it runs in one of the queue's slots; set before it begins
-	target                  atomic.Pointer[draft.Draft] // of the attempt that runs; else nil
-	size, received, retries atomic.Int64
+	holdsSlot                    bool                        // runs in a download slot; set before the flight begins
+	activeDraft                  atomic.Pointer[draft.Draft] // the draft of the running attempt, or nil
+	size, receivedBytes, retries atomic.Int64
 }
 
 type flightState uint8
 
 const (
-	flightWaiting flightState = iota
-	flightRunning             // the remote is being asked
-	flightLeft                // nobody is interested any more
+	flightWaiting   flightState = iota
+	flightRunning               // the download is in progress
+	flightAbandoned             // all callers have left
 	flightEnded
 )
 
@@ -70,67 +70,66 @@ func (f *Flight) Path() objectstore.Path { return f.path }
 // Done returns a channel that is closed when the flight has ended.
 func (f *Flight) Done() <-chan struct{} { return f.done }
 
-// Err returns how a flight has ended, once it has.
+// Err returns the flight's error, or nil after success. It is valid once Done is closed.
 func (f *Flight) Err() error { return f.err }
 
-// join adds other, which isn't in line yet, to the flight. It returns false when it
-// can't: the flight is over, abandoned, or will not download what a forced one must.
+// join merges the request other, which is not queued yet, into f. It returns false if f has ended or was abandoned.
+// It calls promote if f is waiting for a slot and loses its low priority.
 func (f *Flight) join(other *Flight, promote func(*Flight)) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.state != flightWaiting && f.state != flightRunning {
 		return false
 	}
-	// A running flight may have asked the remote before the newcomer's call.
-	// Objects are written once, so its bytes are as good; but an answer that there
-	// is no object is not: see askAgain.
-	f.joined = f.joined || f.state == flightRunning
+	// A running flight may have sent its request before the joining caller's call began. Objects are written once,
+	// so the bytes are still valid for that caller. A "not found" response may be outdated, though;
+	// shouldRetryNotFound handles that.
+	f.hasLateJoiner = f.hasLateJoiner || f.state == flightRunning
 	f.force = f.force || other.force
-	f.interest += other.interest
+	f.waiterCount += other.waiterCount
 	f.detached = f.detached || other.detached
-	f.prefetched = f.prefetched || other.prefetched
+	f.isPrefetch = f.isPrefetch || other.isPrefetch
 	f.watchers = append(f.watchers, other.watchers...)
-	if f.background && !other.background {
-		f.background = false
-		if f.queued && f.state == flightWaiting {
+	if f.isBackground && !other.isBackground {
+		f.isBackground = false
+		if f.isQueued && f.state == flightWaiting {
 			promote(f)
 		}
 	}
 	return true
 }
 
-// satisfied reports whether a local copy, nil if there is none, makes the
-// download needless. f.mu is held, or f is not in line yet.
-func (f *Flight) satisfied(current *local.Entry) bool {
+// isSatisfiedBy reports whether the existing local copy makes the download unnecessary. current is nil if there is
+// no copy. f.mu is held, or f is not queued yet.
+func (f *Flight) isSatisfiedBy(current *local.Entry) bool {
 	return current != nil && !f.force
 }
 
-// replaces reports whether the download is to replace a copy, which a read waits
-// for.
-func (f *Flight) replaces() bool {
+// isForced reports whether the download must replace any existing local copy. A read waits for such a download.
+func (f *Flight) isForced() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.force
 }
 
-// isDetached reports whether the download goes on when nobody waits for it.
+// isDetached reports whether the download continues when no caller waits for it.
 func (f *Flight) isDetached() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.detached
 }
 
-// begin starts the download; cancel is called when nobody is interested in it
-// any more. It returns false, with the flight's end decided, when there is
-// nothing to download: current is a local copy that will do, or all have left.
+// begin moves the flight to the running state. cancel will be called if all callers leave. begin returns false,
+// with f.entry or f.err set, if there is nothing to download: the local copy current is sufficient, or all callers
+// have left.
 func (f *Flight) begin(cancel context.CancelFunc, current *local.Entry) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case f.state == flightLeft:
+	case f.state == flightAbandoned:
 		f.err = context.Canceled
 		return false
-	case f.satisfied(current):
+	case f.isSatisfiedBy(current):
 		f.entry = current
 		f.state = flightEnded
 		return false
@@ -139,46 +138,48 @@ func (f *Flight) begin(cancel context.CancelFunc, current *local.Entry) bool {
 	return true
 }
 
-// askAgain is called when the remote has said that there is no object. It reports
-// whether somebody has joined since the request: the object may have been written in
-// between. If not, nobody can join any more.
-func (f *Flight) askAgain() bool {
+// shouldRetryNotFound is called after a "not found" response. It reports whether a caller has joined since the
+// request was sent, in which case the object may have been written in between. If it returns false, no further
+// caller can join.
+func (f *Flight) shouldRetryNotFound() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	again := f.joined
-	f.joined = false
+	again := f.hasLateJoiner
+	f.hasLateJoiner = false
 	if !again && f.state == flightRunning {
 		f.state = flightEnded
 	}
 	return again
 }
 
-// endAttempt stops a flight that has gone on only for the readers of its draft.
+// endAttempt clears the flight's draft. It cancels an abandoned flight, which was kept running only for that
+// draft's readers.
 func (f *Flight) endAttempt() {
-	f.target.Store(nil)
+	f.activeDraft.Store(nil)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.state == flightLeft {
+	if f.state == flightAbandoned {
 		f.cancel()
 	}
 }
 
-// retrying counts a retry after err.
-func (f *Flight) retrying(err error) {
+// recordRetry counts a retry, and remembers err as its cause.
+func (f *Flight) recordRetry(err error) {
 	f.retries.Add(1)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.failure = err
+	f.lastRetryErr = err
 }
 
-// awaited reports whether more than its being detached keeps the flight going.
-func (f *Flight) awaited() bool {
+// hasWaiters reports whether the flight is running for a caller, and not merely because it is detached.
+func (f *Flight) hasWaiters() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.interest > 0 || !f.detached
+	return f.waiterCount > 0 || !f.detached
 }
 
-// Leave ends one caller's interest. watcher may be nil.
+// Leave withdraws one caller's request, and stops the flight if no caller is left and it is not detached. watcher
+// is that caller's Watcher, or nil.
 func (f *Flight) Leave(watcher Watcher) {
 	f.mu.Lock()
 	for i, w := range f.watchers {
@@ -187,36 +188,37 @@ func (f *Flight) Leave(watcher Watcher) {
 			break
 		}
 	}
-	f.interest--
+	f.waiterCount--
 	f.stopIfUnwanted()
 }
 
-// Yield is called when another operation waits for the path: a flight for which nobody
-// waits must not hold that up.
+// Yield is called when another operation waits for the path. It stops the flight once no caller waits for it, even
+// if it was detached, so that the operation is not delayed.
 func (f *Flight) Yield() {
 	f.mu.Lock()
 	f.detached = false
 	f.stopIfUnwanted()
 }
 
-// stopIfUnwanted stops a flight in which nobody is interested. It unlocks f.mu.
+// stopIfUnwanted stops the flight if it has no waiters and is not detached. It is called with f.mu held, and
+// unlocks it.
 func (f *Flight) stopIfUnwanted() {
-	if f.interest > 0 || f.detached || f.state == flightEnded || f.state == flightLeft {
+	if f.waiterCount > 0 || f.detached || f.state == flightEnded || f.state == flightAbandoned {
 		f.mu.Unlock()
 		return
 	}
-	f.state = flightLeft
+	f.state = flightAbandoned
 	cancel := f.cancel
 	f.mu.Unlock()
 	if cancel != nil {
 		cancel()
 	} else {
-		f.leaveLine()
+		f.cancelTicket()
 	}
 }
 
-// end makes the flight's outcome known. release ends its turn; it runs when
-// nobody can join any more, and before those who wait are told.
+// end publishes the flight's result. release releases the path lock. It runs once no caller can join, and before
+// the waiters are notified.
 func (f *Flight) end(e *local.Entry, err error, release func()) {
 	f.mu.Lock()
 	f.state = flightEnded
@@ -227,19 +229,19 @@ func (f *Flight) end(e *local.Entry, err error, release func()) {
 	release()
 	close(f.done)
 	for _, w := range watchers {
-		w.Landed(err)
+		w.FlightEnded(err)
 	}
 }
 
-// progress describes a flight that runs.
+// progress returns a snapshot of the running flight's size, received bytes and retries.
 func (f *Flight) progress() Progress {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return Progress{Path: f.path, Size: f.size.Load(), Done: f.received.Load(), Retries: int(f.retries.Load()), Err: f.failure}
+	return Progress{Path: f.path, Size: f.size.Load(), Done: f.receivedBytes.Load(), Retries: int(f.retries.Load()), Err: f.lastRetryErr}
 }
 
 func (f *Flight) outcome(err error) Outcome {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return Outcome{Path: f.path, Size: f.size.Load(), Err: err, Awaited: !f.background, Prefetched: f.prefetched}
+	return Outcome{Path: f.path, Size: f.size.Load(), Err: err, HasWaiter: !f.isBackground, IsPrefetch: f.isPrefetch}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func newFlight(force bool) *Flight {
-	return &Flight{done: make(chan struct{}), interest: 1, force: force, leaveLine: func() {}}
+	return &Flight{done: make(chan struct{}), waiterCount: 1, force: force, cancelTicket: func() {}}
 }
 
 func TestNobodyJoinsAFlightThatIsOverOrLeft(t *testing.T) {
@@ -56,7 +56,7 @@ func TestAFlightStopsWhenTheLastLeaves(t *testing.T) {
 	f.join(newFlight(false), func(*Flight) {})
 	stopped := false
 	f.begin(func() { stopped = true }, nil)
-	f.leaveLine = func() { t.Error("the turn had begun") }
+	f.cancelTicket = func() { t.Error("the turn had begun") }
 	f.Leave(nil)
 	if stopped {
 		t.Error("stopped while one was interested")

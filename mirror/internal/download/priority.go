@@ -10,37 +10,42 @@ import (
 )
 
 const (
-	// A read is slow once it has waited for the remote for slowRead in all. For that long after
-	// each further wait, downloads that nobody waits for leave the link to it.
-	slowRead = time.Second
-	// maxGiveWay bounds a download's pause between two pieces, so that its connection stays open.
-	maxGiveWay = 5 * time.Second
+	// slowReadThreshold is the total time that a read must have waited for the remote to count as slow. After each
+	// further wait of a slow read, downloads without waiters pause for this long, to leave the bandwidth to the
+	// read.
+	slowReadThreshold = time.Second
+	// maxPriorityPause limits a download's pause between two reads of its body, so that its connection stays open.
+	maxPriorityPause = 5 * time.Second
 )
 
-// priority lets slow reads of objects that are not local go ahead of warming, with which they
-// share a link. It may be used concurrently.
-type priority struct {
-	clock local.Waiter
-	until atomic.Pointer[time.Time] // nil before the first slow read
+// readPriority pauses background downloads while a read of an uncached object is slow, since both share one network
+// link. It may be used concurrently.
+type readPriority struct {
+	clock      local.Clock
+	pauseUntil atomic.Pointer[time.Time] // nil before the first slow read
 }
 
-// giveWay pauses while a slow read goes on and nobody waits for the download.
-func (p *priority) giveWay(ctx context.Context, awaited func() bool) {
-	for paused := time.Duration(0); paused < maxGiveWay; paused += slowRead / 10 {
-		until := p.until.Load()
-		if until == nil || !p.clock.Now().Before(*until) || awaited() || p.clock.Sleep(ctx, slowRead/10) != nil {
+// pauseForSlowRead blocks while a slow read is in progress and no caller waits for the download, for at most
+// maxPriorityPause.
+func (p *readPriority) pauseForSlowRead(ctx context.Context, awaited func() bool) {
+	for paused := time.Duration(0); paused < maxPriorityPause; paused += slowReadThreshold / 10 {
+		until := p.pauseUntil.Load()
+		if until == nil || !p.clock.Now().Before(*until) || awaited() || p.clock.Sleep(ctx, slowReadThreshold/10) != nil {
 			return
 		}
 	}
 }
 
-// Prefer returns a reader of a miss's body, to which downloads give way while it is slow.
-func (d *Queue) Prefer(r io.Reader) io.Reader { return &timedReader{Reader: r, priority: &d.priority} }
+// PrioritizeReader wraps the body of a cache miss. While reads of that body are slow, background downloads pause.
+func (d *Queue) PrioritizeReader(r io.Reader) io.Reader {
+	return &timedReader{Reader: r, priority: &d.priority}
+}
 
-// timedReader reads the body of a miss, and tells a priority when it is slow.
+// timedReader measures how long reads of a cache miss's body block, and pauses background downloads once the body
+// counts as slow.
 type timedReader struct {
 	io.Reader
-	priority *priority
+	priority *readPriority
 	waited   time.Duration
 }
 
@@ -48,9 +53,9 @@ func (b *timedReader) Read(p []byte) (int, error) {
 	before := b.priority.clock.Now()
 	n, err := b.Reader.Read(p)
 	now := b.priority.clock.Now()
-	if took := now.Sub(before); took >= time.Millisecond { // less is the time of copying
-		if b.waited += took; b.waited >= slowRead {
-			b.priority.until.Store(new(now.Add(slowRead)))
+	if took := now.Sub(before); took >= time.Millisecond { // a shorter read was only copying, not waiting
+		if b.waited += took; b.waited >= slowReadThreshold {
+			b.priority.pauseUntil.Store(new(now.Add(slowReadThreshold)))
 		}
 	}
 	return n, err

@@ -1,8 +1,9 @@
-// Package download makes objects local.
+// Package download downloads objects from a mirror's remote, and installs them as local copies.
 //
-// A [Flight] is one download of a path, which all who ask for it share. It takes a turn in the path's
-// line, and then waits in the [Queue] for a slot. There it makes attempts until one succeeds. In each, a
-// transfer brings what the path's draft lacks. The draft is then verified and installed.
+// A [Flight] is one download of a path, shared by all callers that request the path. A flight first waits until its
+// ticket is at the head of the path's queue (package order). It then waits in the [Queue] for a download slot. With
+// the slot, it makes attempts until one succeeds. In each attempt, a transfer fetches the bytes that the path's
+// draft lacks. The draft is then verified and installed.
 package download
 
 import (
@@ -21,174 +22,182 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Config is all that downloads know of their mirror. Its functions are called concurrently.
+// Config holds everything that downloads need from their mirror. Its functions are called concurrently.
 type Config struct {
-	Remote objectstore.Store
-	Dir    *local.Dir
-	Lines  *order.Lines
-	Drafts *draft.Table
-	Retry  *source.Retrier
-	Logger *slog.Logger
-	Limit  int           // of GETs at a time
-	Stall  time.Duration // how long a GET may stall; zero means no limit
-	Detach bool          // every flight is detached
+	Remote            objectstore.Store
+	Dir               *local.Dir
+	Queues            *order.PathQueues
+	Drafts            *draft.Table
+	Retry             *source.Retrier
+	Logger            *slog.Logger
+	MaxConcurrentGets int           // the number of download slots
+	StallTimeout      time.Duration // how long a GET may stall; zero means no limit
+	DetachAll         bool          // every download continues after its callers have left
 
-	// Wanted is told that a flight is asked for, and Failing that one gets nowhere.
-	Wanted  func(objectstore.Path)
-	Failing func(objectstore.Path, error)
-	// Received is told of the bytes that arrive.
-	Received func(n int64)
-	// Tried is told how the making of a copy of size bytes has ended; size is -1 if unknown.
-	Tried func(path objectstore.Path, size int64, err error)
-	// Ended is told how a flight has ended that was neither needless nor stopped.
-	Ended func(Outcome)
-	// Error returns a flight's error in the form that callers get.
-	Error func(objectstore.Path, error) error
+	// OnRequested is called when a download of a path is requested. OnFailing is called when a download cannot
+	// start, or keeps failing without progress.
+	OnRequested func(objectstore.Path)
+	OnFailing   func(objectstore.Path, error)
+	// OnReceived is called with the number of bytes that a download has received.
+	OnReceived func(n int64)
+	// OnCopyEnded is called with the result of trying to make a local copy of size bytes. size is -1 if unknown.
+	OnCopyEnded func(path objectstore.Path, size int64, err error)
+	// OnFlightEnded is called with the result of each flight that has run, unless the flight was unnecessary or
+	// canceled.
+	OnFlightEnded func(Outcome)
+	// WrapError converts a flight's error to the form that the mirror returns to its callers.
+	WrapError func(objectstore.Path, error) error
 }
 
-// Outcome is how a flight has ended.
+// Outcome is the result of a finished download.
 type Outcome struct {
 	Path objectstore.Path
 	Size int64
 	Err  error
-	// Awaited says that a caller gets Err, and Prefetched that one has asked who does not.
-	Awaited, Prefetched bool
+	// HasWaiter is true if a caller receives Err. IsPrefetch is true if a prefetch, which receives no error, has
+	// requested the download.
+	HasWaiter, IsPrefetch bool
 }
 
-// Queue runs flights, at most Limit remote GETs at a time. Flights whose turn has come wait here for
-// a slot: those that someone waits for first. It may be used concurrently.
+// Queue runs flights, with at most MaxConcurrentGets remote GETs at a time. A flight at the head of its path's
+// queue waits here for a download slot. Flights that a caller waits for get a slot first. Queue may be used
+// concurrently.
 type Queue struct {
 	Config
-	priority priority
+	priority readPriority
 
-	wg      sync.WaitGroup
-	mu      sync.Mutex
-	urgent  []*Flight
-	later   []*Flight
-	busy    int // slots in use
-	running map[*Flight]context.CancelFunc
-	closed  bool
-	// Downloads without a slot: those that back off, and those of them that wait for one again.
-	resting  int
-	resuming []chan struct{}
+	wg                sync.WaitGroup
+	mu                sync.Mutex
+	urgentFlights     []*Flight
+	backgroundFlights []*Flight
+	usedSlots         int
+	running           map[*Flight]context.CancelFunc
+	closed            bool
+	// backingOffCount counts the downloads that have released their slot to back off. slotWaiters has a channel for each
+	// of those downloads that now waits for a slot again.
+	backingOffCount int
+	slotWaiters     []chan struct{}
 }
 
 // NewQueue returns an empty queue. The caller closes it.
 func NewQueue(config Config) *Queue {
-	return &Queue{Config: config, priority: priority{clock: config.Retry.Clock}, running: map[*Flight]context.CancelFunc{}}
+	return &Queue{Config: config, priority: readPriority{clock: config.Retry.Clock}, running: map[*Flight]context.CancelFunc{}}
 }
 
-// Demand says how a download is wanted.
-type Demand struct {
-	Force      bool    // even if there is a copy
-	Background bool    // others go first
-	Prefetch   bool    // nobody learns of a failure
-	Detached   bool    // it goes on without interest, until another operation waits for its path
+// Request holds the options of a download request.
+type Request struct {
+	Force      bool    // download even if there is a local copy
+	Background bool    // low priority: downloads that callers wait for go first
+	Prefetch   bool    // no caller receives the error, so a failure is logged
+	Detached   bool    // continue without waiters, until another operation waits for the path
 	Watcher    Watcher // may be nil
 }
 
-// Launch has path downloaded, by a flight of its own or one that it joins. It
-// returns nil when there is nothing to do: the path is local and idle.
-func (d *Queue) Launch(path objectstore.Path, how Demand) *Flight {
+// Launch requests a download of path, and returns the new or joined flight. It returns nil if there is nothing to
+// do: the path has a local copy and no queued operation.
+func (d *Queue) Launch(path objectstore.Path, how Request) *Flight {
 	needless := func() bool { return !how.Force && d.Dir.Contains(path) }
-	// A manifest of ten thousand SSTs is fetched with each change, and nearly
-	// all of them are local: those must not cost a flight each.
-	if d.Lines.IsIdle(path, needless) {
+	// Fast path that allocates no Flight. Each change of a SlateDB manifest fetches all its SSTs, perhaps ten
+	// thousand, and nearly all of them are already local.
+	if d.Queues.IsIdleAnd(path, needless) {
 		return nil
 	}
-	d.Wanted(path)
+	d.OnRequested(path)
 	f := &Flight{
 		path: path, done: make(chan struct{}),
-		interest: 1, detached: how.Detached || d.Detach,
-		force: how.Force, background: how.Background, prefetched: how.Prefetch,
+		waiterCount: 1, detached: how.Detached || d.DetachAll,
+		force: how.Force, isBackground: how.Background, isPrefetch: how.Prefetch,
 	}
-	if f.detached && f.background {
-		f.interest = 0
+	if f.detached && f.isBackground {
+		f.waiterCount = 0
 	}
 	if how.Watcher != nil {
 		f.watchers = []Watcher{how.Watcher}
 	}
 	f.size.Store(-1)
-	f.leaveLine = func() { d.Lines.Cancel(f.turn) }
-	f.turn = &order.Turn{
+	f.cancelTicket = func() { d.Queues.Cancel(f.ticket) }
+	f.ticket = &order.Ticket{
 		Path: path, Kind: order.Download, Work: f,
-		Start:    func() { d.push(f) },
-		Canceled: func() { f.end(nil, context.Canceled, func() {}) },
+		OnReady:    func() { d.push(f) },
+		OnCanceled: func() { f.end(nil, context.Canceled, func() {}) },
 	}
 	join := func(ahead order.Work) bool { return ahead.(*Flight).join(f, d.promote) }
-	shared, _ := d.Lines.Share(f.turn, join, needless).(*Flight)
+	shared, _ := d.Queues.EnqueueOrJoin(f.ticket, join, needless).(*Flight)
 	return shared
 }
 
-// InTurn downloads a path whose turn the caller holds. It takes no slot.
-func (d *Queue) InTurn(ctx context.Context, path objectstore.Path) error {
+// DownloadLocked downloads path synchronously, without a download slot. The caller holds the path lock.
+func (d *Queue) DownloadLocked(ctx context.Context, path objectstore.Path) error {
 	_, err := d.download(ctx, &Flight{path: path})
 	return err
 }
 
-// push queues a flight whose turn has come.
+// push makes a flight wait for a download slot, once its ticket is at the head of the path's queue.
 func (d *Queue) push(f *Flight) {
 	f.mu.Lock()
-	f.queued = true
-	background := f.background
+	f.isQueued = true
+	background := f.isBackground
 	f.mu.Unlock()
 	d.mu.Lock()
 	if d.closed {
 		d.mu.Unlock()
-		d.refuse(f)
+		d.failAsClosed(f)
 		return
 	}
 	if background {
-		d.later = append(d.later, f)
+		d.backgroundFlights = append(d.backgroundFlights, f)
 	} else {
-		d.urgent = append(d.urgent, f)
+		d.urgentFlights = append(d.urgentFlights, f)
 	}
-	d.hire()
+	d.startWorkerIfNeeded()
 	d.mu.Unlock()
 }
 
-// promote moves a queued flight to those that someone waits for: it is in both
-// queues from then on, and whoever takes it second finds it begun.
+// promote adds a waiting background flight to the urgent list. The flight is then in both lists. The worker that
+// takes it second finds its ticket already begun, and skips it.
 func (d *Queue) promote(f *Flight) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.closed {
-		d.urgent = append(d.urgent, f)
+		d.urgentFlights = append(d.urgentFlights, f)
 	}
 }
 
-// hire starts a worker when there is work and a free slot. d.mu is held.
-func (d *Queue) hire() {
-	if d.busy < d.Limit && d.waiting() > 0 {
-		d.busy++
+// startWorkerIfNeeded starts a worker goroutine if a flight is waiting and a slot is free. d.mu is held.
+func (d *Queue) startWorkerIfNeeded() {
+	if d.usedSlots < d.MaxConcurrentGets && d.countWaiting() > 0 {
+		d.usedSlots++
 		d.wg.Go(d.work)
 	}
 }
 
-// waiting returns how many wait for a slot. d.mu is held.
-func (d *Queue) waiting() int { return len(d.urgent) + len(d.later) + len(d.resuming) }
+// countWaiting returns how many flights are waiting for a download slot. d.mu is held.
+func (d *Queue) countWaiting() int {
+	return len(d.urgentFlights) + len(d.backgroundFlights) + len(d.slotWaiters)
+}
 
-// work runs flights until there are none, or it hands its slot to one that has rested.
+// work runs waiting flights until none is left, or until it hands its slot to a flight that has finished backing
+// off.
 func (d *Queue) work() {
 	for {
 		d.mu.Lock()
 		var f *Flight
 		switch {
-		case d.busy > d.Limit: // see resume
-			d.busy--
+		case d.usedSlots > d.MaxConcurrentGets: // reacquireSlot has exceeded the limit for a canceled flight
+			d.usedSlots--
 			d.mu.Unlock()
 			return
-		case len(d.resuming) > 0:
-			close(d.resuming[0])
-			d.resuming = d.resuming[1:]
+		case len(d.slotWaiters) > 0:
+			close(d.slotWaiters[0])
+			d.slotWaiters = d.slotWaiters[1:]
 			d.mu.Unlock()
 			return
-		case len(d.urgent) > 0:
-			f, d.urgent = pop(d.urgent)
-		case len(d.later) > 0:
-			f, d.later = pop(d.later)
+		case len(d.urgentFlights) > 0:
+			f, d.urgentFlights = pop(d.urgentFlights)
+		case len(d.backgroundFlights) > 0:
+			f, d.backgroundFlights = pop(d.backgroundFlights)
 		default:
-			d.busy--
+			d.usedSlots--
 			d.mu.Unlock()
 			return
 		}
@@ -197,6 +206,7 @@ func (d *Queue) work() {
 	}
 }
 
+// pop removes the first flight from queue, and returns that flight and the rest of the queue.
 func pop(queue []*Flight) (*Flight, []*Flight) {
 	f := queue[0]
 	queue[0] = nil
@@ -206,59 +216,60 @@ func pop(queue []*Flight) (*Flight, []*Flight) {
 	return f, queue[1:]
 }
 
-// lend takes a free slot for another GET of a flight that runs. It returns
-// false when there is none, or a flight waits for it.
-func (d *Queue) lend() bool {
+// tryBorrowSlot takes a free slot for an additional GET of a running flight. It returns false if no slot is free,
+// or if another flight is waiting for a slot.
+func (d *Queue) tryBorrowSlot() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.closed || d.busy >= d.Limit || d.waiting() > 0 {
+	if d.closed || d.usedSlots >= d.MaxConcurrentGets || d.countWaiting() > 0 {
 		return false
 	}
-	d.busy++
+	d.usedSlots++
 	return true
 }
 
-// wanted reports whether a flight waits for a slot that was lent.
-func (d *Queue) wanted() bool {
+// hasSlotWaiters reports whether any flight is waiting for a download slot, so that borrowed slots should be
+// returned.
+func (d *Queue) hasSlotWaiters() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.waiting() > 0
+	return d.countWaiting() > 0
 }
 
-// isUrged reports whether a flight waits for a slot that somebody waits for.
-func (d *Queue) isUrged() bool {
+// hasUrgentWaiters reports whether a flight that a caller waits for is itself waiting for a download slot.
+func (d *Queue) hasUrgentWaiters() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.urgent) > 0
+	return len(d.urgentFlights) > 0
 }
 
-// giveBack ends a lend.
-func (d *Queue) giveBack() {
+// returnSlot frees a slot that tryBorrowSlot has taken.
+func (d *Queue) returnSlot() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.busy--
-	d.hire()
+	d.usedSlots--
+	d.startWorkerIfNeeded()
 }
 
-// run runs a flight whose turn has come, unless it was canceled.
+// run takes the path lock for a flight and performs its download, unless the flight was canceled.
 func (d *Queue) run(f *Flight) {
-	if !d.Lines.Begin(f.turn) {
+	if !d.Queues.Begin(f.ticket) {
 		return
 	}
-	f.slotted = true
+	f.holdsSlot = true
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	release := func() { d.Lines.Finish(f.turn) }
+	release := func() { d.Queues.Finish(f.ticket) }
 	stop := func() {
-		target := f.target.Load()
-		if target == nil || !d.Dir.Disk.Trails() {
+		target := f.activeDraft.Load()
+		if target == nil || !d.Dir.Disk.IsAsync() {
 			cancel()
 			return
 		}
-		// A write waits only briefly for this turn, so it could replace the object before a new GET arrives.
-		// The readers therefore keep this GET, and no others join them.
+		// A write waits only briefly for the path lock, so it could replace the object before a new GET reaches the
+		// remote. The draft's current readers therefore keep this GET. Retiring the draft keeps new readers out.
 		target.Retire()
-		if !target.IsRead() {
+		if !target.HasReaders() {
 			cancel()
 		}
 	}
@@ -266,9 +277,9 @@ func (d *Queue) run(f *Flight) {
 		f.end(f.entry, f.err, release)
 		return
 	}
-	if err := d.Dir.MayCopy(f.path); err != nil && !f.replaces() {
-		d.Failing(f.path, err)
-		f.end(nil, d.Error(f.path, err), release)
+	if err := d.Dir.CheckCanCopy(f.path); err != nil && !f.isForced() {
+		d.OnFailing(f.path, err)
+		f.end(nil, d.WrapError(f.path, err), release)
 		return
 	}
 	d.mu.Lock()
@@ -284,22 +295,22 @@ func (d *Queue) run(f *Flight) {
 	d.mu.Unlock()
 	switch {
 	case err != nil && closed:
-		err = d.Error(f.path, objectstore.ErrClosed)
+		err = d.WrapError(f.path, objectstore.ErrClosed)
 	case err != nil && ctx.Err() != nil:
 		err = context.Canceled
 	default:
-		d.Ended(f.outcome(err))
+		d.OnFlightEnded(f.outcome(err))
 		if err != nil {
-			err = d.Error(f.path, err)
+			err = d.WrapError(f.path, err)
 		}
 	}
 	f.end(e, err, release)
 }
 
-// refuse ends a flight that came up after the close.
-func (d *Queue) refuse(f *Flight) {
-	if d.Lines.Begin(f.turn) {
-		f.end(nil, d.Error(f.path, objectstore.ErrClosed), func() { d.Lines.Finish(f.turn) })
+// failAsClosed ends a flight with ErrClosed, because the queue was closed before the flight could run.
+func (d *Queue) failAsClosed(f *Flight) {
+	if d.Queues.Begin(f.ticket) {
+		f.end(nil, d.WrapError(f.path, objectstore.ErrClosed), func() { d.Queues.Finish(f.ticket) })
 	}
 }
 
@@ -307,25 +318,25 @@ func (d *Queue) refuse(f *Flight) {
 func (d *Queue) Close() {
 	d.mu.Lock()
 	d.closed = true
-	waiting := append(d.urgent, d.later...)
-	d.urgent, d.later = nil, nil
+	waiting := append(d.urgentFlights, d.backgroundFlights...)
+	d.urgentFlights, d.backgroundFlights = nil, nil
 	for _, f := range slices.SortedFunc(maps.Keys(d.running), byPath) {
 		d.running[f]()
 	}
 	d.mu.Unlock()
 	for _, f := range waiting {
-		d.refuse(f)
+		d.failAsClosed(f)
 	}
 	d.wg.Wait()
 }
 
 func byPath(a, b *Flight) int { return strings.Compare(string(a.path), string(b.path)) }
 
-// Progress returns the flights that run, in the order of their paths.
+// Progress returns the progress of the running flights, in path order.
 func (d *Queue) Progress() (running []Progress) {
 	d.mu.Lock()
 	flights := slices.SortedFunc(maps.Keys(d.running), byPath)
-	d.mu.Unlock() // join locks it while it holds a flight's
+	d.mu.Unlock() // unlock before locking any Flight.mu, since Flight.join locks d.mu under Flight.mu
 	for _, f := range flights {
 		running = append(running, f.progress())
 	}

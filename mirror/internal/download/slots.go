@@ -5,41 +5,41 @@ import (
 	"slices"
 )
 
-// maxResting bounds the downloads that back off without a slot. When more fail, it is
-// the remote that fails and not some objects, and further downloads would only add to its load.
-const maxResting = 64
+// maxBackingOff limits how many downloads may release their slots while they back off. If more downloads fail, the
+// remote as a whole is failing, and starting further downloads would only add to its load.
+const maxBackingOff = 64
 
-// rest gives up the caller's slot while it backs off, and returns the function that waits for
-// another.
-func (d *Queue) rest(ctx context.Context) (resume func()) {
+// releaseSlotForBackoff frees the caller's download slot for the duration of a backoff. The caller then calls
+// resume, which waits for a slot again.
+func (d *Queue) releaseSlotForBackoff(ctx context.Context) (resume func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.resting >= maxResting {
+	if d.backingOffCount >= maxBackingOff {
 		return func() {}
 	}
-	d.resting++
-	d.busy--
-	d.hire()
-	return func() { d.resume(ctx) }
+	d.backingOffCount++
+	d.usedSlots--
+	d.startWorkerIfNeeded()
+	return func() { d.reacquireSlot(ctx) }
 }
 
-// resume takes a slot after a rest. When ctx ends it takes one beyond the limit, since its
-// caller makes no further call.
-func (d *Queue) resume(ctx context.Context) {
-	turn := make(chan struct{})
+// reacquireSlot waits for a download slot after a backoff. If ctx ends first, it takes a slot beyond the limit,
+// which is harmless since the caller makes no further remote call.
+func (d *Queue) reacquireSlot(ctx context.Context) {
+	granted := make(chan struct{})
 	d.mu.Lock()
-	d.resuming = append(d.resuming, turn)
-	d.hire()
+	d.slotWaiters = append(d.slotWaiters, granted)
+	d.startWorkerIfNeeded()
 	d.mu.Unlock()
 	select {
-	case <-turn:
+	case <-granted:
 	case <-ctx.Done():
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.resting--
-	if i := slices.Index(d.resuming, turn); i >= 0 {
-		d.resuming = slices.Delete(d.resuming, i, i+1)
-		d.busy++
+	d.backingOffCount--
+	if i := slices.Index(d.slotWaiters, granted); i >= 0 {
+		d.slotWaiters = slices.Delete(d.slotWaiters, i, i+1)
+		d.usedSlots++
 	}
 }

@@ -11,27 +11,28 @@ import (
 	"github.com/stardustdb/stardust/mirror/internal/source"
 )
 
-// segmentSize is how much of a large object one ranged GET brings. It is a multiple of local.BlockSize.
+// segmentSize is how many bytes of a large object one ranged GET fetches. It is a multiple of local.BlockSize.
 const segmentSize = 8 << 20
 
-// transfer is one attempt to complete a draft. One worker takes segments from the front; helpers,
-// when slots are free, take them from the back. Each skips the bytes that reads have brought.
+// transfer is one attempt to complete a draft. The main worker takes segments from the start of the object. Helper
+// workers take segments from the end, when download slots are free. All workers skip the bytes that reads have
+// already written.
 type transfer struct {
-	d       *Queue
-	f       *Flight
-	draft   *draft.Draft
-	version source.Version
-	ranged  bool // ranges under If-Match may be asked for
+	queue        *Queue
+	flight       *Flight
+	draft        *draft.Draft
+	version      source.Version
+	canUseRanges bool // ranged GETs with If-Match are allowed
 
-	mu          sync.Mutex
-	first, last int64 // segments [first, last) are not taken
-	err         error // of a helper
+	mu                      sync.Mutex
+	nextSegment, endSegment int64 // the range of segments that no worker has taken yet
+	helperErr               error // the first error of a helper worker
 }
 
-// worker is one goroutine of a transfer.
+// worker is the state of one goroutine of a transfer.
 type worker struct {
-	feed   *draft.Feed // nil while it has no GET
-	helped bool        // it has given segments to helpers
+	feed       *draft.Feed // nil while the worker has no open GET
+	hasHelpers bool        // the worker has started helper workers
 }
 
 func (w *worker) close() {
@@ -44,14 +45,14 @@ func (d *Queue) newTransfer(f *Flight, target *draft.Draft, ranged bool) *transf
 	object.Path = f.path
 	f.size.Store(object.Size)
 	return &transfer{
-		d: d, f: f, draft: target, ranged: ranged && source.IsStrong(object.ETag),
-		version: source.Version{Remote: d.Remote, Object: object, Extensions: d.extensions(), Stall: d.Stall},
-		last:    max(1, (object.Size+segmentSize-1)/segmentSize), // an empty object has one
+		queue: d, flight: f, draft: target, canUseRanges: ranged && source.IsStrongETag(object.ETag),
+		version:    source.Version{Remote: d.Remote, Object: object, Extensions: d.extensions(), StallTimeout: d.StallTimeout},
+		endSegment: max(1, (object.Size+segmentSize-1)/segmentSize), // an empty object has one segment
 	}
 }
 
-// run makes room for the object, completes the draft and checks it. If its bytes are wrong, it
-// spoils the draft.
+// run reserves space for the object, completes the draft and verifies it. If the bytes are corrupt, it fails the
+// draft.
 func (t *transfer) run(ctx context.Context, front *worker) error {
 	if err := t.draft.Allocate(); err != nil {
 		return err
@@ -64,41 +65,42 @@ func (t *transfer) run(ctx context.Context, front *worker) error {
 	case !t.draft.IsComplete():
 		return err
 	case err != nil:
-		// A driver's error does not tell wrong bytes from a connection that broke just then.
+		// The driver's error does not distinguish corrupt bytes from a connection that broke after the last byte.
+		// The CRC does.
 		err = cmp.Or(t.draft.CheckCRC(), err)
 	default:
 		err = t.verify(ctx)
 	}
 	_, wrong := errors.AsType[*draft.StartOverError](err)
 	if wrong {
-		t.draft.Spoil(err)
+		t.draft.FailAsCorrupt(err)
 	}
 	return err
 }
 
 func (t *transfer) verify(ctx context.Context) error {
 	err := t.draft.Verify(ctx)
-	mismatch, doubtful := errors.AsType[*draft.DoubtError](err)
-	if doubtful {
-		return t.secondOpinion(ctx, mismatch)
+	mismatch, isMismatch := errors.AsType[*draft.MismatchError](err)
+	if isMismatch {
+		return t.rereadAndCompare(ctx, mismatch)
 	}
 	return err
 }
 
-// copyAll copies all segments.
+// copyAll copies all segments into the draft. It starts helper workers while download slots are free.
 func (t *transfer) copyAll(ctx context.Context, front *worker) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var helpers sync.WaitGroup
-	err := t.work(ctx, front, t.front, func() {
-		left := t.left() // counted once, or a quick helper would keep the next from starting
-		for started := int64(0); t.ranged && left > 1 && started < left && !t.draft.IsRead() && t.d.lend(); started++ {
-			front.helped = true
+	err := t.work(ctx, front, t.takeFirstSegment, func() {
+		left := t.remainingSegments() // read once, or a fast helper would keep the next helper from starting
+		for started := int64(0); t.canUseRanges && left > 1 && started < left && !t.draft.HasReaders() && t.queue.tryBorrowSlot(); started++ {
+			front.hasHelpers = true
 			helpers.Go(func() {
-				defer t.d.giveBack()
-				if err := t.work(ctx, &worker{}, t.back, func() {}); err != nil {
+				defer t.queue.returnSlot()
+				if err := t.work(ctx, &worker{}, t.takeLastSegment, func() {}); err != nil {
 					t.mu.Lock()
-					t.err = cmp.Or(t.err, err)
+					t.helperErr = cmp.Or(t.helperErr, err)
 					t.mu.Unlock()
 					cancel()
 				}
@@ -109,14 +111,14 @@ func (t *transfer) copyAll(ctx context.Context, front *worker) error {
 		cancel()
 	}
 	helpers.Wait()
-	// A helper's error came first when the cancellation is what ended us.
-	if t.err != nil && (err == nil || errors.Is(err, context.Canceled)) {
-		err = t.err
+	// If a failing helper has canceled the main worker, report the helper's error.
+	if t.helperErr != nil && (err == nil || errors.Is(err, context.Canceled)) {
+		err = t.helperErr
 	}
 	return err
 }
 
-// work copies the segments that take returns.
+// work copies segments until take returns no more. It calls before ahead of each segment.
 func (t *transfer) work(ctx context.Context, w *worker, take func() (int64, bool), before func()) error {
 	defer w.close()
 	for {
@@ -131,45 +133,45 @@ func (t *transfer) work(ctx context.Context, w *worker, take func() (int64, bool
 	}
 }
 
-// front takes the first segment left.
-func (t *transfer) front() (int64, bool) {
+// takeFirstSegment claims the first remaining segment. It returns false if none remains or a helper has failed.
+func (t *transfer) takeFirstSegment() (int64, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.first >= t.last || t.err != nil {
+	if t.nextSegment >= t.endSegment || t.helperErr != nil {
 		return 0, false
 	}
-	t.first++
-	return t.first - 1, true
+	t.nextSegment++
+	return t.nextSegment - 1, true
 }
 
-// back takes the last segment left, unless another flight waits for the slot or a read
-// for the front.
-func (t *transfer) back() (int64, bool) {
-	if t.d.wanted() || t.draft.IsRead() {
+// takeLastSegment claims the last remaining segment for a helper. It returns false if another flight needs the
+// helper's slot, or if the draft has readers, which need the first segments sooner.
+func (t *transfer) takeLastSegment() (int64, bool) {
+	if t.queue.hasSlotWaiters() || t.draft.HasReaders() {
 		return 0, false
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.first >= t.last || t.err != nil {
+	if t.nextSegment >= t.endSegment || t.helperErr != nil {
 		return 0, false
 	}
-	t.last--
-	return t.last, true
+	t.endSegment--
+	return t.endSegment, true
 }
 
-func (t *transfer) left() int64 {
+func (t *transfer) remainingSegments() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.last - t.first
+	return t.endSegment - t.nextSegment
 }
 
-// copySegment copies what the draft lacks of one segment.
+// copySegment downloads the bytes of one segment that the draft lacks.
 func (t *transfer) copySegment(ctx context.Context, segment int64, w *worker) error {
 	size := t.version.Object.Size
 	rest := draft.Span{From: segment * segmentSize, To: min((segment+1)*segmentSize, size)}
 	for {
 		gap := rest
-		if t.ranged {
+		if t.canUseRanges {
 			gap = t.draft.NextGap(ctx, rest, segmentSize, w.close)
 		}
 		if gap.From == gap.To && (size > 0 || w.feed == nil) {
@@ -183,91 +185,94 @@ func (t *transfer) copySegment(ctx context.Context, segment int64, w *worker) er
 	}
 }
 
-// fillGap brings some bytes, and resumes after interruptions.
+// fillGap downloads one missing byte range, and resumes after interruptions.
 func (t *transfer) fillGap(ctx context.Context, gap draft.Span, w *worker) error {
 	rest := gap
-	retries, disownments := 0, 0
+	retries, rollbacks := 0, 0
 	for {
-		n, err := t.bring(ctx, rest, w)
-		broken, isBroken := errors.AsType[*draft.BrokenError](err)
-		if !isBroken {
+		n, err := t.copyRange(ctx, rest, w)
+		getErr, hasGetFailed := errors.AsType[*draft.GetFailedError](err)
+		if !hasGetFailed {
 			return err
 		}
 		rest.From += n
 		if n > 0 {
 			retries = 0
 		}
-		if broken.Disowned {
-			// Ranges of a whole object would bring the same bytes, without a checksum.
-			if w.feed.IsWhole() && gap.To == t.version.Object.Size || !w.feed.TakeBack(gap) {
-				t.draft.Spoil(broken.Cause)
-				return &draft.StartOverError{Cause: broken.Cause}
+		if getErr.FailedAfterLastByte {
+			// Restart if the GET of the whole object failed at its end. Retrying with ranges could fetch the same
+			// corrupt bytes, without a checksum to detect them.
+			if w.feed.IsWholeObject() && gap.To == t.version.Object.Size || !w.feed.RollBack(gap) {
+				t.draft.FailAsCorrupt(getErr.Cause)
+				return &draft.StartOverError{Cause: getErr.Cause}
 			}
 			rest = gap
-			// So they don't count as progress.
-			retries, disownments = disownments, disownments+1
+			// Rolled-back bytes are not progress, so each rollback counts as a retry.
+			retries, rollbacks = rollbacks, rollbacks+1
 		}
 		w.close()
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case errors.Is(err, source.ErrReplaced), source.IsChanged(err):
+		case errors.Is(err, source.ErrReplaced), source.IsObjectChanged(err):
 			return source.ErrReplaced
-		case !t.ranged:
-			return &draft.StartOverError{Cause: broken.Cause}
+		case !t.canUseRanges:
+			return &draft.StartOverError{Cause: getErr.Cause}
 		}
-		if err := t.d.pause(ctx, t.f, &retries, broken.Cause); err != nil {
+		if err := t.queue.backOff(ctx, t.flight, &retries, getErr.Cause); err != nil {
 			return err
 		}
 	}
 }
 
-// bring copies some bytes from the worker's GET if that is at the right place, and else from a new
-// one. It returns how many have come.
-func (t *transfer) bring(ctx context.Context, bytes draft.Span, w *worker) (brought int64, err error) {
-	if !w.feed.StandsAt(bytes.From) {
+// copyRange copies a byte range into the draft, and returns how many bytes arrived. It reuses the worker's GET if
+// that is at the right offset, and otherwise sends a new GET.
+func (t *transfer) copyRange(ctx context.Context, bytes draft.Span, w *worker) (received int64, err error) {
+	if !w.feed.IsOpenAt(bytes.From) {
 		w.close()
-		w.feed, err = t.draft.Ask(ctx, t.version, bytes)
+		w.feed, err = t.draft.OpenFeed(ctx, t.version, bytes)
 		if err != nil {
 			return 0, err
 		}
 	}
-	err = w.feed.Copy(ctx, bytes.To, draft.Pace{
-		LeaveCRC: w.feed.IsWhole() && !w.helped,
-		Wait:     func() error { return t.giveWay(ctx) },
-		Outwait:  func() bool { return t.outwait(ctx) },
-		Received: func(n int64) {
-			brought += n
-			t.f.received.Add(n)
-			t.d.Received(n)
+	err = w.feed.Copy(ctx, bytes.To, draft.CopyOptions{
+		DriverChecksCRC: w.feed.IsWholeObject() && !w.hasHelpers,
+		BeforeRead:      func() error { return t.pauseForSlowRead(ctx) },
+		RetryAfterStall: func() bool { return t.waitOutStall(ctx) },
+		OnReceived: func(n int64) {
+			received += n
+			t.flight.receivedBytes.Add(n)
+			t.queue.OnReceived(n)
 		},
 	})
-	if err == nil && !w.feed.StandsAt(bytes.To) {
+	if err == nil && !w.feed.IsOpenAt(bytes.To) {
 		w.close()
 	}
-	return brought, err
+	return received, err
 }
 
-// giveWay pauses a transfer that nobody reads while a slow read goes on, and ends it if its draft is retired.
-func (t *transfer) giveWay(ctx context.Context) error {
-	if t.draft.IsRead() {
+// pauseForSlowRead pauses the transfer while a read of another object is slow, and returns an error if the draft
+// has been retired. It does neither while the draft has readers.
+func (t *transfer) pauseForSlowRead(ctx context.Context) error {
+	if t.draft.HasReaders() {
 		return nil
 	}
-	t.d.priority.giveWay(ctx, func() bool { return t.f.awaited() || t.draft.IsRead() })
-	if t.draft.IsRetired() && !t.draft.IsRead() { // a reader may have come during the pause
+	t.queue.priority.pauseForSlowRead(ctx, func() bool { return t.flight.hasWaiters() || t.draft.HasReaders() })
+	if t.draft.IsRetired() && !t.draft.HasReaders() { // a reader may have arrived during the pause
 		return cmp.Or(ctx.Err(), source.ErrReplaced)
 	}
 	return nil
 }
 
-// outwaitPause is how long a transfer waits before it tries a stalled disk again.
-const outwaitPause = 100 * time.Millisecond
+// stallRetryPause is how long a transfer waits before it retries a write to a stalled disk.
+const stallRetryPause = 100 * time.Millisecond
 
-// outwait pauses a transfer whose disk is stalled, unless it holds somebody up, and reports whether
-// it did. A large download would never end on a busy disk if each stall made it start over.
-func (t *transfer) outwait(ctx context.Context) bool {
-	if t.f.awaited() || t.draft.IsRead() || t.draft.IsRetired() || t.d.isUrged() {
+// waitOutStall pauses a transfer whose disk is stalled, and reports whether the write should be retried. It returns
+// false at once if waiting would delay a caller. Without these retries, each stall would restart a large download,
+// which might never finish on a busy disk.
+func (t *transfer) waitOutStall(ctx context.Context) bool {
+	if t.flight.hasWaiters() || t.draft.HasReaders() || t.draft.IsRetired() || t.queue.hasUrgentWaiters() {
 		return false
 	}
-	return t.d.Retry.Clock.Sleep(ctx, outwaitPause) == nil
+	return t.queue.Retry.Clock.Sleep(ctx, stallRetryPause) == nil
 }

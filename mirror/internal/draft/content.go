@@ -7,55 +7,58 @@ import (
 	"github.com/stardustdb/stardust/mirror/internal/local"
 )
 
-// content is which bytes a draft's file has, and what is known of them. The zero value is empty.
-// The draft's mutex guards it.
+// content records which bytes a draft's file holds, and their checksums. The zero value is empty. Draft.mu guards
+// it.
 type content struct {
-	// claimed bytes are written or being written, and present ones are written.
-	claimed, present spans
-	fedByReads       bool
-	resets           int // how often bytes were taken back
+	// claimed is the set of bytes that are written or being written. present is the set of bytes that are written.
+	claimed, present spanSet
+	// hasBytesFromReads is true once a read's feed has claimed any bytes.
+	hasBytesFromReads bool
+	resetCount        int // how often written bytes were invalidated
 
-	sums *local.Sums // of the present bytes, as they arrived
-	// Feeds sum the bytes that they alone write, so that the verdict need not read them again.
-	crcs []summed // of the remote's kind
+	sums *local.Sums // checksums of the present bytes, computed as they arrived
+	// crcs and md5 cover byte ranges that a single feed wrote. They save Verify from reading those ranges again.
+	crcs []spanCRC // computed with the remote's CRC algorithm
 	md5  md5Prefix
-	// verified says that all bytes are present, and as right as can be known.
-	verified bool
+	// isVerified is true once all bytes are present and have passed the available checks.
+	isVerified bool
 }
 
-// summed is the CRC of some bytes.
-type summed struct {
+// spanCRC is the CRC of one byte range of the object.
+type spanCRC struct {
 	Span
 	crc uint64
 }
 
-// md5Prefix is the MD5 of an object's first bytes. The zero value has none.
+// md5Prefix is the running MD5 of the first length bytes of an object. The zero value covers no bytes.
 type md5Prefix struct {
 	hash   hash.Hash
 	length int64
 }
 
-// claim returns the parts of a piece that nobody had claimed, and how many bytes are claimed now.
+// claim reserves the bytes of piece for the calling feed to write. It returns the ranges that no feed had claimed
+// yet, and the total number of claimed bytes.
 func (c *content) claim(piece Span, byRead bool) (gaps []Span, total int64) {
-	for gap := c.claimed.gap(piece.From, piece.To); gap.From < gap.To; gap = c.claimed.gap(gap.To, piece.To) {
+	for gap := c.claimed.firstGap(piece.From, piece.To); gap.From < gap.To; gap = c.claimed.firstGap(gap.To, piece.To) {
 		gaps = append(gaps, gap)
 	}
 	c.claimed.add(piece)
-	c.fedByReads = c.fedByReads || byRead && len(gaps) > 0
+	c.hasBytesFromReads = c.hasBytesFromReads || byRead && len(gaps) > 0
 	return gaps, c.claimed.size()
 }
 
-// takeBack forgets wrong bytes of an object of size bytes, and their checksums. It reports false if
-// reads have written too, or the bytes share a checksum with others.
-func (c *content) takeBack(wrong Span, size int64) bool {
-	if c.fedByReads || wrong != wrong.wholePieces(size) {
+// rollBack discards the byte range wrong and its checksums, so that the range can be written again. size is the
+// object's size. It returns false, and changes nothing, if reads have also written to the draft, or if the range
+// shares a piece checksum with other bytes.
+func (c *content) rollBack(wrong Span, size int64) bool {
+	if c.hasBytesFromReads || wrong != wrong.alignToPieces(size) {
 		return false
 	}
-	c.resets++
+	c.resetCount++
 	c.claimed.remove(wrong)
 	c.present.remove(wrong)
-	c.sums.Add(c.sums.Of(wrong.From, wrong.To), wrong.From) // a sum added to itself is zero
-	c.crcs = slices.DeleteFunc(c.crcs, func(s summed) bool { return s.From < wrong.To && wrong.From < s.To })
+	c.sums.Add(c.sums.PieceSums(wrong.From, wrong.To), wrong.From) // Add is an XOR, so this resets the checksums to zero
+	c.crcs = slices.DeleteFunc(c.crcs, func(s spanCRC) bool { return s.From < wrong.To && wrong.From < s.To })
 	c.md5 = md5Prefix{}
 	return true
 }

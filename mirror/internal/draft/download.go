@@ -7,65 +7,69 @@ import (
 	"github.com/stardustdb/stardust/mirror/internal/source"
 )
 
-// These are the steps of a download, in their order. It holds the path's turn.
+// Package download calls the following methods, in roughly this order, while it holds the path lock.
 
-// Begun reports whether a download can go on with what reads have begun, and whether the checksum
-// of the object is known.
-func (d *Draft) Begun() (begun, described bool) {
+// ResumeState reports whether a download can continue a draft that reads have begun, and whether the draft has the
+// object's full metadata, which includes its checksum.
+func (d *Draft) ResumeState() (canResume, hasFullMetadata bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.usable(), d.described
+	return d.isUsable(), d.hasFullMetadata
 }
 
-// SetDownloading says whether a download is at work, for whose verdict a whole read waits.
-func (d *Draft) SetDownloading(on bool) { d.change(func() { d.downloaded = on }) }
+// SetDownloading records whether a download is filling the draft. A read of the whole object waits for that
+// download to verify the bytes.
+func (d *Draft) SetDownloading(on bool) { d.update(func() { d.isDownloading = on }) }
 
-// Allocate makes room for the whole object. The error is ErrNotKept, or that of the disk.
+// Allocate reserves space for the whole object, both with the policy and on the disk. The error is ErrNotKept or a
+// disk error.
 func (d *Draft) Allocate() error {
 	object, _ := d.Version()
-	if !d.files.room.GrowTo(object.Size) {
+	if !d.files.reservation.GrowTo(object.Size) {
 		return ErrNotKept
 	}
 	allocated := make(chan error, 1)
-	wait := d.table.Dir.Disk.Background(func() { allocated <- d.files.staged.Allocate(object.Size) })
+	wait := d.table.Dir.Disk.RunInBackground(func() { allocated <- d.files.staged.Allocate(object.Size) })
 	wait()
 	select {
 	case err := <-allocated:
 		return err
 	default:
-		return nil // readers may be waiting, and the writes meet a full disk too
+		// Do not wait for a slow disk, since readers may be waiting. If the disk is full, the writes will report
+		// that.
+		return nil
 	}
 }
 
-// Adopt makes a feed of the GET with whose answer the draft was begun. The caller ends it.
-func (d *Draft) Adopt(get source.Get) (f *Feed) {
-	d.change(func() { f = d.addFeed(Span{get.At, get.End}, get) })
+// AdoptGet turns the open GET whose response began the draft into a feed. The caller must End the feed.
+func (d *Draft) AdoptGet(get source.Get) (f *Feed) {
+	d.update(func() { f = d.addFeed(Span{get.Offset, get.End}, get) })
 	return f
 }
 
-// NextGap returns the first of the wanted bytes that a download must bring. Where the feed of a read
-// is at most lead bytes from them, it hurries that feed and waits for it instead. It calls passed
-// if the first wanted bytes come another way.
-func (d *Draft) NextGap(ctx context.Context, wanted Span, lead int64, passed func()) Span {
+// NextGap returns the first range within wanted that the download must fetch itself. If a read's feed is at most
+// maxDistance bytes before that range, NextGap lifts that feed's throttle and waits for it instead. It calls onSkip
+// if the first wanted bytes come from another feed.
+func (d *Draft) NextGap(ctx context.Context, wanted Span, maxDistance int64, onSkip func()) Span {
 	var followed *Feed
 	for {
 		var gap Span
-		d.change(func() {
+		d.update(func() {
 			before := followed
-			gap, followed = d.unfed(wanted, (*Feed).ofRead), nil
-			if gap.From < gap.To && ctx.Err() == nil && d.state == open {
-				followed = d.feedNear(gap.From, lead, (*Feed).ofRead)
+			gap, followed = d.firstUncoveredGap(wanted, (*Feed).belongsToRead), nil
+			if gap.From < gap.To && ctx.Err() == nil && d.state == stateOpen {
+				followed = d.nearestFeed(gap.From, maxDistance, (*Feed).belongsToRead)
 			}
 			if followed != nil {
-				followed.hurried++
+				followed.waitingDownloads++
 			}
 			if before != nil {
-				before.hurried--
+				before.waitingDownloads--
 				before.stopIfUnfollowed()
 			}
 		})
 		if followed != nil || gap.From != wanted.From {
-			passed()
+			onSkip()
 		}
 		if followed == nil {
 			return gap
@@ -74,25 +78,25 @@ func (d *Draft) NextGap(ctx context.Context, wanted Span, lead int64, passed fun
 	}
 }
 
-// Ask makes a feed of a new GET of some bytes. The caller ends it, also after an error, which is a
-// [BrokenError].
-func (d *Draft) Ask(ctx context.Context, version source.Version, bytes Span) (f *Feed, _ error) {
-	d.change(func() { f = d.addFeed(bytes, source.Get{}) })
-	return f, f.ask(ctx, version, bytes)
+// OpenFeed sends a new GET for a byte range, and returns it as a feed. The caller must End the feed, even after an
+// error. The error is a [GetFailedError].
+func (d *Draft) OpenFeed(ctx context.Context, version source.Version, bytes Span) (f *Feed, _ error) {
+	d.update(func() { f = d.addFeed(bytes, source.Get{}) })
+	return f, f.openGet(ctx, version, bytes)
 }
 
-// TakeBack forgets bytes that a feed has disowned, so that they can be written again. It reports
-// false if reads have written to the draft too.
-func (f *Feed) TakeBack(wrong Span) (done bool) {
+// RollBack discards bytes that this feed wrote before its GET reported them as possibly corrupt, so that they can
+// be written again. It returns false if that is not possible, as when reads have also written to the draft.
+func (f *Feed) RollBack(wrong Span) (done bool) {
 	f.sums.md5 = md5Prefix{}
-	f.d.change(func() { done = f.d.content.takeBack(wrong, f.d.object.Meta.Size) })
+	f.d.update(func() { done = f.d.content.rollBack(wrong, f.d.object.Meta.Size) })
 	return done
 }
 
-// AwaitComplete waits for the last bytes, which the feed of a read may be writing. The error is that
-// of ctx, or why the draft has failed.
+// AwaitComplete waits until the draft has all bytes, since a read's feed may still be writing the last ones. The
+// error is ctx.Err(), or the cause of the draft's failure.
 func (d *Draft) AwaitComplete(ctx context.Context) error {
-	if !d.await(ctx, 0, func() bool { return d.complete() || d.state != open }) {
+	if !d.await(ctx, 0, func() bool { return d.hasAllBytes() || d.state != stateOpen }) {
 		return ctx.Err()
 	}
 	d.mu.Lock()
@@ -100,18 +104,19 @@ func (d *Draft) AwaitComplete(ctx context.Context) error {
 	return d.failure
 }
 
-// IsComplete reports whether all bytes are present.
-func (d *Draft) IsComplete() bool { return d.holds(d.complete) }
+// IsComplete reports whether the draft's file holds all bytes of the object.
+func (d *Draft) IsComplete() bool { return d.checkUnderLock(d.hasAllBytes) }
 
-// HandOver gives the readers feeds of their own, because the download that they follow stops. Called
-// before its turn ends, it lets them finish the version that they began, whatever is written next.
-func (d *Draft) HandOver() {
+// StartReaderFeeds starts new GETs for the draft's readers, because the download that they depend on is stopping.
+// The download calls it before releasing the path lock. The readers can then finish their version even if the next
+// operation overwrites the object.
+func (d *Draft) StartReaderFeeds() {
 	var started []*Feed
-	d.change(func() {
+	d.update(func() {
 		for _, r := range d.readers {
-			rest := Span{d.content.present.skip(r.at), r.bytes.To}
-			covers := func(f *Feed) bool { return f != nil && f.brings(rest.From) && f.bytes.To >= rest.To }
-			if d.state != open || rest.From >= rest.To || covers(r.feed) {
+			rest := Span{d.content.present.firstMissing(r.offset), r.span.To}
+			covers := func(f *Feed) bool { return f != nil && f.willDeliver(rest.From) && f.span.To >= rest.To }
+			if d.state != stateOpen || rest.From >= rest.To || covers(r.feed) {
 				continue
 			}
 			i := slices.IndexFunc(started, covers)
@@ -124,6 +129,6 @@ func (d *Draft) HandOver() {
 		}
 	})
 	d.await(context.Background(), followTimeout, func() bool {
-		return !slices.ContainsFunc(started, func(f *Feed) bool { return f.running && !f.answered })
+		return !slices.ContainsFunc(started, func(f *Feed) bool { return f.isRunning && !f.hasResponse })
 	})
 }

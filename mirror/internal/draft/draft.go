@@ -13,67 +13,68 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// state says what a draft's file is good for. The package's comment has the transitions.
+// state is the stage of a draft's life cycle. The package comment lists the transitions.
 type state uint8
 
 const (
-	blank      state = iota // nobody has described the object
-	staging                 // the file is being created
-	open                    // it is read and written
-	installing              // it is being renamed, and only its spare can be read
-	installed               // or that has failed; only its readers are left
-	failed                  // it is of no use
+	stateBlank      state = iota // no response has identified the object's version yet
+	stateStaging                 // the temporary file is being created
+	stateOpen                    // the temporary file is being read and written
+	stateInstalling              // the file is being renamed, and is readable only through readHandle
+	stateInstalled               // the installation has succeeded or failed; existing readers finish
+	stateFailed                  // the draft is unusable, and readers fall back to the remote
 )
 
-// Draft is a local copy in the making. It may be used concurrently.
+// Draft is a local copy of one object version that is still being downloaded. It may be used concurrently.
 type Draft struct {
 	table *Table
 	path  objectstore.Path
 	users int // guarded by Table.mu
 
-	mu      sync.Mutex
-	changed chan struct{} // closed at the next change; nil while nobody waits for one
-	state   state         // changed only by enter
-	retired bool
-	// lagging says that the disk is slower than the network, so readers do not wait for it.
-	lagging bool
-	failure error // why it has failed
-	description
-	company
+	mu        sync.Mutex
+	changed   chan struct{} // closed by the next update; nil while no goroutine waits
+	state     state         // changed only by setState
+	isRetired bool
+	// isDiskLagging is true if the disk is slower than the network, so that readers should not wait for the disk.
+	isDiskLagging bool
+	failure       error // why the draft has failed
+	versionInfo
+	participants
 	content content
 	files   files
 }
 
-// description is what is known of a draft's version.
-type description struct {
-	// askedAt is when a GET of the whole object began whose answer others may wait for; else zero.
-	askedAt time.Time
-	// seenETag is that of an answer which passed while the draft was blank.
-	seenETag string
-	// object is the answer that described the version, without its body. described says that it
-	// was about the whole object, and so has its checksum.
-	object    objectstore.GetResult
-	described bool
+// versionInfo is what a draft knows about the object version that it holds.
+type versionInfo struct {
+	// pendingGetSince is the start time of a whole-object GET whose response other callers may wait for. It is zero
+	// if no such GET is pending.
+	pendingGetSince time.Time
+	// observedETag is the ETag of a remote response that the mirror saw while the draft was in stateBlank.
+	observedETag string
+	// object is the response that identified the version, without its body. hasFullMetadata is true if that
+	// response was for the whole object, and so includes the object's checksum.
+	object          objectstore.GetResult
+	hasFullMetadata bool
 }
 
-// company is who works on a draft.
-type company struct {
-	feeds        []*Feed
-	readers      []*Reader
-	downloaded   bool // a download is at work on it
-	worthKeeping bool // a read has left its range here, for the ranges that follow
-	// feedFailure is why the last GET broke, for a reader that then cannot go on.
+// participants lists the feeds, readers and download that are using a draft.
+type participants struct {
+	feeds            []*Feed
+	readers          []*Reader
+	isDownloading    bool // a download is filling the draft
+	hasCompletedRead bool // a read has finished its range, so keep the draft for later ranges
+	// feedFailure is the error of the last failed GET. It is reported to a reader that cannot continue.
 	feedFailure error
 }
 
-// enter makes a transition: to the next state, or to failed. d.mu is held.
-func (d *Draft) enter(next state) {
-	invariants.Check(d.state != installed && (next == d.state+1 || next == failed), "the draft of %q goes from state %d to %d", d.path, d.state, next)
+// setState moves the draft to the following state or to stateFailed. d.mu is held.
+func (d *Draft) setState(next state) {
+	invariants.Check(d.state != stateInstalled && (next == d.state+1 || next == stateFailed), "the draft of %q goes from state %d to %d", d.path, d.state, next)
 	d.state = next
 }
 
-// change edits the draft and wakes those who wait for that.
-func (d *Draft) change(edit func()) {
+// update runs edit with d.mu held, and then wakes the goroutines that are blocked in await.
+func (d *Draft) update(edit func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	edit()
@@ -83,15 +84,16 @@ func (d *Draft) change(edit func()) {
 	}
 }
 
-// holds reports whether a condition on the draft holds now.
-func (d *Draft) holds(condition func() bool) bool {
+// checkUnderLock evaluates condition with d.mu held.
+func (d *Draft) checkUnderLock(condition func() bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return condition()
 }
 
-// await waits until a condition on the draft holds, and reports whether it did before ctx ended
-// and limit passed. Zero means no limit. It counts real time, as a client's own time-out does.
+// await waits until condition, evaluated with d.mu held, is true. It returns false if ctx ends or limit passes
+// first. A zero limit means no limit. The limit is measured in real time, not on the mirror's clock, like a
+// client's own timeout.
 func (d *Draft) await(ctx context.Context, limit time.Duration, condition func() bool) bool {
 	var timeout <-chan time.Time
 	for {
@@ -118,78 +120,80 @@ func (d *Draft) await(ctx context.Context, limit time.Duration, condition func()
 	}
 }
 
-// usable reports whether the draft takes new users. d.mu is held.
-func (d *Draft) usable() bool { return d.state == open && !d.retired }
+// isUsable reports whether the draft accepts new readers and feeds. d.mu is held.
+func (d *Draft) isUsable() bool { return d.state == stateOpen && !d.isRetired }
 
-// willBeInstalledSoon reports whether the draft is being installed, and that is worth waiting for. d.mu is held.
-func (d *Draft) willBeInstalledSoon() bool { return d.state == installing && !d.lagging }
+// willBeInstalledSoon reports whether the draft is being installed on a disk that is fast enough to wait for. d.mu
+// is held.
+func (d *Draft) willBeInstalledSoon() bool { return d.state == stateInstalling && !d.isDiskLagging }
 
-// complete reports whether all bytes are present. d.mu is held.
-func (d *Draft) complete() bool { return d.content.present.skip(0) == d.object.Meta.Size }
+// hasAllBytes reports whether the draft's file holds the whole object. d.mu is held.
+func (d *Draft) hasAllBytes() bool { return d.content.present.firstMissing(0) == d.object.Meta.Size }
 
-// restingSize returns how many bytes are present, and whether the draft is open with nothing at work on it.
-func (d *Draft) restingSize() (size int64, resting bool) {
+// sizeAndIdleness returns how many bytes the draft holds, and whether the draft is open but has no feed or
+// download.
+func (d *Draft) sizeAndIdleness() (size int64, isIdle bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.content.present.size(), d.usable() && !d.downloaded && len(d.feeds) == 0
+	return d.content.present.size(), d.isUsable() && !d.isDownloading && len(d.feeds) == 0
 }
 
-// Begin makes sure that the draft is open for the version of an answer; the first answer creates
-// the file. whole says that the answer is about the whole object. The error is ErrReplaced if the
-// draft is of another version, ErrNotKept if the policy admits no copy, or that of the disk.
-func (d *Draft) Begin(ctx context.Context, answer *objectstore.GetResult, whole bool) error {
-	d.Compare(answer.Meta)
+// Begin ensures that the draft is open for the object version in response. The first call creates the temporary
+// file. isWholeObject is true if the request had no range. The error is source.ErrReplaced if the draft holds
+// another version, ErrNotKept if the policy admits no copy, or a disk error.
+func (d *Draft) Begin(ctx context.Context, response *objectstore.GetResult, isWholeObject bool) error {
+	d.RetireIfDifferent(response.Meta)
 	first := false
-	d.change(func() {
-		first = d.state == blank && !d.retired
+	d.update(func() {
+		first = d.state == stateBlank && !d.isRetired
 		if first {
-			d.enter(staging)
-			d.content.sums = local.NewSums(answer.Meta.Size)
+			d.setState(stateStaging)
+			d.content.sums = local.NewSums(response.Meta.Size)
 		}
-		if first || whole && !d.described && source.SameVersion(d.object.Meta, answer.Meta) {
-			d.object, d.described = *answer, whole
+		if first || isWholeObject && !d.hasFullMetadata && source.SameVersion(d.object.Meta, response.Meta) {
+			d.object, d.hasFullMetadata = *response, isWholeObject
 			d.object.Body = nil
-			d.object.Attributes = answer.Attributes.Clone()
+			d.object.Attributes = response.Attributes.Clone()
 		}
 	})
 	if first {
-		d.stage(ctx, answer.Meta.Size)
+		d.createFile(ctx, response.Meta.Size)
 	}
-	if !d.await(ctx, 0, func() bool { return d.state != staging }) {
+	if !d.await(ctx, 0, func() bool { return d.state != stateStaging }) {
 		return ctx.Err()
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.usable() && source.SameVersion(d.object.Meta, answer.Meta) {
+	if d.isUsable() && source.SameVersion(d.object.Meta, response.Meta) {
 		return nil
 	}
 	return cmp.Or(d.failure, source.ErrReplaced)
 }
 
-// stage creates the file, if the policy admits an object of its size.
-func (d *Draft) stage(ctx context.Context, size int64) {
+// createFile creates the draft's temporary file, if the policy admits an object of this size.
+func (d *Draft) createFile(ctx context.Context, size int64) {
 	staged, err := d.table.Stage(ctx, d.path, size)
-	d.change(func() {
+	d.update(func() {
 		d.files.staged = staged
 		d.failure = cmp.Or(d.failure, err)
 		if d.failure != nil {
-			d.enter(failed)
+			d.setState(stateFailed)
 			return
 		}
-		d.enter(open)
+		d.setState(stateOpen)
 	})
 	if err != nil {
 		d.Retire()
 	}
 }
 
-// Compare retires the draft if an answer shows another version.
-func (d *Draft) Compare(answer objectstore.ObjectMeta) {
+// RetireIfDifferent retires the draft if a response of the remote shows another version of the object.
+func (d *Draft) RetireIfDifferent(response objectstore.ObjectMeta) {
 	d.mu.Lock()
-	other := source.Differs(d.object.Meta, answer)
-	if d.state == blank {
-		other = d.seenETag != "" && d.seenETag != answer.ETag
-		d.seenETag = answer.ETag
+	other := source.Differs(d.object.Meta, response)
+	if d.state == stateBlank {
+		other = d.observedETag != "" && d.observedETag != response.ETag
+		d.observedETag = response.ETag
 	}
 	d.mu.Unlock()
 	if other {
@@ -197,19 +201,19 @@ func (d *Draft) Compare(answer objectstore.ObjectMeta) {
 	}
 }
 
-// Version returns the version of the draft, and whether it has one yet.
+// Version returns the metadata of the object version that the draft holds, and whether that version is known yet.
 func (d *Draft) Version() (objectstore.ObjectMeta, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.object.Meta, d.state != blank
+	return d.object.Meta, d.state != stateBlank
 }
 
-// Retire ends the draft's use for new reads, and keeps it from being installed. If it was
-// installed all the same, the copy is in the map by the time that retire returns.
+// Retire hides the draft from new reads, and prevents its installation. If a concurrent installation wins the race,
+// the copy is in the directory's index by the time Retire returns.
 func (d *Draft) Retire() {
-	var staged *local.Staged
-	d.change(func() {
-		d.retired = true
+	var staged *local.StagedCopy
+	d.update(func() {
+		d.isRetired = true
 		staged = d.files.staged
 	})
 	if staged != nil {
@@ -218,71 +222,77 @@ func (d *Draft) Retire() {
 	d.table.remove(d)
 }
 
-// Fail gives the draft up. Its readers go on in the remote.
+// Fail abandons the draft because of err. Its readers fall back to the remote.
 func (d *Draft) Fail(err error) {
-	d.change(func() {
+	d.update(func() {
 		for _, f := range d.feeds {
-			if !f.isOwned() || !sparesBytes(err) {
+			if !f.isFollowedByOwner() || !leavesBytesValid(err) {
 				f.stop()
 			}
 		}
-		if d.state >= installing {
+		if d.state >= stateInstalling {
 			return
 		}
-		if d.failure == nil && local.IsFailure(err) {
-			d.table.Dir.Tally.Errors.Add(1)
+		if d.failure == nil && local.IsDiskError(err) {
+			d.table.Dir.ErrorCounts.IOErrors.Add(1)
 		}
 		d.failure = err
-		if d.state != staging {
-			d.enter(failed)
+		if d.state != stateStaging {
+			d.setState(stateFailed)
 		}
 	})
 	d.Retire()
 }
 
-// sparesBytes reports whether a draft's failure casts no doubt on the bytes that have come.
-func sparesBytes(failure error) bool {
-	return local.IsFailure(failure) || errors.Is(failure, ErrNotKept)
+// leavesBytesValid reports whether the bytes received so far can still be trusted after a draft has failed with
+// this error.
+func leavesBytesValid(failure error) bool {
+	return local.IsDiskError(failure) || errors.Is(failure, ErrNotKept)
 }
 
-// Spoil gives the draft up because its bytes may be wrong.
-func (d *Draft) Spoil(err error) {
-	d.change(func() {
-		if d.state == open {
-			d.content.resets++
-			d.enter(failed)
-			d.failure = &StartOverError{Cause: err, Changed: true}
+// FailAsCorrupt abandons the draft because its bytes may be corrupt. Reads that have already taken bytes from it
+// fail.
+func (d *Draft) FailAsCorrupt(err error) {
+	d.update(func() {
+		if d.state == stateOpen {
+			d.content.resetCount++
+			d.setState(stateFailed)
+			d.failure = &StartOverError{Cause: err, ObjectChanged: true}
 		}
 	})
-	d.Fail(&StartOverError{Cause: err, Changed: true})
+	d.Fail(&StartOverError{Cause: err, ObjectChanged: true})
 }
 
-// IsRead reports whether the draft has readers.
-func (d *Draft) IsRead() bool {
-	return d.holds(func() bool { return len(d.readers) > 0 })
+// HasReaders reports whether the draft has readers.
+func (d *Draft) HasReaders() bool {
+	return d.checkUnderLock(func() bool { return len(d.readers) > 0 })
 }
 
-// IsAsked reports whether a GET of the whole object awaits its answer.
-func (d *Draft) IsAsked() bool { return d.holds(func() bool { return !d.askedAt.IsZero() }) }
+// HasPendingGet reports whether a GET of the whole object is waiting for its response.
+func (d *Draft) HasPendingGet() bool {
+	return d.checkUnderLock(func() bool { return !d.pendingGetSince.IsZero() })
+}
 
-// Lead has others wait for the caller's GET of the whole object, and reports false if there is one already.
-func (d *Draft) Lead() (lead bool) {
-	d.change(func() {
-		lead = d.askedAt.IsZero()
-		if lead {
-			d.askedAt = d.table.Clock.Now()
+// TryBeginPendingGet announces that the caller will GET the whole object, so that other callers wait for the
+// response. It returns false if such a GET is already pending. Otherwise the caller must call EndPendingGet.
+func (d *Draft) TryBeginPendingGet() (isLeader bool) {
+	d.update(func() {
+		isLeader = d.pendingGetSince.IsZero()
+		if isLeader {
+			d.pendingGetSince = d.table.Clock.Now()
 		}
 	})
-	return lead
+	return isLeader
 }
 
-// Answered ends the wait for the GET that Join or Lead had its caller make with ctx.
-func (d *Draft) Answered(ctx context.Context) {
-	if ctx.Err() == nil && d.holds(func() bool { return d.state == blank }) {
+// EndPendingGet wakes the callers that wait for the GET announced by Table.Join or TryBeginPendingGet. ctx is the
+// context of that GET. If the GET was not canceled and has not begun the draft, the draft is retired.
+func (d *Draft) EndPendingGet(ctx context.Context) {
+	if ctx.Err() == nil && d.checkUnderLock(func() bool { return d.state == stateBlank }) {
 		d.Retire()
 	}
-	d.change(func() { d.askedAt = time.Time{} })
+	d.update(func() { d.pendingGetSince = time.Time{} })
 }
 
-// IsRetired reports whether the draft has left the table.
-func (d *Draft) IsRetired() bool { return d.holds(func() bool { return d.retired }) }
+// IsRetired reports whether the draft has been withdrawn from new reads and from installation.
+func (d *Draft) IsRetired() bool { return d.checkUnderLock(func() bool { return d.isRetired }) }

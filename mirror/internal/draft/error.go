@@ -3,43 +3,47 @@ package draft
 import "errors"
 
 var (
-	// ErrNotKept says that the policy admits no copy of an object, or has no room for it.
+	// ErrNotKept reports that the mirror's policy admits no local copy of an object, or has no capacity for the
+	// copy.
 	ErrNotKept = errors.New("the policy keeps no copy of the object")
-	// ErrTakenBack fails a read that has returned bytes which may be wrong.
-	ErrTakenBack = errors.New("the download began again after some of its bytes were read")
-	// ErrETag is the cause of a doubt about bytes that do not have the MD5 which their ETag seems to name.
-	ErrETag = errors.New("the bytes do not have the MD5 that their ETag names")
-	// ErrClosedBody is the error of a Read after Close.
+	// ErrRolledBack fails a read that has already returned bytes which were later found to be possibly corrupt.
+	ErrRolledBack = errors.New("the download began again after some of its bytes were read")
+	// ErrETagMismatch is the cause of a [MismatchError] when the ETag looks like an MD5, but the downloaded bytes
+	// have another MD5.
+	ErrETagMismatch = errors.New("the bytes do not have the MD5 that their ETag names")
+	// ErrClosedBody is returned by a Read on a response body that has been closed.
 	ErrClosedBody = errors.New("body is closed")
 )
 
-// StartOverError says that a download must begin again from the first byte.
+// StartOverError reports that a download must restart from the first byte.
 type StartOverError struct {
-	Cause   error
-	Changed bool // the object changed, so there is nothing to wait for
-	// Wrong are the block checksums of an object that arrived whole, and fails its CRC.
-	Wrong []uint32
+	Cause         error
+	ObjectChanged bool // the object has changed, so the restart needs no backoff
+	// CorruptBlockSums has the block checksums of an object that arrived completely but failed its CRC check. They
+	// reveal whether a retry receives the same corrupt bytes.
+	CorruptBlockSums []uint32
 }
 
 func (e *StartOverError) Error() string { return "download must start over: " + e.Cause.Error() }
 func (e *StartOverError) Unwrap() error { return e.Cause }
 
-// BrokenError says that a feed's GET has failed, and the draft has not.
-type BrokenError struct {
+// GetFailedError reports that a feed's GET has failed. The draft itself remains usable.
+type GetFailedError struct {
 	Cause error
-	// Disowned says that it failed after the last byte, so that its bytes may be wrong.
-	Disowned bool
+	// FailedAfterLastByte is true if the GET failed after delivering all its bytes. That may be a checksum error,
+	// so the bytes may be corrupt.
+	FailedAfterLastByte bool
 }
 
-func (e *BrokenError) Error() string { return e.Cause.Error() }
-func (e *BrokenError) Unwrap() error { return e.Cause }
+func (e *GetFailedError) Error() string { return e.Cause.Error() }
+func (e *GetFailedError) Unwrap() error { return e.Cause }
 
-// DoubtError says that a draft's bytes fail a check that may itself be wrong, or that the remote's own
-// bytes may fail too.
-type DoubtError struct {
+// MismatchError reports that a draft's bytes fail an inconclusive check. The check may not apply to this object, or
+// the object in the remote may fail it too.
+type MismatchError struct {
 	Cause error
-	Sum   []byte // the MD5 of the bytes
+	Sum   []byte // the MD5 of the draft's bytes
 }
 
-func (e *DoubtError) Error() string { return e.Cause.Error() }
-func (e *DoubtError) Unwrap() error { return e.Cause }
+func (e *MismatchError) Error() string { return e.Cause.Error() }
+func (e *MismatchError) Unwrap() error { return e.Cause }

@@ -10,153 +10,157 @@ import (
 )
 
 const (
-	// followTimeout is how long one waits for the next bytes of another's feed, before asking the
-	// remote oneself.
+	// followTimeout is how long a reader or download waits for the next bytes of another caller's feed before it
+	// sends its own GET.
 	followTimeout = time.Second
-	// readAhead is how far the feed of a read may be ahead of its fastest follower, in bytes.
+	// readAhead is how many bytes a read's feed may be ahead of the fastest reader that follows the feed.
 	readAhead = 256 << 10
 )
 
-// A Feed is one GET that writes into a draft. One goroutine calls its exported methods.
+// A Feed is one GET whose body is written into a draft. Only one goroutine may call its exported methods.
 type Feed struct {
 	d *Draft
-	// cancel ends the feed of a read, which runs only as long, and as fast, as its followers want.
-	// It is nil for that of a download.
+	// cancel stops a feed that was started by a read. Such a feed runs only as long and as fast as its followers
+	// (the readers and downloads that wait for it) need. cancel is nil for a download's feed.
 	cancel context.CancelFunc
 
-	// The mutex of the draft guards these.
-	bytes    Span
-	at       int64 // the next byte that it brings
-	atLeast  int64 // up to here it goes on without followers
-	running  bool
-	answered bool // the remote has answered its GET
-	// silent says that a follower has waited for it in vain, so that no other does.
-	silent  bool
-	hurried int     // downloads that follow it
-	owner   *Reader // whose remaining bytes its GET brings; may be nil
-	// reclaimed says that the owner wants to go on with the GET alone.
-	reclaimed bool
+	// Draft.mu guards the fields in this group.
+	span        Span
+	offset      int64 // object offset of the next byte to write
+	minEnd      int64 // the feed continues to this offset even without followers
+	isRunning   bool
+	hasResponse bool // the remote has responded to the feed's GET
+	// isUnresponsive is true after a follower has timed out waiting for this feed. Other callers then do not wait
+	// for the feed.
+	isUnresponsive   bool
+	waitingDownloads int     // downloads that wait for this feed; they lift its throttle
+	owner            *Reader // the reader whose remaining range this GET covers; may be nil
+	// isReclaimed is true once the owner wants to take the GET back and read it directly, bypassing the draft.
+	isReclaimed bool
 
-	// Only its goroutine uses these.
+	// Only the feed's goroutine uses the fields in this group.
 	get       source.Get
 	sums      feedSums
-	unwritten []byte // what has come, and the file has refused
+	unwritten []byte // bytes that were received but could not be written to the file
 }
 
-// addFeed announces a GET of some bytes, which may be open already. The caller ends the feed. d.mu is held.
+// addFeed registers a feed for a byte range. get may already be open. The caller must End the feed. d.mu is held.
 func (d *Draft) addFeed(bytes Span, get source.Get) *Feed {
-	f := &Feed{d: d, bytes: bytes, at: bytes.From, running: true, get: get, answered: get.IsOpen()}
+	f := &Feed{d: d, span: bytes, offset: bytes.From, isRunning: true, get: get, hasResponse: get.IsOpen()}
 	d.feeds = append(d.feeds, f)
 	return f
 }
 
-// ask makes the feed's GET.
-func (f *Feed) ask(ctx context.Context, version source.Version, bytes Span) error {
+// openGet sends the feed's GET for a byte range. The error is a GetFailedError.
+func (f *Feed) openGet(ctx context.Context, version source.Version, bytes Span) error {
 	if err := version.OpenRange(ctx, &f.get, bytes.From, bytes.To); err != nil {
-		return f.broke(ctx, err, false)
+		return f.recordGetFailure(ctx, err, false)
 	}
-	f.d.change(func() { f.answered = true })
+	f.d.update(func() { f.hasResponse = true })
 	return nil
 }
 
-// End closes the GET. f may be nil.
+// End closes the feed's GET and removes the feed from its draft. f may be nil.
 func (f *Feed) End() {
 	if f == nil {
 		return
 	}
 	f.get.Close()
-	f.d.change(func() {
-		f.leaveMD5()
-		f.running = false
+	f.d.update(func() {
+		f.moveMD5ToDraft()
+		f.isRunning = false
 		f.d.feeds = slices.DeleteFunc(f.d.feeds, func(other *Feed) bool { return other == f })
 	})
 }
 
-// StandsAt reports whether the feed's GET is open, and brings the byte at an offset next. f may be nil.
-func (f *Feed) StandsAt(at int64) bool { return f != nil && f.get.IsOpen() && f.get.At == at }
+// IsOpenAt reports whether the feed's GET is open, and its next byte is at the given object offset. f may be nil.
+func (f *Feed) IsOpenAt(at int64) bool { return f != nil && f.get.IsOpen() && f.get.Offset == at }
 
-// IsWhole reports whether the feed's GET is of the whole object. f may be nil.
-func (f *Feed) IsWhole() bool { return f != nil && f.get.Whole }
+// IsWholeObject reports whether the feed's GET was sent without a range. f may be nil.
+func (f *Feed) IsWholeObject() bool { return f != nil && f.get.IsWholeObject }
 
-func (f *Feed) ofRead() bool { return f.cancel != nil }
+// belongsToRead reports whether the feed was started by a read rather than by a download.
+func (f *Feed) belongsToRead() bool { return f.cancel != nil }
 
-// isOwned reports whether the feed's owner still follows it. d.mu is held.
-func (f *Feed) isOwned() bool { return f.owner != nil && f.owner.feed == f }
+// isFollowedByOwner reports whether the reader that owns the feed is still reading from it. d.mu is held.
+func (f *Feed) isFollowedByOwner() bool { return f.owner != nil && f.owner.feed == f }
 
-// broke records the error with which the feed's GET has ended early.
-func (f *Feed) broke(ctx context.Context, err error, disowned bool) error {
+// recordGetFailure stores the error of the feed's GET in the draft, and returns it wrapped in a GetFailedError.
+func (f *Feed) recordGetFailure(ctx context.Context, err error, afterLastByte bool) error {
 	if ctx.Err() == nil && !errors.Is(err, source.ErrReplaced) {
-		f.d.change(func() { f.d.feedFailure = err })
+		f.d.update(func() { f.d.feedFailure = err })
 	}
-	return &BrokenError{Cause: err, Disowned: disowned && ctx.Err() == nil}
+	return &GetFailedError{Cause: err, FailedAfterLastByte: afterLastByte && ctx.Err() == nil}
 }
 
-// stop ends the GET of a read's feed. d.mu is held.
+// stop cancels the feed's GET if a read started the feed. It does nothing to a download's feed. d.mu is held.
 func (f *Feed) stop() {
-	if f.ofRead() {
+	if f.belongsToRead() {
 		f.cancel()
-		f.bytes.To = f.at
+		f.span.To = f.offset
 	}
 }
 
-// brings reports whether the feed is still to bring the byte at an offset. d.mu is held.
-func (f *Feed) brings(at int64) bool { return f.running && f.at <= at && at < f.bytes.To }
+// willDeliver reports whether the feed is running and has yet to deliver the byte at the given offset. d.mu is
+// held.
+func (f *Feed) willDeliver(at int64) bool { return f.isRunning && f.offset <= at && at < f.span.To }
 
-// feedNear returns the feed that is nearest to bringing the byte at an offset, if it has at most
-// lead bytes to go. d.mu is held.
-func (d *Draft) feedNear(at, lead int64, eligible func(*Feed) bool) (nearest *Feed) {
+// nearestFeed returns the eligible feed that is closest to delivering the byte at the given offset. It returns nil
+// if no responsive feed is within maxDistance bytes. d.mu is held.
+func (d *Draft) nearestFeed(at, maxDistance int64, eligible func(*Feed) bool) (nearest *Feed) {
 	for _, f := range d.feeds {
-		if f.brings(at) && at-f.at <= lead && !f.silent && eligible(f) && (nearest == nil || f.at >= nearest.at) {
+		if f.willDeliver(at) && at-f.offset <= maxDistance && !f.isUnresponsive && eligible(f) && (nearest == nil || f.offset >= nearest.offset) {
 			nearest = f
 		}
 	}
 	return nearest
 }
 
-// unfed returns the first bytes of wanted that are not claimed, up to where an eligible feed
-// stands. d.mu is held.
-func (d *Draft) unfed(wanted Span, eligible func(*Feed) bool) Span {
-	gap := d.content.present.gap(wanted.From, wanted.To)
+// firstUncoveredGap returns the first range within wanted that the draft's file lacks. The range ends early at the
+// current offset of an eligible feed, which will deliver the rest. d.mu is held.
+func (d *Draft) firstUncoveredGap(wanted Span, eligible func(*Feed) bool) Span {
+	gap := d.content.present.firstGap(wanted.From, wanted.To)
 	for _, f := range d.feeds {
-		if f.at > gap.From && f.brings(f.at) && !f.silent && eligible(f) {
-			gap.To = min(gap.To, f.at)
+		if f.offset > gap.From && f.willDeliver(f.offset) && !f.isUnresponsive && eligible(f) {
+			gap.To = min(gap.To, f.offset)
 		}
 	}
 	return gap
 }
 
-// awaitProgress waits until the feed has moved or ended, or the byte at an offset is present. Unless
-// the feed is the caller's own, it is marked as silent if that takes too long.
+// awaitProgress waits until the feed has advanced or ended, or the file holds the byte at the given offset. Unless
+// the feed is the caller's own, the wait has a timeout, after which the feed is flagged as unresponsive.
 func (f *Feed) awaitProgress(ctx context.Context, at int64, own bool) {
 	d := f.d
 	d.mu.Lock()
-	before := f.at
+	before := f.offset
 	d.mu.Unlock()
 	limit := followTimeout
 	switch {
 	case own:
 		limit = 0
-	case before == f.bytes.From:
-		limit = answerTimeout
+	case before == f.span.From:
+		limit = responseTimeout
 	}
 	moved := d.await(ctx, limit, func() bool {
-		return f.at != before || !f.brings(at) || d.content.present.skip(at) > at || d.state != open
+		return f.offset != before || !f.willDeliver(at) || d.content.present.firstMissing(at) > at || d.state != stateOpen
 	})
 	if !moved && ctx.Err() == nil {
-		d.change(func() { f.silent = true })
+		d.update(func() { f.isUnresponsive = true })
 	}
 }
 
-// demanded reports whether a follower will soon want the next bytes. d.mu is held.
-func (f *Feed) demanded() bool {
-	return f.hurried > 0 || f.at < f.atLeast || f.at == f.bytes.To ||
-		slices.ContainsFunc(f.d.readers, func(r *Reader) bool { return r.feed == f && f.at-r.at < readAhead })
+// hasDemand reports whether the feed should read more now, because a reader or download will soon need its next
+// bytes. d.mu is held.
+func (f *Feed) hasDemand() bool {
+	return f.waitingDownloads > 0 || f.offset < f.minEnd || f.offset == f.span.To ||
+		slices.ContainsFunc(f.d.readers, func(r *Reader) bool { return r.feed == f && f.offset-r.offset < readAhead })
 }
 
-// stopIfUnfollowed stops the feed of a read once nobody follows it. d.mu is held.
+// stopIfUnfollowed stops a read's feed once no reader or download is waiting for its bytes. d.mu is held.
 func (f *Feed) stopIfUnfollowed() {
-	followed := f.hurried > 0 || f.at < f.atLeast || slices.ContainsFunc(f.d.readers, func(r *Reader) bool { return r.feed == f })
-	if !followed && f.at < f.bytes.To {
+	followed := f.waitingDownloads > 0 || f.offset < f.minEnd || slices.ContainsFunc(f.d.readers, func(r *Reader) bool { return r.feed == f })
+	if !followed && f.offset < f.span.To {
 		f.stop()
 	}
 }

@@ -9,49 +9,53 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A read gets a Reader in one of three ways: the draft offers its bytes (Read), it brings a GET of
-// its own (ReadAnswer), or it has lost its copy (Resume).
+// A read gets a Reader in one of three ways. Draft.Read serves bytes that the draft holds or is about to receive.
+// Draft.ReadFromResponse turns the read's own GET into a feed. Table.Resume continues a read whose local copy was
+// damaged.
 
-// offers reports whether some bytes are present, or one feed is about to bring all the rest. A read that
-// needed another GET later would fail if the object were replaced by then. d.mu is held.
-func (d *Draft) offers(bytes Span) bool {
-	return d.usable() && (d.content.present.skip(bytes.From) >= bytes.To || d.feedOfRest(bytes) != nil)
+// canServe reports whether the draft holds a byte range, or a single feed is about to deliver all of the range that
+// is missing. A read must not depend on a later GET, which would fail if the object were replaced by then. d.mu is
+// held.
+func (d *Draft) canServe(bytes Span) bool {
+	return d.isUsable() && (d.content.present.firstMissing(bytes.From) >= bytes.To || d.feedCovering(bytes) != nil)
 }
 
-// feedOfRest returns that feed, or nil. d.mu is held.
-func (d *Draft) feedOfRest(bytes Span) *Feed {
-	return d.feedNear(d.content.present.skip(bytes.From), leadOf(bytes), func(f *Feed) bool {
-		return !d.lagging && d.content.present.skip(f.bytes.To) >= bytes.To
+// feedCovering returns a nearby feed that will deliver everything that the draft lacks of a byte range, or nil.
+// d.mu is held.
+func (d *Draft) feedCovering(bytes Span) *Feed {
+	return d.nearestFeed(d.content.present.firstMissing(bytes.From), feedDistanceLimit(bytes), func(f *Feed) bool {
+		return !d.isDiskLagging && d.content.present.firstMissing(f.span.To) >= bytes.To
 	})
 }
 
-// offered returns the bytes that a read asks for, and whether the draft offers them. d.mu is held.
-func (d *Draft) offered(options *objectstore.GetOptions) (Span, bool) {
+// servableRange returns the byte range that options request, and whether the draft can serve that range under the
+// request's conditions. d.mu is held.
+func (d *Draft) servableRange(options *objectstore.GetOptions) (Span, bool) {
 	from, to, err := options.Range.Resolve(d.object.Meta.Size)
 	bytes := Span{from, to}
-	return bytes, err == nil && d.offers(bytes) && options.Check(d.object.Meta) == nil
+	return bytes, err == nil && d.canServe(bytes) && options.Check(d.object.Meta) == nil
 }
 
-// Offers reports whether the bytes of a read are present or about to come. fresh says that one
-// running GET brings the whole object, so that the remote has just named the version.
-func (d *Draft) Offers(options *objectstore.GetOptions) (offered, fresh bool) {
+// CanServe reports whether the draft holds, or is about to receive, the bytes that options request. fresh is true
+// if one running GET covers the whole object, which means that the remote has just confirmed the version.
+func (d *Draft) CanServe(options *objectstore.GetOptions) (servable, fresh bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	_, offered = d.offered(options)
+	_, servable = d.servableRange(options)
 	all := Span{0, d.object.Meta.Size}
-	return offered, slices.ContainsFunc(d.feeds, func(f *Feed) bool { return f.answered && f.bytes == all })
+	return servable, slices.ContainsFunc(d.feeds, func(f *Feed) bool { return f.hasResponse && f.span == all })
 }
 
-// Read returns the result of a read, and the reader for its Body. Both are nil if the draft does
-// not offer the bytes.
+// Read serves a read from the draft. It returns the result, and the Reader to use as the result's Body. Both are
+// nil if the draft cannot serve the requested bytes.
 func (d *Draft) Read(ctx context.Context, options *objectstore.GetOptions) (result *objectstore.GetResult, r *Reader) {
-	d.change(func() {
-		bytes, offered := d.offered(options)
-		if !offered {
+	d.update(func() {
+		bytes, servable := d.servableRange(options)
+		if !servable {
 			return
 		}
 		r = d.newReader(ctx, bytes, options.Extensions)
-		r.follow(d.feedOfRest(bytes))
+		r.follow(d.feedCovering(bytes))
 		result = &objectstore.GetResult{
 			Meta: d.object.Meta, Attributes: d.object.Attributes.Clone(), Headers: d.object.Headers, Start: bytes.From, End: bytes.To,
 		}
@@ -59,22 +63,24 @@ func (d *Draft) Read(ctx context.Context, options *objectstore.GetOptions) (resu
 	return result, r
 }
 
-// Answer is a read's own GET, which ends with the read unless it becomes a feed.
-type Answer struct {
+// ReadResponse is the response to a GET that a read has sent for itself. The GET is canceled with the read's
+// context, unless it becomes a feed of a draft.
+type ReadResponse struct {
 	Result *objectstore.GetResult
 
 	get    source.Get
-	call   context.Context //nolint:containedctx // that of the GET
+	ctx    context.Context //nolint:containedctx // the context of the GET request
 	cancel context.CancelFunc
-	detach func() bool // from the read's context
+	detach func() bool // stops the read's context from canceling the GET
 }
 
-// Get makes a read's own GET. The caller closes it, unless [Draft.ReadAnswer] takes it.
-func (t *Table) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (_ *Answer, err error) {
-	a := &Answer{}
-	a.call, a.cancel = context.WithCancel(context.WithoutCancel(ctx))
+// Get sends a GET for a read that missed. The caller must close the response, unless [Draft.ReadFromResponse] takes
+// it over.
+func (t *Table) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (_ *ReadResponse, err error) {
+	a := &ReadResponse{}
+	a.ctx, a.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	a.detach = context.AfterFunc(ctx, a.cancel)
-	a.Result, err = a.get.Open(a.call, t.Remote, path, options, 0)
+	a.Result, err = a.get.Open(a.ctx, t.Remote, path, options, 0)
 	if err != nil {
 		_ = a.Close()
 		return nil, err
@@ -82,52 +88,52 @@ func (t *Table) Get(ctx context.Context, path objectstore.Path, options *objects
 	return a, nil
 }
 
-// Close ends the GET.
-func (a *Answer) Close() error {
+// Close closes the response body and cancels the GET. It always returns nil.
+func (a *ReadResponse) Close() error {
 	a.get.Close()
 	a.detach()
 	a.cancel()
 	return nil
 }
 
-// ReadAnswer makes a feed of a read's own GET, and returns the reader of its bytes. It returns nil
-// if the draft cannot take them.
-func (d *Draft) ReadAnswer(ctx context.Context, a *Answer, extensions objectstore.Extensions) (r *Reader) {
-	if err := d.Begin(ctx, a.Result, a.get.Whole); err != nil {
-		d.table.Ended(d.path, a.Result.Meta.Size, err)
+// ReadFromResponse turns a read's own GET into a feed of the draft, and returns a Reader of the response's bytes.
+// It returns nil if the draft cannot accept those bytes.
+func (d *Draft) ReadFromResponse(ctx context.Context, a *ReadResponse, extensions objectstore.Extensions) (r *Reader) {
+	if err := d.Begin(ctx, a.Result, a.get.IsWholeObject); err != nil {
+		d.table.OnCopyEnded(d.path, a.Result.Meta.Size, err)
 		return nil
 	}
-	d.change(func() {
-		if d.usable() && !d.lagging && a.detach() {
-			bytes := Span{a.get.At, a.get.End}
+	d.update(func() {
+		if d.isUsable() && !d.isDiskLagging && a.detach() {
+			bytes := Span{a.get.Offset, a.get.End}
 			r = d.newReader(ctx, bytes, extensions)
-			r.runFeed(a.call, a.cancel, bytes, a.get)
+			r.runFeed(a.ctx, a.cancel, bytes, a.get)
 		}
 	})
 	return r
 }
 
-// Resume returns a reader that goes on with a read whose copy was damaged. It returns nil if no
-// draft can help, or the path has a copy again.
+// Resume returns a Reader that continues a read whose local copy was damaged. It returns nil if no draft can serve
+// that version, or if the path has a copy again.
 //
-// Damage meets many readers at once. The copy has described the version, so their feed is there to
-// be followed before the remote has answered, and short ranges share it too. Such a feed installs
-// nothing: the policy may have let the object go, which only the path's line knows.
+// Many readers hit the same damage at once. The version is known from the damaged copy, so they can share a feed
+// before the remote has responded, even for short ranges. Such a feed never installs the draft: the policy may have
+// evicted the object meanwhile, which only the path's operation queue knows.
 func (t *Table) Resume(ctx context.Context, object *objectstore.GetResult, stall time.Duration) (r *Reader) {
-	d, lead := t.Join(ctx, object.Meta.Path, Begun)
+	d, isLeader := t.Join(ctx, object.Meta.Path, NeedOpenDraft)
 	defer t.Release(d)
-	if lead {
-		defer d.Answered(ctx)
+	if isLeader {
+		defer d.EndPendingGet(ctx)
 	}
 	version, known := d.Version()
 	if known && !source.SameVersion(version, object.Meta) || t.Dir.Contains(d.path) {
 		return nil
 	}
 	err := d.Begin(ctx, object, false)
-	d.change(func() {
-		if err == nil && d.usable() {
+	d.update(func() {
+		if err == nil && d.isUsable() {
 			r = d.newReader(ctx, Span{object.Start, object.End}, objectstore.Extensions{})
-			r.resumed, r.remote.Stall = true, stall
+			r.isResumed, r.remote.StallTimeout = true, stall
 		}
 	})
 	d.await(ctx, 0, func() bool { return !d.willBeInstalledSoon() })

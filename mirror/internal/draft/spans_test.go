@@ -12,7 +12,7 @@ func TestSpansAgreeWithABitmap(t *testing.T) {
 		from := random.Int64N(size)
 		return Span{from, from + random.Int64N(min(size-from, 9)+1)}
 	}
-	var set spans
+	var set spanSet
 	var has [size + 1]bool
 	for range 5000 {
 		changed, add := draw(), random.IntN(2) == 0
@@ -33,7 +33,7 @@ func TestSpansAgreeWithABitmap(t *testing.T) {
 		for want.To < asked.To && !has[want.To] {
 			want.To++
 		}
-		got := set.gap(asked.From, asked.To)
+		got := set.firstGap(asked.From, asked.To)
 		if got != want {
 			t.Fatalf("%v has the gap %v in %v, want %v", set, got, asked, want)
 		}

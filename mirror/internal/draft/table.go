@@ -17,87 +17,94 @@ import (
 )
 
 const (
-	// A draft that has stopped growing is kept for draftTimeout, since the next range may be asked for.
-	draftTimeout = time.Minute
-	// maxIdleDrafts bounds the drafts without users: each has an open file.
+	// idleDraftTimeout is how long a draft that has stopped growing is retained, in case a client requests the next
+	// range.
+	idleDraftTimeout = time.Minute
+	// maxIdleDrafts limits the number of drafts without users, since each holds an open file.
 	maxIdleDrafts = 64
-	// answerTimeout is how long a read waits for the first byte of another's GET, before it asks
-	// the remote itself. It is a third of the time after which SlateDB's client gives up.
-	answerTimeout = 10 * time.Second
+	// responseTimeout is how long a read waits for the first byte of another caller's GET before it sends its own
+	// GET. It is a third of the timeout of SlateDB's client.
+	responseTimeout = 10 * time.Second
 )
 
-// Reservation is the share of a policy's bytes that one temporary file takes. It may be used concurrently.
+// Reservation is the part of a policy's byte budget that is reserved for one temporary file. It may be used
+// concurrently.
 type Reservation interface {
-	// GrowTo makes it at least so many bytes, and reports whether the policy allows that.
+	// GrowTo raises the reservation to at least the given number of bytes, and reports whether the policy allows
+	// that.
 	GrowTo(bytes int64) bool
-	// Release gives the bytes back.
+	// Release returns the reserved bytes to the policy's budget.
 	Release()
 }
 
-// Inspector is mirror.Inspector.
+// Inspector verifies the checksums that a file format embeds in an object. It has the same methods as
+// mirror.Inspector, which documents them.
 type Inspector interface {
 	Knows(path objectstore.Path) bool
 	Inspect(content io.ReaderAt, size int64) error
 }
 
-// Config is all that drafts know of their mirror. Its functions are called concurrently.
+// Config holds everything that drafts need from their mirror. Its functions are called concurrently.
 type Config struct {
 	Dir    *local.Dir
-	Lines  *order.Lines
-	Remote objectstore.Store // for the GETs of reads
-	Clock  local.Waiter
+	Queues *order.PathQueues
+	Remote objectstore.Store // the store to which reads send their GETs
+	Clock  local.Clock
 
 	Inspector Inspector // may be nil
-	// PartSize is source.PartSize. It is nil if the ETags of uploads in parts are not checked.
+	// PartSize returns the size of one part of an object's multipart upload, like source.PartSize. If it is nil,
+	// the ETags of multipart uploads are not checked.
 	PartSize func(ctx context.Context, object objectstore.ObjectMeta, number int64) (int64, error)
-	// Vouch returns an error if an answer may not be the remote's. The download then starts over.
-	Vouch func(context.Context, objectstore.ObjectMeta) error
+	// ConfirmResponse returns an error if a response may have come from a proxy instead of the remote. The download
+	// then restarts.
+	ConfirmResponse func(context.Context, objectstore.ObjectMeta) error
 
-	// Stage creates the file for an object of size bytes. The error is ErrNotKept, or that of the disk.
-	Stage          func(ctx context.Context, path objectstore.Path, size int64) (*local.Staged, error)
+	// Stage creates the temporary file for an object of size bytes. The error is ErrNotKept or a disk error.
+	Stage          func(ctx context.Context, path objectstore.Path, size int64) (*local.StagedCopy, error)
 	NewReservation func() Reservation
-	// Download has a download check and install a complete draft. It returns a channel that is
-	// closed at its end, or nil if the path has a copy.
-	Download func(objectstore.Path) <-chan struct{}
-	// ReadError returns a reader's error in the form that callers get.
-	ReadError func(objectstore.Path, error) error
+	// StartDownload starts a download that verifies and installs a complete draft. It returns a channel that is
+	// closed when the download ends, or nil if the path already has a local copy.
+	StartDownload func(objectstore.Path) <-chan struct{}
+	// WrapReadError converts a Reader's error to the form that the mirror returns to its callers.
+	WrapReadError func(objectstore.Path, error) error
 
-	// Received is told of the bytes that the feeds of reads bring.
-	Received func(n int64)
-	// Ended is told that a read has installed a copy of size bytes, or why it could not.
-	Ended func(path objectstore.Path, size int64, err error)
-	// Damaged is told that a reader could not read the copy that its draft has become.
-	Damaged func(objectstore.Path, *local.Entry, error)
+	// OnReceived is called with the number of bytes that a read's feed has received.
+	OnReceived func(n int64)
+	// OnCopyEnded is called when a read has installed a local copy of size bytes (err is nil), or has failed to
+	// make the copy.
+	OnCopyEnded func(path objectstore.Path, size int64, err error)
+	// OnDamaged is called when a Reader fails to read the installed copy that its draft has become.
+	OnDamaged func(objectstore.Path, *local.Entry, error)
 }
 
-// Table has the drafts of a mirror. It may be used concurrently.
+// Table tracks the drafts of one mirror by path. It may be used concurrently.
 type Table struct {
 	Config
-	feeding sync.WaitGroup // the goroutines of the feeds of reads
-	buffers sync.Pool      // of *[]byte
-	md5s    atomic.Int64   // the ETags that were MD5s, less those that only looked so
+	feedGoroutines sync.WaitGroup // the goroutines of the feeds that reads have started
+	buffers        sync.Pool      // of *[]byte
+	md5Score       atomic.Int64   // ETags that matched as MD5s, minus ETags that only looked like MD5s
 
 	mu      sync.Mutex
-	current map[objectstore.Path]*Draft // those that are not retired
+	current map[objectstore.Path]*Draft // the drafts that are not retired
 	all     map[*Draft]bool
-	idle    []*Draft // those without users, the oldest first
+	idle    []*Draft // the drafts without users, oldest first
 	closed  bool
 }
 
 // NewTable returns an empty table. The caller closes it.
 func NewTable(config Config) *Table {
 	t := &Table{Config: config, current: map[objectstore.Path]*Draft{}, all: map[*Draft]bool{}}
-	t.buffers.New = func() any { return new(make([]byte, source.CopySize)) }
+	t.buffers.New = func() any { return new(make([]byte, source.CopyBufferSize)) }
 	return t
 }
 
 func (t *Table) buffer() *[]byte { return t.buffers.Get().(*[]byte) }
 
 func (t *Table) newDraft(path objectstore.Path) *Draft {
-	return &Draft{table: t, path: path, files: files{room: t.NewReservation(), removing: make(chan struct{}, 1)}}
+	return &Draft{table: t, path: path, files: files{reservation: t.NewReservation(), removeLock: make(chan struct{}, 1)}}
 }
 
-// Acquire returns the draft of a path, a blank one if it has none. The caller releases it.
+// Acquire returns the current draft of a path, creating a blank draft if there is none. The caller must Release it.
 func (t *Table) Acquire(path objectstore.Path) *Draft {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -107,8 +114,8 @@ func (t *Table) Acquire(path objectstore.Path) *Draft {
 		t.idle = slices.DeleteFunc(t.idle, func(other *Draft) bool { return other == d })
 	case t.closed:
 		d = t.newDraft(path)
-		d.enter(failed)
-		d.retired, d.failure = true, objectstore.ErrClosed
+		d.setState(stateFailed)
+		d.isRetired, d.failure = true, objectstore.ErrClosed
 	default:
 		d = t.newDraft(path)
 		t.current[path], t.all[d] = d, true
@@ -117,71 +124,71 @@ func (t *Table) Acquire(path objectstore.Path) *Draft {
 	return d
 }
 
-// share adds a user to a draft that the caller has acquired.
-func (t *Table) share(d *Draft) {
+// addUser increments the reference count of a draft that the caller has already acquired.
+func (t *Table) addUser(d *Draft) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	d.users++
 }
 
-// Need says what spares a caller of [Table.Join] its own GET.
+// Need is what a draft must offer for a caller of [Table.Join] to do without a GET of its own.
 type Need uint8
 
-// The needs.
+// What a draft must offer for a caller of Table.Join to skip its own GET.
 const (
-	AllBytes Need = iota // all bytes are present or about to come
-	Begun                // the draft is open
-	OwnGet               // nothing does
+	NeedAllBytes  Need = iota // all bytes are in the draft or about to arrive
+	NeedOpenDraft             // the draft is open, whatever bytes it holds
+	NeedOwnGet                // the caller sends its own GET in any case
 )
 
-// meets reports whether the draft has what a caller needs. d.mu is held.
-func (d *Draft) meets(need Need) bool {
-	if need == AllBytes {
-		return d.offers(Span{0, d.object.Meta.Size})
+// satisfies reports whether the draft offers enough that a caller with this need can skip its own GET. d.mu is held.
+func (d *Draft) satisfies(need Need) bool {
+	if need == NeedAllBytes {
+		return d.canServe(Span{0, d.object.Meta.Size})
 	}
-	return need == Begun && d.usable()
+	return need == NeedOpenDraft && d.isUsable()
 }
 
-// Join is Acquire for a caller that wants the whole object. It first waits for the answer to another
-// such caller's GET. If the draft lacks what it needs then, the caller makes a GET of its own. With lead,
-// others wait for that one, until the caller calls [Draft.Answered].
-func (t *Table) Join(ctx context.Context, path objectstore.Path, need Need) (d *Draft, lead bool) {
+// Join is like Acquire, for a caller that wants the whole object. If another such caller has a GET pending, Join
+// first waits for that response. If the draft then does not meet need, the caller must send its own GET. If
+// isLeader is true, other callers wait for that GET until the caller calls [Draft.EndPendingGet].
+func (t *Table) Join(ctx context.Context, path objectstore.Path, need Need) (d *Draft, isLeader bool) {
 	d = t.Acquire(path)
 	for {
 		var limit time.Duration
 		var retired bool
-		d.change(func() {
+		d.update(func() {
 			now := t.Clock.Now()
-			retired = d.retired
+			retired = d.isRetired
 			switch {
 			case retired:
-			case !d.askedAt.IsZero():
-				limit = d.askedAt.Add(answerTimeout).Sub(now)
+			case !d.pendingGetSince.IsZero():
+				limit = d.pendingGetSince.Add(responseTimeout).Sub(now)
 			case d.willBeInstalledSoon():
-				limit = answerTimeout
-			case !d.meets(need):
-				d.askedAt, lead = now, true
+				limit = responseTimeout
+			case !d.satisfies(need):
+				d.pendingGetSince, isLeader = now, true
 			}
 		})
-		if retired { // the GET has failed, or its object is not kept: each asks for itself
+		if retired { // the leader's GET failed or the object gets no copy, so each caller sends its own GET
 			t.Release(d)
 			return t.Acquire(path), false
 		}
-		waitIsOver := func() bool {
-			pending := !d.askedAt.IsZero() || d.willBeInstalledSoon()
-			return d.retired || !pending
+		canStopWaiting := func() bool {
+			pending := !d.pendingGetSince.IsZero() || d.willBeInstalledSoon()
+			return d.isRetired || !pending
 		}
-		if limit <= 0 || !d.await(ctx, limit, waitIsOver) {
-			return d, lead
+		if limit <= 0 || !d.await(ctx, limit, canStopWaiting) {
+			return d, isLeader
 		}
 	}
 }
 
-// Release ends a use of a draft. The last user frees it, unless a later read or a download
-// that is in line may go on with it.
+// Release drops the caller's reference to a draft. The last user frees the draft, unless a later read or a queued
+// download may continue it.
 func (t *Table) Release(d *Draft) {
-	awaited := !t.Lines.Idle(d.path)
-	keep := d.holds(func() bool { return d.usable() && (d.worthKeeping || awaited) })
+	hasQueuedOperation := !t.Queues.IsIdle(d.path)
+	keep := d.checkUnderLock(func() bool { return d.isUsable() && (d.hasCompletedRead || hasQueuedOperation) })
 	var unused *Draft
 	t.mu.Lock()
 	d.users--
@@ -196,32 +203,32 @@ func (t *Table) Release(d *Draft) {
 		unused = d
 	}
 	if unused != nil {
-		t.forget(unused)
+		t.removeFromLookup(unused)
 	}
 	t.mu.Unlock()
 	t.free(unused)
 }
 
-// remove takes a retired draft out of the table.
+// remove takes a retired draft out of the table, and frees the draft if it has no users.
 func (t *Table) remove(d *Draft) {
 	t.mu.Lock()
 	idle := slices.Contains(t.idle, d)
-	t.forget(d)
+	t.removeFromLookup(d)
 	t.mu.Unlock()
 	if idle {
 		t.free(d)
 	}
 }
 
-// forget makes sure that a draft gets no new users. t.mu is held.
-func (t *Table) forget(d *Draft) {
+// removeFromLookup removes a draft from current and idle, so that it gets no new users. t.mu is held.
+func (t *Table) removeFromLookup(d *Draft) {
 	if t.current[d.path] == d {
 		delete(t.current, d.path)
 	}
 	t.idle = slices.DeleteFunc(t.idle, func(other *Draft) bool { return other == d })
 }
 
-// free frees a draft that has no users and gets none. d may be nil.
+// free releases the files of a draft that has no users and cannot be acquired again. d may be nil.
 func (t *Table) free(d *Draft) {
 	if d == nil {
 		return
@@ -232,14 +239,14 @@ func (t *Table) free(d *Draft) {
 	delete(t.all, d)
 }
 
-// Find returns the draft of a path, or nil.
+// Find returns the current draft of a path without acquiring it, or nil.
 func (t *Table) Find(path objectstore.Path) *Draft {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.current[path]
 }
 
-// Retire retires the draft of a path, if it has one.
+// Retire withdraws the current draft of a path, if any, from new reads and from installation.
 func (t *Table) Retire(path objectstore.Path) {
 	d := t.Find(path)
 	if d != nil {
@@ -258,17 +265,18 @@ func (t *Table) RetireIdle() bool {
 	return len(idle) > 0
 }
 
-// Expire retires the drafts that have stopped growing, until ctx ends. Reads do not keep a draft:
-// its bytes are checked only once it is complete, so wrong ones would be served for good.
-func (t *Table) Expire(ctx context.Context) {
+// ExpireLoop periodically retires the drafts that have stopped growing, until ctx ends. Reads do not extend a draft's
+// life. A draft is verified only once it is complete, so an incomplete draft could otherwise serve corrupt bytes
+// forever.
+func (t *Table) ExpireLoop(ctx context.Context) {
 	var before map[*Draft]int64
-	for t.Clock.Sleep(ctx, draftTimeout) == nil {
+	for t.Clock.Sleep(ctx, idleDraftTimeout) == nil {
 		now := make(map[*Draft]int64)
-		for _, d := range t.sorted() {
-			size, resting := d.restingSize()
+		for _, d := range t.sortedDrafts() {
+			size, isIdle := d.sizeAndIdleness()
 			last, known := before[d]
 			switch {
-			case !resting:
+			case !isIdle:
 			case known && size == last:
 				d.Retire()
 			default:
@@ -279,8 +287,8 @@ func (t *Table) Expire(ctx context.Context) {
 	}
 }
 
-// sorted returns all drafts in the order of their paths, so that a simulation can be repeated.
-func (t *Table) sorted() []*Draft {
+// sortedDrafts returns all drafts in path order, which keeps simulation tests deterministic.
+func (t *Table) sortedDrafts() []*Draft {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.SortedFunc(maps.Keys(t.all), func(a, b *Draft) int { return strings.Compare(string(a.path), string(b.path)) })
@@ -293,18 +301,18 @@ func (t *Table) CountIdle() int {
 	return len(t.idle)
 }
 
-// Close stops all feeds and removes the temporary files. No download runs any more.
+// Close stops all feeds and removes the temporary files. All downloads must have ended.
 func (t *Table) Close() {
 	t.mu.Lock()
 	t.closed = true
 	t.mu.Unlock()
-	all := t.sorted()
+	all := t.sortedDrafts()
 	for _, d := range all {
 		d.Fail(objectstore.ErrClosed)
 	}
-	t.feeding.Wait()
+	t.feedGoroutines.Wait()
 	for _, d := range all {
-		d.await(context.Background(), 0, func() bool { return d.state != staging })
+		d.await(context.Background(), 0, func() bool { return d.state != stateStaging })
 		d.files.removeTemporary()
 	}
 }

@@ -9,70 +9,73 @@ import (
 	"sync/atomic"
 )
 
-// ErrNoChecksum says that a copy has no checksums to verify it by.
+// ErrNoChecksum reports that a local copy cannot be verified, because its block checksums are missing.
 var ErrNoChecksum = errors.New("no checksums are known")
 
-// ErrChanged says that a temporary file does not have the bytes that were written to it.
-var ErrChanged = errors.New("the disk gives other bytes than were written")
+// ErrTempFileCorrupt reports that a temporary file returns other bytes than were written to it.
+var ErrTempFileCorrupt = errors.New("the disk gives other bytes than were written")
 
-// maxFineBlocks bounds the blocks that have piece checksums in memory: at 72 bytes each, they
-// take up to 72 MiB, for 64 GiB that are read often. They come from the .sums file, or else
-// from a block that was checked whole.
-const maxFineBlocks = 1 << 20
+// maxCachedPieceBlocks limits how many blocks have their per-piece checksums cached in memory. At 72 bytes per
+// block, the cache takes up to 72 MiB, and covers 64 GiB of frequently read data. The checksums come from the .sums
+// file, or are computed from a block that was verified as a whole.
+const maxCachedPieceBlocks = 1 << 20
 
-// BlockTable is what the open files of one local copy know about its blocks.
+// BlockTable holds the block and piece checksums of one local copy. All open files of that copy share it.
 type BlockTable struct {
-	load   sync.Once
-	sums   []uint32 // of the blocks; nil when not known
-	err    error    // why not
-	fine   []atomic.Pointer[pieceSums]
-	budget *atomic.Int64
-	made   atomic.Int64
+	loadOnce sync.Once
+	sums     []uint32 // the CRC32C of each block; nil if unknown
+	err      error    // why sums could not be loaded
+	// pieceSums caches the checksums of each block's 4 KiB pieces. cachedBlocksOfAllTables counts the cached blocks
+	// of all tables, and cachedBlocks counts the cached blocks of this table.
+	pieceSums               []atomic.Pointer[pieceSums]
+	cachedBlocksOfAllTables *atomic.Int64
+	cachedBlocks            atomic.Int64
 
-	sumsFile  string // full name; empty if there is none
-	lacksSums atomic.Bool
+	sumsFile          string // full path of the .sums file; empty if the copy has none
+	isSumsFileMissing atomic.Bool
 }
 
-// fill sets the sums, once for all who open the copy at the same time.
-func (t *BlockTable) fill(sumsFile string, sums func() ([]uint32, error)) {
-	t.load.Do(func() {
+// initOnce loads the block checksums by calling sums. Only the first call has an effect, so concurrent opens of a
+// copy load them once.
+func (t *BlockTable) initOnce(sumsFile string, sums func() ([]uint32, error)) {
+	t.loadOnce.Do(func() {
 		t.sums, t.err = sums()
 		t.sumsFile = sumsFile
-		t.fine = make([]atomic.Pointer[pieceSums], len(t.sums))
+		t.pieceSums = make([]atomic.Pointer[pieceSums], len(t.sums))
 	})
 }
 
-// drop gives the table's share of the budget back, when no file uses it.
-func (t *BlockTable) drop() {
-	t.budget.Add(-t.made.Swap(0))
+// releaseBudget subtracts this table's cached blocks from the global count. It is called when the copy's last file
+// is closed.
+func (t *BlockTable) releaseBudget() {
+	t.cachedBlocksOfAllTables.Add(-t.cachedBlocks.Swap(0))
 }
 
-// refine keeps the checksums of the pieces of a block that was checked.
-func (t *BlockTable) refine(block int64, data []byte) {
-	if t.budget.Load() >= maxFineBlocks {
+// computePieceSums computes and caches the piece checksums of a verified block, unless the cache is full.
+func (t *BlockTable) computePieceSums(block int64, data []byte) {
+	if t.cachedBlocksOfAllTables.Load() >= maxCachedPieceBlocks {
 		return
 	}
-	var fine pieceSums
+	var pieces pieceSums
 	table := Castagnoli()
 	for i := 0; len(data) > 0; i++ {
 		n := min(PieceSize, len(data))
-		fine[i] = crc32.Checksum(data[:n], table)
+		pieces[i] = crc32.Checksum(data[:n], table)
 		data = data[n:]
 	}
-	t.keep(block, &fine)
+	t.cachePieceSums(block, &pieces)
 }
 
-func (t *BlockTable) keep(block int64, fine *pieceSums) {
-	if t.fine[block].CompareAndSwap(nil, fine) {
-		t.budget.Add(1)
-		t.made.Add(1)
+func (t *BlockTable) cachePieceSums(block int64, pieces *pieceSums) {
+	if t.pieceSums[block].CompareAndSwap(nil, pieces) {
+		t.cachedBlocksOfAllTables.Add(1)
+		t.cachedBlocks.Add(1)
 	}
 }
 
-// ReadChecked fills p from a block of an open copy, beginning at the block's
-// byte from, and checks every byte that it returns: against the block's
-// checksum, or for a small read that of the pieces, once they are known. An
-// error means that the copy is damaged.
+// ReadChecked fills p from one block of an open copy, starting at the offset from within the block. It verifies
+// every byte that it returns. A read of less than a block uses the piece checksums once they are known, and any
+// other read uses the block's checksum. An error means that the copy is damaged.
 func (o *OpenFiles) ReadChecked(f *OpenFile, p []byte, block, from int64) error {
 	t := f.table
 	if block >= int64(len(t.sums)) {
@@ -81,14 +84,14 @@ func (o *OpenFiles) ReadChecked(f *OpenFile, p []byte, block, from int64) error 
 	begin := block * BlockSize
 	length := min(BlockSize, f.Entry.Size-begin)
 	lo, hi := int64(0), length
-	var fine *pieceSums // nil for a whole block: one sum is cheaper than many
+	var pieces *pieceSums // nil when reading a whole block, where one checksum is cheaper than many
 	if int64(len(p)) < length {
-		if t.fine[block].Load() == nil {
-			o.loadPieces(t, block)
+		if t.pieceSums[block].Load() == nil {
+			o.loadPieceSums(t, block)
 		}
-		fine = t.fine[block].Load()
+		pieces = t.pieceSums[block].Load()
 	}
-	if fine != nil {
+	if pieces != nil {
 		lo = from &^ (PieceSize - 1)
 		hi = min((from+int64(len(p))+PieceSize-1)&^(PieceSize-1), length)
 	}
@@ -104,14 +107,14 @@ func (o *OpenFiles) ReadChecked(f *OpenFile, p []byte, block, from int64) error 
 		}
 		return err
 	}
-	if fine == nil {
+	if pieces == nil {
 		if crc := crc32.Checksum(data, Castagnoli()); crc != t.sums[block] {
 			return fmt.Errorf("block %d has CRC32C %08x, not %08x", block, crc, t.sums[block])
 		}
 		if int64(len(p)) < length {
-			t.refine(block, data)
+			t.computePieceSums(block, data)
 		}
-	} else if err := fine.check(data, lo); err != nil {
+	} else if err := pieces.check(data, lo); err != nil {
 		return fmt.Errorf("block %d: %w", block, err)
 	}
 	if hi-lo > int64(len(p)) {
@@ -120,14 +123,13 @@ func (o *OpenFiles) ReadChecked(f *OpenFile, p []byte, block, from int64) error 
 	return nil
 }
 
-// ReadWhole fills p with whole blocks of an open copy from a block on, with one read of
-// the file, and checks each. It returns how many of p's bytes belong to complete, valid
-// blocks, up to the first that isn't: ReadChecked says what is wrong with that one. The
-// last block of the copy may be short.
-func (o *OpenFiles) ReadWhole(f *OpenFile, p []byte, block int64) (good int64) {
+// ReadWholeBlocks fills p with consecutive blocks of an open copy, starting at the given block, in one file read.
+// It verifies each block, and returns the number of bytes before the first incomplete or corrupt block. ReadChecked
+// can then report the error for that block. The last block of a copy may be short.
+func (o *OpenFiles) ReadWholeBlocks(f *OpenFile, p []byte, block int64) (good int64) {
 	t := f.table
 	p = p[:max(0, min(int64(len(p)), f.Entry.Size-block*BlockSize))]
-	n, _ := f.File.ReadAt(p, block*BlockSize) // ReadChecked meets the error again
+	n, _ := f.File.ReadAt(p, block*BlockSize) // ReadChecked will get the same error and report it
 	for table := Castagnoli(); good < int64(n) && block < int64(len(t.sums)); block++ {
 		length := min(BlockSize, f.Entry.Size-block*BlockSize)
 		if good+length > int64(n) || crc32.Checksum(p[good:good+length], table) != t.sums[block] {
@@ -138,7 +140,7 @@ func (o *OpenFiles) ReadWhole(f *OpenFile, p []byte, block int64) (good int64) {
 	return good
 }
 
-// check compares the pieces in data, which begins at the block's byte lo.
+// check verifies the pieces in data against their checksums. data starts at the offset lo within the block.
 func (s *pieceSums) check(data []byte, lo int64) error {
 	table := Castagnoli()
 	for i := lo / PieceSize; len(data) > 0; i++ {
@@ -151,7 +153,7 @@ func (s *pieceSums) check(data []byte, lo int64) error {
 	return nil
 }
 
-// Buffer returns a buffer of blockSize bytes, for Buffers.Put.
+// Buffer returns a pooled buffer of BlockSize bytes. The caller returns it with Buffers.Put.
 func (o *OpenFiles) Buffer() *[]byte {
 	if b, ok := o.Buffers.Get().(*[]byte); ok {
 		return b
@@ -160,10 +162,10 @@ func (o *OpenFiles) Buffer() *[]byte {
 	return &b
 }
 
-// Read fills p from an open copy, and checks it if reads are verified. An error means that the
-// copy is damaged.
+// Read fills p from an open copy, and verifies the bytes if verification is enabled. An error means that the copy
+// is damaged.
 func (o *OpenFiles) Read(h *OpenFile, p []byte, off int64) error {
-	if !o.verify {
+	if !o.verifiesReads {
 		n, err := h.File.ReadAt(p, off)
 		switch {
 		case n == len(p):
@@ -178,7 +180,7 @@ func (o *OpenFiles) Read(h *OpenFile, p []byte, off int64) error {
 		from := off - block*BlockSize
 		var n int64
 		if from == 0 && len(p) > BlockSize {
-			n = o.ReadWhole(h, p[:len(p)-len(p)%BlockSize], block)
+			n = o.ReadWholeBlocks(h, p[:len(p)-len(p)%BlockSize], block)
 		}
 		if n == 0 {
 			n = min(int64(len(p)), BlockSize-from)

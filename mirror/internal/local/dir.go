@@ -17,165 +17,167 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Dir is the directory of local copies: files, names, metadata in memory
-// and open files. It installs and removes whole copies. Those who change the
-// copy of a path hold the path's turn.
+// Dir is a mirror's directory of local copies. It manages their files, file names, in-memory metadata and open
+// handles, and it installs and removes whole copies. A caller that changes the copy of a path must hold the path
+// lock (package order).
 type Dir struct {
-	FS     vfs.FS
-	Disk   *stall.FS // FS, once Bound was called; else nil
-	Dir    string    // absolute
-	Layout *Layout
-	Index  *Index
-	Files  *OpenFiles
-	Tally  Tally
-	logger *slog.Logger
-	// installed and removed are called for every copy that is installed or removed; may
-	// be nil.
-	Installed func(path objectstore.Path, size int64)
-	Removed   func(path objectstore.Path)
+	FS          vfs.FS
+	Disk        *stall.FS // the same value as FS after EnableTimeouts; nil without timeouts
+	Dir         string    // the directory's absolute path
+	Layout      *Layout
+	Index       *Index
+	Files       *OpenFiles
+	ErrorCounts ErrorCounts
+	logger      *slog.Logger
+	// OnInstalled and OnRemoved are called for every copy that is installed or removed. Either may be nil.
+	OnInstalled func(path objectstore.Path, size int64)
+	OnRemoved   func(path objectstore.Path)
 
-	// KeepsSums says that copies get .sums files. It is set before the directory is used.
-	KeepsSums bool
+	// WritesSumsFiles gives each copy of more than one block a .sums file of piece checksums. It must be set before
+	// the directory is used.
+	WritesSumsFiles bool
 
-	Leftovers Leftovers
-	Unfit     UnfitPaths
+	FailedRemovals FailedRemovals
+	NoSpace        NoSpacePaths
 
-	Counter atomic.Uint64 // of temporary files
-	// swap is held for reading while a copy's files are opened and for writing while those of a
-	// copy in the map are replaced, so that its readers never miss. A hidden copy is replaced without it.
-	swap sync.RWMutex
+	TempCounter atomic.Uint64 // numbers the temporary files
+	// replaceMu is read-locked while a copy's files are opened. It is write-locked while the files of an indexed
+	// copy are replaced, so that readers never find the files missing. A hidden copy is replaced without the lock.
+	replaceMu sync.RWMutex
 }
 
-// New returns the directory dir, of which nothing is known yet. Up to
-// maxIdle files are kept open for later reads; verify keeps their checksums.
-func New(fs vfs.FS, dir string, clock Waiter, logger *slog.Logger, maxIdle int, verify bool) *Dir {
+// New returns a Dir for the directory dir, with an empty index. Up to maxIdle files stay open for later reads.
+// verify makes reads check the block checksums.
+func New(fs vfs.FS, dir string, clock Clock, logger *slog.Logger, maxIdle int, verify bool) *Dir {
 	return &Dir{
 		FS: fs, Dir: dir, Layout: newLayout(), Index: newIndex(), logger: logger,
-		Files: &OpenFiles{copies: map[*Entry]*openCopy{}, fs: fs, Clock: clock, maxIdle: maxIdle, verify: verify},
-		Unfit: UnfitPaths{clock: clock},
+		Files:   &OpenFiles{copies: map[*Entry]*openCopy{}, fs: fs, Clock: clock, maxIdle: maxIdle, verifiesReads: verify},
+		NoSpace: NoSpacePaths{clock: clock},
 	}
 }
 
-// Bound lets no later call wait for the disk for longer than a limit; see [stall.New]. Nobody else may
-// use d yet.
-func (d *Dir) Bound(limit, patience time.Duration) {
+// EnableTimeouts limits how long all later calls wait for the disk. [stall.New] describes the two durations. No
+// other goroutine may be using d yet.
+func (d *Dir) EnableTimeouts(limit, patience time.Duration) {
 	d.Disk = stall.New(d.FS, limit, patience, d.logger)
 	d.FS, d.Files.fs = d.Disk, d.Disk
 }
 
-// MayCopy returns nil when a copy of path may be tried, and else an Error that is marked Untried.
-func (d *Dir) MayCopy(path objectstore.Path) error {
+// CheckCanCopy returns nil if making a local copy of path is worth trying now. If the disk is stalled, or was
+// recently too full for this path, it returns an [Error] with Untried set.
+func (d *Dir) CheckCanCopy(path objectstore.Path) error {
 	if err := d.Disk.Err(); err != nil {
 		return &Error{Path: path, Op: "wait for the disk", Source: err, Untried: true}
 	}
-	return d.Unfit.Check(path)
+	return d.NoSpace.Check(path)
 }
 
-// Tally counts what went wrong with the directory.
-type Tally struct {
-	Errors  atomic.Int64 // of local I/O
-	Dropped atomic.Int64 // entries whose files were missing or truncated
+// ErrorCounts counts the failures of a directory, for the mirror's statistics.
+type ErrorCounts struct {
+	IOErrors       atomic.Int64 // failed local I/O operations
+	DroppedEntries atomic.Int64 // entries whose files were missing or truncated
 }
 
-// Join returns the full name of a file in the directory.
+// Join returns the full path of the named file in the directory.
 func (d *Dir) Join(name string) string { return filepath.Join(d.Dir, name) }
 
 // Contains reports whether there is a local copy of path.
 func (d *Dir) Contains(path objectstore.Path) bool { return d.Index.Get(path) != nil }
 
-// Open opens the local copy of path described by e, or the one that has replaced it
-// meanwhile. It returns nil when there is none left: a copy that somebody else has
-// removed is dropped from the map, so that the next fetch downloads it again.
+// Open opens the local copy of path that e describes, or the copy that has replaced it meanwhile. It returns nil if
+// the path has no copy any more. If the file was removed externally, Open drops the entry from the index, so that
+// the next fetch downloads the object again.
 func (d *Dir) Open(ctx context.Context, path objectstore.Path, e *Entry) (*OpenFile, error) {
 	for ; e != nil; e = d.Index.Get(path) {
-		if f := d.Files.take(e); f != nil {
+		if f := d.Files.takeIdle(e); f != nil {
 			return f, nil
 		}
-		f, err := d.OpenAnew(ctx, path, e)
+		f, err := d.OpenUncached(ctx, path, e)
 		switch {
 		case err == nil && f != nil:
 			return f, nil
 		case err == nil:
-			// Replaced or evicted in between.
+			// The copy was replaced or evicted meanwhile, so look up the current entry.
 		case errors.Is(err, fs.ErrNotExist):
-			// Either it is being evicted, or someone else removed it.
-			if d.Forget(path, e) {
-				d.Tally.Dropped.Add(1)
+			// The file is missing: the copy is being evicted, or was removed externally.
+			if d.DropEntry(path, e) {
+				d.ErrorCounts.DroppedEntries.Add(1)
 				d.logger.Warn("local copy is missing", "path", path)
 			}
 		default:
-			d.Tally.Errors.Add(1)
-			return nil, Fail("open the local copy", path, err)
+			d.ErrorCounts.IOErrors.Add(1)
+			return nil, WrapError("open the local copy", path, err)
 		}
 	}
 	return nil, nil
 }
 
-// OpenAnew opens the file of e, with the block checksums that belong to it
-// where reads are verified. It returns nil when e is no longer the copy.
-func (d *Dir) OpenAnew(ctx context.Context, path objectstore.Path, e *Entry) (*OpenFile, error) {
-	d.swap.RLock()
-	defer d.swap.RUnlock()
+// OpenUncached opens the object file of e without reusing an idle handle. If reads are verified, it also loads the
+// copy's block checksums. It returns nil if e is not the path's current entry.
+func (d *Dir) OpenUncached(ctx context.Context, path objectstore.Path, e *Entry) (*OpenFile, error) {
+	d.replaceMu.RLock()
+	defer d.replaceMu.RUnlock()
 	if d.Index.Get(path) != e {
 		return nil, nil
 	}
-	name := d.Layout.Name(path, e.hashed)
+	name := d.Layout.Name(path, e.hasHashedName)
 	f, err := d.Files.open(ctx, e, d.Join(name.object()))
 	if err != nil {
 		return nil, err
 	}
 	sumsFile := ""
-	if d.KeepsSums && e.Size > BlockSize {
+	if d.WritesSumsFiles && e.Size > BlockSize {
 		sumsFile = d.Join(name.sums())
 	}
 	if f.table != nil {
-		f.table.fill(sumsFile, func() ([]uint32, error) { return d.Blocks(context.WithoutCancel(ctx), path, e) })
+		f.table.initOnce(sumsFile, func() ([]uint32, error) { return d.ReadBlockSums(context.WithoutCancel(ctx), path, e) })
 		if errors.Is(f.table.err, stall.ErrStalled) {
-			_ = d.Files.Discard(f) // it was not read
+			_ = d.Files.Discard(f) // the file was never read
 			return nil, f.table.err
 		}
 	}
 	if d.Index.Get(path) != e {
-		return nil, d.Files.Discard(f) // the files may be those of the next copy
+		return nil, d.Files.Discard(f) // the opened files may belong to a newer copy
 	}
 	return f, nil
 }
 
-// Forget drops the entry of path from memory: any when only is nil, else that
-// one. It reports whether it did.
-func (d *Dir) Forget(path objectstore.Path, only *Entry) bool {
+// DropEntry removes the entry of path from the index and releases its file name, but deletes no file. If only is
+// not nil, the entry is removed only if it equals only. DropEntry reports whether it removed an entry.
+func (d *Dir) DropEntry(path objectstore.Path, only *Entry) bool {
 	e := d.Index.remove(path, only)
 	if e == nil {
 		return false
 	}
-	d.Layout.release(path, e.hashed)
-	d.dropped(path, e)
+	d.Layout.release(path, e.hasHashedName)
+	d.afterEntryRemoved(path, e)
 	return true
 }
 
-// Hide is Forget for a caller that puts a Remove in line. The copy keeps its name until that or
-// the next copy: if a twin took the name, the files would be taken for the twin's, and stay.
+// Hide is like DropEntry, for a caller that will queue a Remove. The path keeps its file name until that Remove, or
+// until its next copy is installed. Otherwise a path that differs only in case could claim the name, and Remove
+// would mistake the old files for that path's files and leave them.
 func (d *Dir) Hide(path objectstore.Path, only *Entry) bool {
 	e := d.Index.hide(path, only)
 	if e == nil {
 		return false
 	}
-	d.dropped(path, e)
+	d.afterEntryRemoved(path, e)
 	return true
 }
 
-// dropped follows the removal of an entry from the map.
-func (d *Dir) dropped(path objectstore.Path, e *Entry) {
+// afterEntryRemoved closes the idle files of an entry that has left the index, and calls OnRemoved.
+func (d *Dir) afterEntryRemoved(path objectstore.Path, e *Entry) {
 	d.Files.retire(e)
-	if d.Removed != nil {
-		d.Removed(path)
+	if d.OnRemoved != nil {
+		d.OnRemoved(path)
 	}
 }
 
-// ForgetVanished drops the entries whose files somebody else has removed. It does nothing
-// when the directory is there and cannot be listed.
-func (d *Dir) ForgetVanished() {
-	known := d.Index.All() // first: their files are older than the list
+// DropVanishedEntries drops the index entries whose object files were removed externally. It does nothing if the
+// directory exists but cannot be listed.
+func (d *Dir) DropVanishedEntries() {
+	known := d.Index.All() // taken before the listing, so the listing must show these files
 	names := make(map[string]bool, len(known))
 	for file, err := range d.FS.List(d.Dir) {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -188,46 +190,47 @@ func (d *Dir) ForgetVanished() {
 		}
 	}
 	for _, x := range known {
-		if !names[d.Layout.Name(x.Path, x.Entry.hashed).object()] && d.Forget(x.Path, x.Entry) {
-			d.Tally.Dropped.Add(1)
+		if !names[d.Layout.Name(x.Path, x.Entry.hasHashedName).object()] && d.DropEntry(x.Path, x.Entry) {
+			d.ErrorCounts.DroppedEntries.Add(1)
 		}
 	}
 }
 
-// Remove removes the local copy of path, and its files even where the map has
-// lost track of them. The caller holds the path's turn. It reports whether
-// there was a copy.
+// Remove removes the local copy of path, and deletes its files even if the index has no entry for them. It reports
+// whether there was a copy. The caller holds the path lock.
 func (d *Dir) Remove(path objectstore.Path) (bool, error) {
 	visible := d.Contains(path)
 	had, err := d.removeFiles(path)
-	d.Leftovers.set(path, err != nil)
+	d.FailedRemovals.set(path, err != nil)
 	if had && err == nil {
-		d.Unfit.freed()
+		d.NoSpace.endBackoff()
 	}
 	return had && visible, err
 }
 
+// removeFiles deletes the files of path, whether its entry is current, hidden or missing. It reports whether there
+// was an entry.
 func (d *Dir) removeFiles(path objectstore.Path) (bool, error) {
 	e := d.Index.Get(path)
 	plain, hashed := d.Layout.Name(path, false), d.Layout.Name(path, true)
 	if e != nil {
-		d.Forget(path, e)
+		d.DropEntry(path, e)
 		name := plain
-		if e.hashed {
+		if e.hasHashedName {
 			name = hashed
 		}
 		return true, d.unlink(path, name)
 	}
 	hidden := d.Index.takeHidden(path)
 	if hidden != nil {
-		defer d.Layout.release(path, hidden.hashed)
-		return true, d.unlink(path, d.Layout.Name(path, hidden.hashed))
+		defer d.Layout.release(path, hidden.hasHashedName)
+		return true, d.unlink(path, d.Layout.Name(path, hidden.hasHashedName))
 	}
-	// The plain name may be a twin's: it is this path's only if no other
-	// claims it.
+	// The plain file name may belong to a path that differs only in case. Delete the files with that name only if
+	// this path can claim it.
 	name, form, err := d.Layout.claim(path)
 	if err != nil {
-		// Such a path never got a local copy.
+		// A path that cannot claim a name has never had a local copy.
 		return false, nil
 	}
 	defer d.Layout.release(path, form)
@@ -240,39 +243,39 @@ func (d *Dir) removeFiles(path objectstore.Path) (bool, error) {
 	return false, err
 }
 
-// unlink removes the files of a local name. The object is removed first: it is what
-// takes space, and a .meta without it is dropped at startup.
+// unlink deletes the files of the copy with the given name. The object file is deleted before the .meta file, since
+// it takes the space, and startup drops a .meta file without an object file.
 func (d *Dir) unlink(path objectstore.Path, name FileName) error {
 	d.removeSums(name)
 	var errs error
 	for _, file := range []string{name.object(), name.Meta()} {
 		if err := d.FS.Remove(d.Join(file)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			d.Tally.Errors.Add(1)
+			d.ErrorCounts.IOErrors.Add(1)
 			d.logger.Warn("cannot remove local file", "path", path, "file", file, "error", err)
 			if errs == nil {
-				errs = err // the other file's error is usually the same
+				errs = err // keep the first error, since the second is usually the same
 			}
-			if file == name.Meta() && d.Leftovers.lastTry.Load() && !errors.Is(err, stall.ErrStalled) {
-				d.empty(name)
+			if file == name.Meta() && d.FailedRemovals.isFinalAttempt.Load() && !errors.Is(err, stall.ErrStalled) {
+				d.truncateMeta(name)
 			}
 		}
 	}
-	return Fail("remove the local copy", path, errs)
+	return WrapError("remove the local copy", path, errs)
 }
 
-// empty empties a .meta that could not be removed, so that the next start does not take its object
-// for a copy. A directory that refuses all changes of names may still allow that.
-func (d *Dir) empty(name FileName) {
+// truncateMeta empties a .meta file that could not be removed, so that the next startup does not accept the object
+// file as a valid copy. A directory that rejects all removals and renames may still allow truncation.
+func (d *Dir) truncateMeta(name FileName) {
 	w, err := d.FS.Create(d.Join(name.Meta()))
 	if err == nil {
 		_ = w.Close() // nothing was written
 	}
 }
 
-// Blocks returns the block checksums of the local copy of path described by e. The error is
-// ErrNoChecksum when its .meta has none or does not belong to e, or stall.ErrStalled.
-func (d *Dir) Blocks(ctx context.Context, path objectstore.Path, e *Entry) ([]uint32, error) {
-	data, err := d.Files.ReadFile(ctx, d.Join(d.Layout.Name(path, e.hashed).Meta()), MaxMeta)
+// ReadBlockSums reads the block checksums of the local copy e from its .meta file. The error is stall.ErrStalled,
+// or ErrNoChecksum if the file has no checksums or does not match e.
+func (d *Dir) ReadBlockSums(ctx context.Context, path objectstore.Path, e *Entry) ([]uint32, error) {
+	data, err := d.Files.ReadFile(ctx, d.Join(d.Layout.Name(path, e.hasHashedName).Meta()), MaxMetaSize)
 	if errors.Is(err, stall.ErrStalled) {
 		return nil, err
 	}
@@ -282,16 +285,16 @@ func (d *Dir) Blocks(ctx context.Context, path objectstore.Path, e *Entry) ([]ui
 		of, md, err = DecodeMeta(data)
 	}
 	matches := err == nil && of == path && md.Size == e.Size && md.ETag == e.ETag()
-	if e.Size > 0 && (!matches || md.Blocks == nil) {
+	if e.Size > 0 && (!matches || md.BlockSums == nil) {
 		return nil, ErrNoChecksum
 	}
-	return md.Blocks[:BlockCount(e.Size)], nil
+	return md.BlockSums[:BlockCount(e.Size)], nil
 }
 
 var errFileTooLong = errors.New("file is too long")
 
-// readFrom returns all bytes of r, which are at most limit.
-func readFrom(r io.ReaderAt, limit int64) ([]byte, error) {
+// readAllLimited returns all bytes of r, or errFileTooLong if there are more than limit.
+func readAllLimited(r io.ReaderAt, limit int64) ([]byte, error) {
 	data, err := io.ReadAll(io.NewSectionReader(r, 0, limit+1))
 	if err != nil {
 		return nil, err

@@ -1,20 +1,19 @@
-// Package local is a mirror's directory of local copies: the files of RFC 0034,
-// Filesystem layout, and what is known of them in memory. It knows neither the
-// remote nor policies, and does not order operations: those who change the copy
-// of a path hold the path's turn (package mirror).
+// Package local manages a mirror's directory of local copies: the files (RFC 0034, Filesystem layout) and their
+// in-memory index. It knows nothing of the remote or of policies, and does not order operations. A caller that
+// changes the copy of a path must hold the path lock (package order).
 //
-// There are only a few nouns:
+// The main concepts are:
 //
 //   - A [Dir] is the directory. It opens and removes whole copies.
-//   - The [Layout] gives every path a local name that no other path has. A path
-//     claims its name while it has a copy, or gets one.
-//   - The [Index] is the map of the copies in memory, an [Entry] each.
-//   - A [Staged] copy is being written: a temporary file, which Install makes
-//     the copy of its path, with its .meta file.
-//   - The [UnfitPaths] knows which copies did not fit, and when to try again.
-//   - [OpenFiles] keeps files open between reads; an [OpenFile] is one of them.
-//   - A [Recovery] reconciles directory and map at startup, with the help of
-//     the startup index, a file that is only a hint.
-//   - A block is the part of an object that has a checksum in its .meta file. A piece is
-//     a sixteenth of that; [Sums] are made of them.
+//   - The [Layout] gives every path a unique file name. A path claims its name while it has a copy, or while a copy
+//     is being written.
+//   - The [Index] is the in-memory map from path to [Entry], with one entry for each copy.
+//   - A [StagedCopy] is a temporary file that is being written. Install turns it into the copy of its path, and
+//     adds a .meta file.
+//   - [NoSpacePaths] remembers which copies did not fit on the disk, and when to try them again.
+//   - [OpenFiles] keeps files open between reads. Each such file is an [OpenFile].
+//   - A [Recovery] rebuilds the Index from the directory at startup. It uses the startup index, a file that is only
+//     a hint, to avoid reading every .meta file.
+//   - A block is 64 KiB of an object, with a checksum in the .meta file. A piece is a sixteenth of a block. [Sums]
+//     holds the checksums of pieces.
 package local

@@ -8,14 +8,13 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// An Error says that local disk I/O failed. It matches objectstore.ErrNoSpace when
-// the disk is full. Users of package mirror know it as mirror.Local.
+// An Error reports that local disk I/O failed. It matches objectstore.ErrNoSpace if the disk is full. Package
+// mirror exports it as mirror.Local.
 type Error struct {
 	Path   objectstore.Path // may be empty
 	Op     string           // what failed, such as "create the temporary file"
 	Source error
-	// Untried says that the disk was full or stalled a moment ago and nothing was tried
-	// since.
+	// Untried is true if the operation was skipped, because the disk was recently full or is stalled.
 	Untried bool
 }
 
@@ -30,21 +29,20 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Source }
 
-// Is reports whether target is objectstore.ErrNoSpace and the disk was full, or
-// a quota used up.
+// Is reports whether target is objectstore.ErrNoSpace and the failure was a full disk or an exceeded quota.
 func (e *Error) Is(target error) bool {
 	return target == objectstore.ErrNoSpace && system.IsFull(e.Source)
 }
 
-// Fail wraps err in a Local error, unless err is nil.
-func Fail(op string, path objectstore.Path, err error) error {
+// WrapError wraps err in an [Error]. It returns nil if err is nil.
+func WrapError(op string, path objectstore.Path, err error) error {
 	if err == nil {
 		return nil
 	}
 	return &Error{Path: path, Op: op, Source: err}
 }
 
-// RefusedError says that the directory must not be used; it is left as it is.
+// RefusedError reports that a mirror must not use the directory. The directory's contents are left unchanged.
 type RefusedError struct {
 	Message string
 	Source  error // may be nil
@@ -53,8 +51,8 @@ type RefusedError struct {
 func (r *RefusedError) Error() string { return r.Message }
 func (r *RefusedError) Unwrap() error { return r.Source }
 
-// IsFailure reports whether err has an Error in it.
-func IsFailure(err error) bool {
+// IsDiskError reports whether the chain of err contains an [Error].
+func IsDiskError(err error) bool {
 	_, failed := errors.AsType[*Error](err)
 	return failed
 }

@@ -8,83 +8,86 @@ import (
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
-// takenError matches fs.ErrNotExist: this mirror's files are gone, whatever has their names now.
-type takenError struct{}
+// dirTakenError reports that another mirror now owns the directory. It matches fs.ErrNotExist, because this
+// mirror's files are gone, even if other files now have their names.
+type dirTakenError struct{}
 
-func (takenError) Error() string { return "another mirror has taken the directory" }
-func (takenError) Unwrap() error { return fs.ErrNotExist }
+func (dirTakenError) Error() string { return "another mirror has taken the directory" }
+func (dirTakenError) Unwrap() error { return fs.ErrNotExist }
 
-// Guard is a file system that leaves a directory alone once its LOCK is another file than the locked
-// one. That happens if the directory is removed, and another mirror makes it again. It may be used
-// concurrently.
-type Guard struct {
+// GuardedFS is a file system that refuses access to a mirror's directory once the LOCK file there is not the file
+// that this mirror has locked. That happens if the directory is removed and another mirror creates it again.
+// GuardedFS may be used concurrently.
+type GuardedFS struct {
 	vfs.FS
-	lock  atomic.Pointer[replaceable] // nil if the lock cannot tell
-	taken atomic.Bool                 // at the last call
+	lock     atomic.Pointer[replaceableLock] // nil if the lock cannot detect its replacement
+	wasTaken atomic.Bool                     // the result of the last isTaken call
 }
 
-type replaceable interface{ Replaced() bool }
+// replaceableLock is a vfs.Lock that can detect that another file has taken the name of its lock file.
+type replaceableLock interface{ Replaced() bool }
 
-// Hold makes lock the one by which the directory is known.
-func (g *Guard) Hold(lock vfs.Lock) {
-	r, ok := lock.(replaceable)
+// SetLock sets the lock whose file is checked before each file system call.
+func (g *GuardedFS) SetLock(lock vfs.Lock) {
+	r, ok := lock.(replaceableLock)
 	if ok {
 		g.lock.Store(&r)
-		g.taken.Store(false)
+		g.wasTaken.Store(false)
 	}
 }
 
-// Err returns an error if the last call has found the directory taken. It does not ask the disk.
-func (g *Guard) Err() error {
-	if g.taken.Load() {
-		return takenError{}
+// Err returns an error if the last file system call found that another mirror owns the directory. It does no I/O.
+func (g *GuardedFS) Err() error {
+	if g.wasTaken.Load() {
+		return dirTakenError{}
 	}
 	return nil
 }
 
-func (g *Guard) isTaken() bool {
+// isTaken checks on the disk whether another mirror has replaced the LOCK file, and remembers the result for Err.
+func (g *GuardedFS) isTaken() bool {
 	lock := g.lock.Load()
 	taken := lock != nil && (*lock).Replaced()
-	g.taken.Store(taken)
+	g.wasTaken.Store(taken)
 	return taken
 }
 
 // Open implements vfs.FS.
-func (g *Guard) Open(name string) (vfs.File, error) {
+func (g *GuardedFS) Open(name string) (vfs.File, error) {
 	if g.isTaken() {
-		return nil, takenError{}
+		return nil, dirTakenError{}
 	}
 	return g.FS.Open(name)
 }
 
 // Create implements vfs.FS.
-func (g *Guard) Create(name string) (vfs.Writer, error) {
+func (g *GuardedFS) Create(name string) (vfs.Writer, error) {
 	if g.isTaken() {
-		return nil, takenError{}
+		return nil, dirTakenError{}
 	}
 	return g.FS.Create(name)
 }
 
 // Rename implements vfs.FS.
-func (g *Guard) Rename(from, to string) error {
+func (g *GuardedFS) Rename(from, to string) error {
 	if g.isTaken() {
-		return takenError{}
+		return dirTakenError{}
 	}
 	return g.FS.Rename(from, to)
 }
 
 // Remove implements vfs.FS.
-func (g *Guard) Remove(name string) error {
+func (g *GuardedFS) Remove(name string) error {
 	if g.isTaken() {
-		return takenError{}
+		return dirTakenError{}
 	}
 	return g.FS.Remove(name)
 }
 
 // List implements vfs.FS.
-func (g *Guard) List(dir string) iter.Seq2[vfs.DirEntry, error] {
+func (g *GuardedFS) List(dir string) iter.Seq2[vfs.DirEntry, error] {
 	if g.isTaken() {
-		return func(yield func(vfs.DirEntry, error) bool) { yield(vfs.DirEntry{}, takenError{}) }
+		return func(yield func(vfs.DirEntry, error) bool) { yield(vfs.DirEntry{}, dirTakenError{}) }
 	}
 	return g.FS.List(dir)
 }

@@ -9,29 +9,29 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Entry is a local copy in memory. Its fields never change, except the last two. It takes
-// 64 bytes on purpose: there may be millions.
+// Entry is the in-memory metadata of one local copy. Its fields never change, except isRetired and trust. It is
+// packed into 64 bytes on purpose, since there may be millions of entries.
 type Entry struct {
-	Size       int64
-	modified   int64                   // nanoseconds since 1970, or noTime
-	labels     string                  // see appendLabels
-	Attributes *objectstore.Attributes // nil: none
-	// The files on disk: the startup index is valid only while they are as
-	// they were.
-	dataTime, metaTime int64  // nanoseconds since 1970
-	metaSize           uint32 // a larger file never matches the index, and is read instead
-	hashed             bool   // the form of the local name
-	// retired says that the copy was replaced or removed, so its files are not to be kept
-	// open. The mutex of OpenFiles guards it.
-	retired bool
-	trust   Trust // the mutex of Index guards it
+	Size           int64
+	modified       int64                   // last-modified time in nanoseconds since 1970, or noTime
+	packedMetadata string                  // ETag, version and headers, encoded by packMetadata
+	Attributes     *objectstore.Attributes // nil if the object has no attributes
+	// The next three fields describe the copy's files on disk. A record of the startup index is valid only while
+	// the files still match them.
+	objectFileTime, metaFileTime int64  // nanoseconds since 1970
+	metaFileSize                 uint32 // a larger .meta file never matches, and is read at startup
+	hasHashedName                bool   // the file name has a hash in place of the object's name
+	// isRetired is true once the copy was replaced or removed, so that its files must not be kept open.
+	// OpenFiles.mu guards it.
+	isRetired bool
+	trust     Trust // guarded by Index.mu
 }
 
-// noTime stands for the zero time.Time, which has no nanoseconds.
+// noTime encodes the zero time.Time, which cannot be expressed in nanoseconds since 1970.
 const noTime = math.MinInt64
 
 func newEntry(md Metadata) *Entry {
-	e := &Entry{Size: md.Size, modified: noTime, labels: string(appendLabels(nil, md.ETag, md.Version, string(md.Headers)))}
+	e := &Entry{Size: md.Size, modified: noTime, packedMetadata: string(packMetadata(nil, md.ETag, md.Version, string(md.Headers)))}
 	if !md.Modified.IsZero() {
 		e.modified = md.Modified.UnixNano()
 	}
@@ -42,82 +42,84 @@ func newEntry(md Metadata) *Entry {
 	return e
 }
 
-// IsOf reports whether the copy is of the object with an ETag, which may be
-// empty: unknown.
-func (e *Entry) IsOf(etag string) bool { return etag != "" && e.ETag() == etag }
+// HasETag reports whether the copy has the given ETag. An empty etag means unknown, and matches no copy.
+func (e *Entry) HasETag(etag string) bool { return etag != "" && e.ETag() == etag }
 
-// appendLabels appends an ETag and a version, each after its length as a varint, and headers.
-func appendLabels[T string | []byte](data []byte, etag, version, headers T) []byte {
+// packMetadata appends etag and version to data, each preceded by its length as a varint, and then appends headers.
+func packMetadata[T string | []byte](data []byte, etag, version, headers T) []byte {
 	data = append(binary.AppendUvarint(data, uint64(len(etag))), etag...)
 	data = append(binary.AppendUvarint(data, uint64(len(version))), version...)
 	return append(data, headers...)
 }
 
-// cutLabel returns the first of some labels, and what follows it.
-func cutLabel(labels string) (label, rest string) {
+// cutField splits the first length-prefixed field from a string that packMetadata has encoded.
+func cutField(labels string) (label, rest string) {
 	size, at := binary.Uvarint([]byte(labels))
 	return labels[at:][:size], labels[at:][size:]
 }
 
-func (e *Entry) splitLabels() (etag, version, headers string) {
-	etag, rest := cutLabel(e.labels)
-	version, headers = cutLabel(rest)
+func (e *Entry) unpackMetadata() (etag, version, headers string) {
+	etag, rest := cutField(e.packedMetadata)
+	version, headers = cutField(rest)
 	return etag, version, headers
 }
 
 // ETag returns the object's ETag, or "".
 func (e *Entry) ETag() string {
-	etag, _ := cutLabel(e.labels)
+	etag, _ := cutField(e.packedMetadata)
 	return etag
 }
 
 // Version returns the object's version, or "".
 func (e *Entry) Version() string {
-	_, version, _ := e.splitLabels()
+	_, version, _ := e.unpackMetadata()
 	return version
 }
 
-// Headers returns what else an S3 bucket has said of the object.
+// Headers returns the additional S3 response headers that are stored with the copy, such as its encryption
+// settings.
 func (e *Entry) Headers() objectstore.S3Headers {
-	_, _, headers := e.splitLabels()
+	_, _, headers := e.unpackMetadata()
 	return objectstore.S3Headers(headers)
 }
 
-// Meta returns what the entry says about the object at path.
+// Meta returns the entry's metadata as the ObjectMeta of the object at path.
 func (e *Entry) Meta(path objectstore.Path) objectstore.ObjectMeta {
 	meta := objectstore.ObjectMeta{Path: path, Size: e.Size}
-	meta.ETag, meta.Version, _ = e.splitLabels()
+	meta.ETag, meta.Version, _ = e.unpackMetadata()
 	if e.modified != noTime {
 		meta.LastModified = time.Unix(0, e.modified).UTC()
 	}
 	return meta
 }
 
-// Index is the in-memory map of local copies.
+// Index is the in-memory map from each path to the Entry of its local copy. It may be used concurrently.
 type Index struct {
-	mu      sync.RWMutex
-	entries map[objectstore.Path]*Entry
-	bytes   int64
-	changes uint64
-	// hidden are the former entries whose files wait for their removal. Their paths have no entry.
+	mu          sync.RWMutex
+	entries     map[objectstore.Path]*Entry
+	bytes       int64
+	changeCount uint64
+	// hidden holds the entries that reads must not see, but whose files are not yet removed. Their paths are absent
+	// from entries.
 	hidden map[objectstore.Path]*Entry
-	// unsettled are the paths of writes that may still be applied, and until when.
-	unsettled map[objectstore.Path]time.Time
-	overtaken map[objectstore.Path]int // see Overtake
-	// common are attributes that several entries share: most objects of a store
-	// have the same Content-Type.
-	common map[attributesKey]*objectstore.Attributes
+	// suspectUntil has the paths with a failed write that the remote may still apply, and the time until which that
+	// is possible.
+	suspectUntil    map[objectstore.Path]time.Time
+	blockedInstalls map[objectstore.Path]int // the number of active BlockWriteInstalls calls, by path
+	// sharedAttributes interns attribute values, so that entries can share them. Most objects of a store have the
+	// same Content-Type.
+	sharedAttributes map[attributesKey]*objectstore.Attributes
 }
 
-// maxCommon bounds the attributes that are shared.
-const maxCommon = 1024
+// maxSharedAttributes limits how many distinct attribute values the index interns.
+const maxSharedAttributes = 1024
 
 type attributesKey struct{ contentType, encoding, disposition, language, cache string }
 
 func newIndex() *Index {
 	return &Index{
-		entries: map[objectstore.Path]*Entry{}, unsettled: map[objectstore.Path]time.Time{}, overtaken: map[objectstore.Path]int{},
-		common: map[attributesKey]*objectstore.Attributes{}, hidden: map[objectstore.Path]*Entry{},
+		entries: map[objectstore.Path]*Entry{}, suspectUntil: map[objectstore.Path]time.Time{}, blockedInstalls: map[objectstore.Path]int{},
+		sharedAttributes: map[attributesKey]*objectstore.Attributes{}, hidden: map[objectstore.Path]*Entry{},
 	}
 }
 
@@ -129,36 +131,38 @@ func (x *Index) Get(path objectstore.Path) *Entry {
 	return e
 }
 
-// Overtake keeps writes of a path from installing their copies, until end is called.
-func (x *Index) Overtake(path objectstore.Path) (end func()) {
+// BlockWriteInstalls prevents writes of path from installing their local copies until end is called. A write or
+// delete that has bypassed the path's queue uses it, so that an earlier write cannot install an outdated copy.
+func (x *Index) BlockWriteInstalls(path objectstore.Path) (end func()) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.overtaken[path]++
+	x.blockedInstalls[path]++
 	return func() {
 		x.mu.Lock()
 		defer x.mu.Unlock()
-		x.overtaken[path]--
-		if x.overtaken[path] == 0 {
-			delete(x.overtaken, path)
+		x.blockedInstalls[path]--
+		if x.blockedInstalls[path] == 0 {
+			delete(x.blockedInstalls, path)
 		}
 	}
 }
 
-// install is put for a staged copy. It reports false if that is revoked or overtaken.
-func (x *Index) install(s *Staged, e *Entry) (old *Entry, ok bool) {
+// install makes e the entry of the staged copy's path, and returns the previous entry. It returns false if the
+// staged copy was revoked, or if BlockWriteInstalls blocks it.
+func (x *Index) install(s *StagedCopy, e *Entry) (old *Entry, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	overtaken := s.OfWrite && x.overtaken[s.Path] > 0
+	overtaken := s.IsFromWrite && x.blockedInstalls[s.Path] > 0
 	if overtaken || s.revoked.Load() {
 		return nil, false
 	}
 	return x.put(s.Path, e), true
 }
 
-// put makes e the entry of path and returns the one before, which may be hidden, or nil. x.mu is held,
-// unless nobody else has the index yet.
+// put makes e the entry of path. It returns the previous entry, which may be a hidden entry, or nil. x.mu is held,
+// unless no other goroutine can use the index yet.
 func (x *Index) put(path objectstore.Path, e *Entry) *Entry {
-	e.Attributes = x.share(e.Attributes)
+	e.Attributes = x.internAttributes(e.Attributes)
 	old := x.entries[path]
 	if old != nil {
 		x.bytes -= old.Size
@@ -168,48 +172,49 @@ func (x *Index) put(path objectstore.Path, e *Entry) *Entry {
 	}
 	x.entries[path] = e
 	x.bytes += e.Size
-	x.changes++
+	x.changeCount++
 	return old
 }
 
-// replace makes e the entry of path in place of one of the same size, and reports whether that was still there.
+// replace swaps the entry old for e, which must have the same size. It returns false, and changes nothing, if old
+// is not the path's current entry.
 func (x *Index) replace(path objectstore.Path, old, e *Entry) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.entries[path] != old {
 		return false
 	}
-	e.Attributes = x.share(e.Attributes)
+	e.Attributes = x.internAttributes(e.Attributes)
 	x.entries[path] = e
-	x.changes++
+	x.changeCount++
 	return true
 }
 
-// share returns attributes like a, the same for entries that have the same.
-// Nobody changes them. x.mu is held.
-func (x *Index) share(a *objectstore.Attributes) *objectstore.Attributes {
+// internAttributes returns attributes equal to a, shared with other entries where possible. The result must not be
+// modified. x.mu is held.
+func (x *Index) internAttributes(a *objectstore.Attributes) *objectstore.Attributes {
 	if a == nil || len(a.Metadata) > 0 {
 		return a
 	}
 	key := attributesKey{a.ContentType, a.ContentEncoding, a.ContentDisposition, a.ContentLanguage, a.CacheControl}
-	if known := x.common[key]; known != nil {
+	if known := x.sharedAttributes[key]; known != nil {
 		return known
 	}
-	if len(x.common) < maxCommon {
-		x.common[key] = a
+	if len(x.sharedAttributes) < maxSharedAttributes {
+		x.sharedAttributes[key] = a
 	}
 	return a
 }
 
-// remove removes the entry of path: any when only is nil, else that one. It
-// returns what it removed, or nil.
+// remove removes and returns the entry of path, or returns nil. If only is not nil, the entry is removed only if it
+// equals only.
 func (x *Index) remove(path objectstore.Path, only *Entry) *Entry {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.removeLocked(path, only)
 }
 
-// hide is remove that keeps the entry for put or takeHidden.
+// hide is like remove, but keeps the entry in x.hidden until put or takeHidden takes it.
 func (x *Index) hide(path objectstore.Path, only *Entry) *Entry {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -220,7 +225,7 @@ func (x *Index) hide(path objectstore.Path, only *Entry) *Entry {
 	return old
 }
 
-// HasFiles reports whether a path has a copy, or a hidden one.
+// HasFiles reports whether path has a local copy, or a hidden copy whose files are not yet removed.
 func (x *Index) HasFiles(path objectstore.Path) bool {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
@@ -243,31 +248,31 @@ func (x *Index) removeLocked(path objectstore.Path, only *Entry) *Entry {
 	}
 	delete(x.entries, path)
 	x.bytes -= old.Size
-	x.changes++
+	x.changeCount++
 	return old
 }
 
-// Totals returns the number of entries, their bytes, and a number that changes
-// with every change.
+// Totals returns the number of entries, their total size in bytes, and a counter that grows with every change to
+// the entries.
 func (x *Index) Totals() (objects, bytes int64, changes uint64) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	return int64(len(x.entries)), x.bytes, x.changes
+	return int64(len(x.entries)), x.bytes, x.changeCount
 }
 
-// Indexed is an entry with its path.
-type Indexed struct {
+// PathEntry is an index entry together with its object path.
+type PathEntry struct {
 	Path  objectstore.Path
 	Entry *Entry
 }
 
-// All returns the entries, in no order.
-func (x *Index) All() []Indexed {
+// All returns a snapshot of all entries, in no particular order.
+func (x *Index) All() []PathEntry {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	all := make([]Indexed, 0, len(x.entries))
+	all := make([]PathEntry, 0, len(x.entries))
 	for path, e := range x.entries {
-		all = append(all, Indexed{path, e})
+		all = append(all, PathEntry{path, e})
 	}
 	return all
 }

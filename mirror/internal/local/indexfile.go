@@ -11,24 +11,25 @@ import (
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
-// The startup index saves reading every .meta file when a mirror starts. It is only a
-// hint: a record is valid while the two files of its copy have the sizes and
-// modification times that it records, so a stale index neither hides nor invents a
-// copy. It is a magic number and blocks; a block is the length of its payload, the
-// payload's CRC32C, both in four bytes little-endian, and the payload: records, one
-// after another.
+// The startup index is a file that saves a starting mirror from reading every .meta file. It is only a hint: a
+// record is valid only while the two files of its copy have the recorded sizes and modification times. So a stale
+// index neither hides nor invents a copy.
+//
+// The file is a magic number followed by blocks. A block has the length of its payload and the payload's CRC32C,
+// each in four bytes little-endian, and then the payload, which is a sequence of records.
 const (
-	indexMagic     = "SDMIRIX1"
-	indexBlock     = 256 << 10 // a block is closed when it has so many bytes
-	maxIndexBlock  = 64 << 20  // a longer one is not read
-	indexBlockHead = 8
+	indexMagic           = "SDMIRIX1"
+	indexBlockSize       = 256 << 10 // a block is written once it has this many bytes
+	maxIndexBlockSize    = 64 << 20  // a longer block is rejected as damaged
+	indexBlockHeaderSize = 8
 )
 
-// WriteIndex writes the startup index.
-func WriteIndex(d *Dir, all []Indexed) (err error) {
+// WriteIndex writes the given entries to a temporary file, and renames that file to replace the directory's startup
+// index.
+func WriteIndex(d *Dir, all []PathEntry) (err error) {
 	temp := d.Join(indexTempName)
 	var w vfs.Writer
-	err = d.Files.OpenEvicting(context.Background(), func() (err error) {
+	err = d.Files.OpenWithRetry(context.Background(), func() (err error) {
 		w, err = d.FS.Create(temp)
 		return err
 	})
@@ -45,9 +46,9 @@ func WriteIndex(d *Dir, all []Indexed) (err error) {
 		return err
 	}
 	at := int64(len(indexMagic))
-	block := make([]byte, indexBlockHead, indexBlock+4096)
+	block := make([]byte, indexBlockHeaderSize, indexBlockSize+4096)
 	flush := func() error {
-		payload := block[indexBlockHead:]
+		payload := block[indexBlockHeaderSize:]
 		if len(payload) == 0 {
 			return nil
 		}
@@ -55,12 +56,12 @@ func WriteIndex(d *Dir, all []Indexed) (err error) {
 		binary.LittleEndian.PutUint32(block[4:], crc32.Checksum(payload, Castagnoli()))
 		_, err := w.WriteAt(block, at)
 		at += int64(len(block))
-		block = block[:indexBlockHead]
+		block = block[:indexBlockHeaderSize]
 		return err
 	}
 	for _, x := range all {
 		block = appendRecord(block, x.Path, x.Entry)
-		if len(block) >= indexBlock {
+		if len(block) >= indexBlockSize {
 			if err := flush(); err != nil {
 				return err
 			}
@@ -75,17 +76,17 @@ func WriteIndex(d *Dir, all []Indexed) (err error) {
 	return d.FS.Rename(temp, d.Join(indexName))
 }
 
-// readIndex yields the records of a startup index up to the first damage. A
-// yielded error ends it.
-func readIndex(r io.ReaderAt) iter.Seq2[Indexed, error] {
-	return func(yield func(Indexed, error) bool) {
+// readIndex yields the records of a startup index. At the first damaged block or record, it yields an error and
+// stops.
+func readIndex(r io.ReaderAt) iter.Seq2[PathEntry, error] {
+	return func(yield func(PathEntry, error) bool) {
 		magic := make([]byte, len(indexMagic))
 		if _, err := r.ReadAt(magic, 0); err != nil && !errors.Is(err, io.EOF) {
-			yield(Indexed{}, err)
+			yield(PathEntry{}, err)
 			return
 		}
 		if string(magic) != indexMagic {
-			yield(Indexed{}, errors.New("not a startup index of this version"))
+			yield(PathEntry{}, errors.New("not a startup index of this version"))
 			return
 		}
 		var buffer []byte
@@ -96,12 +97,12 @@ func readIndex(r io.ReaderAt) iter.Seq2[Indexed, error] {
 				return
 			}
 			if err != nil {
-				yield(Indexed{}, err)
+				yield(PathEntry{}, err)
 				return
 			}
-			at += indexBlockHead + int64(len(payload))
+			at += indexBlockHeaderSize + int64(len(payload))
 			for len(payload) > 0 {
-				var x Indexed
+				var x PathEntry
 				x.Path, x.Entry, payload, err = records.record(payload)
 				if !yield(x, err) || err != nil {
 					return
@@ -111,10 +112,10 @@ func readIndex(r io.ReaderAt) iter.Seq2[Indexed, error] {
 	}
 }
 
-// readIndexBlock returns the payload of the block at an offset, in buffer. At
-// the end of the file it returns io.EOF.
+// readIndexBlock reads the index block at the given file offset into buffer, and returns its verified payload. It
+// returns io.EOF at the end of the file.
 func readIndexBlock(r io.ReaderAt, at int64, buffer *[]byte) ([]byte, error) {
-	var head [indexBlockHead]byte
+	var head [indexBlockHeaderSize]byte
 	if n, err := r.ReadAt(head[:], at); n < len(head) {
 		if n == 0 && errors.Is(err, io.EOF) {
 			return nil, io.EOF
@@ -122,10 +123,10 @@ func readIndexBlock(r io.ReaderAt, at int64, buffer *[]byte) ([]byte, error) {
 		return nil, errors.New("a block is truncated")
 	}
 	length := int64(binary.LittleEndian.Uint32(head[0:]))
-	if length == 0 || length > maxIndexBlock {
+	if length == 0 || length > maxIndexBlockSize {
 		return nil, errors.New("a block has an impossible length")
 	}
-	payload, err := readGrowing(r, at+indexBlockHead, length, (*buffer)[:0])
+	payload, err := readGrowing(r, at+indexBlockHeaderSize, length, (*buffer)[:0])
 	*buffer = payload
 	if err != nil {
 		return nil, errors.New("a block is truncated")
@@ -136,8 +137,8 @@ func readIndexBlock(r io.ReaderAt, at int64, buffer *[]byte) ([]byte, error) {
 	return payload, nil
 }
 
-// readGrowing appends length bytes at an offset of r to data. Memory use grows with the
-// bytes actually present, not with length.
+// readGrowing reads length bytes of r from the offset at, and appends them to data. It allocates in steps, so a
+// corrupt length cannot cause a huge allocation.
 func readGrowing(r io.ReaderAt, at, length int64, data []byte) ([]byte, error) {
 	for have := int64(0); have < length; {
 		n := min(length-have, 1<<20)

@@ -10,11 +10,11 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-func sampleEntries() []Indexed {
+func sampleEntries() []PathEntry {
 	attributes := &objectstore.Attributes{ContentType: "x", Metadata: map[string]string{"k\xff": "v", "": ""}}
-	return []Indexed{
-		{"a/x", &Entry{Size: 5, modified: 123, labels: "\x01e\x01vExpires: 0\n", dataTime: 1, metaTime: 2, metaSize: 3}},
-		{"a/é\n", &Entry{Size: math.MaxInt64, modified: noTime, dataTime: math.MinInt64, metaTime: math.MaxInt64, hashed: true}},
+	return []PathEntry{
+		{"a/x", &Entry{Size: 5, modified: 123, packedMetadata: "\x01e\x01vExpires: 0\n", objectFileTime: 1, metaFileTime: 2, metaFileSize: 3}},
+		{"a/é\n", &Entry{Size: math.MaxInt64, modified: noTime, objectFileTime: math.MinInt64, metaFileTime: math.MaxInt64, hasHashedName: true}},
 		{"b", &Entry{Attributes: attributes, modified: -5}},
 	}
 }
@@ -28,7 +28,7 @@ func same(a, b *Entry) bool {
 	}
 	return a.Size == b.Size && a.modified == b.modified && a.ETag() == b.ETag() && a.Version() == b.Version() &&
 		a.Headers() == b.Headers() &&
-		a.dataTime == b.dataTime && a.metaTime == b.metaTime && a.metaSize == b.metaSize && a.hashed == b.hashed
+		a.objectFileTime == b.objectFileTime && a.metaFileTime == b.metaFileTime && a.metaFileSize == b.metaFileSize && a.hasHashedName == b.hasHashedName
 }
 
 func TestRecordsRoundTrip(t *testing.T) {
@@ -83,9 +83,9 @@ func FuzzReadRecord(f *testing.F) {
 func indexOf(t testing.TB, n int) []byte {
 	t.Helper()
 	fs := vfs.NewSimulated()
-	var all []Indexed
+	var all []PathEntry
 	for i := range n {
-		all = append(all, Indexed{objectstore.Path(fmt.Sprintf("dir/%d", i)), &Entry{Size: int64(i), labels: string(appendLabels(nil, "0123456789abcdef0123456789abcdef", "", ""))}})
+		all = append(all, PathEntry{objectstore.Path(fmt.Sprintf("dir/%d", i)), &Entry{Size: int64(i), packedMetadata: string(packMetadata(nil, "0123456789abcdef0123456789abcdef", "", ""))}})
 	}
 	d := &Dir{FS: fs, Dir: "/", Files: &OpenFiles{fs: fs}}
 	if err := WriteIndex(d, all); err != nil {

@@ -14,14 +14,15 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// LockName is the file that marks a directory as a mirror's (RFC 0034, Filesystem
+// LockName is the name of the lock file, which also identifies a directory as a mirror's (RFC 0034, Filesystem
 // layout).
 const LockName = "LOCK"
 
-// MarkerPrefix begins the name of an empty file which says that the directory may have stale copies.
+// MarkerPrefix begins the name of a marker file: an empty file whose presence means that the directory may contain
+// stale copies.
 const MarkerPrefix = "STALE."
 
-// The other names in the cache root. Only this file knows them.
+// The names, suffixes and length limits of the other files in a mirror's directory.
 const (
 	indexName     = "INDEX"
 	indexTempName = "INDEX.tmp"
@@ -29,24 +30,25 @@ const (
 	objectSuffix = ".obj"
 	metaSuffix   = ".meta"
 	sumsSuffix   = ".sums"
-	// hashedMark begins the base of a local name that carries a hash of the
-	// whole path in place of the object's own name.
-	hashedMark = "sha256-"
+	// hashedBasePrefix begins the base of a hashed file name, which has a hash of the whole path in place of the
+	// object's own name.
+	hashedBasePrefix = "sha256-"
 
 	prefixLength = 2 * md5.Size
-	// maxName is the longest name that common file systems take, in bytes.
-	maxName = 255
-	// maxBase leaves room for everything around an object's name, whatever
-	// the counter of a temporary file.
-	maxBase = maxName - prefixLength - len(".") - len(objectSuffix+metaSuffix+".") - 20
+	// maxNameLength is the longest file name that common file systems accept, in bytes.
+	maxNameLength = 255
+	// maxBaseLength is the longest object name that can appear in a file name, in bytes. It allows for the MD5
+	// prefix, the suffixes, and the 20 digits of any temporary file's counter.
+	maxBaseLength = maxNameLength - prefixLength - len(".") - len(objectSuffix+metaSuffix+".") - 20
 )
 
-// FileName is the local name of an object's file: prefix, base and ".obj".
+// FileName is the name of a copy's object file: the MD5 prefix of the parent path, a dot, the base name, and
+// ".obj".
 type FileName string
 
 func (f FileName) object() string { return string(f) }
 
-// Meta returns the name of the object's meta file.
+// Meta returns the name of the copy's .meta file.
 func (f FileName) Meta() string { return string(f) + metaSuffix }
 
 func (f FileName) sums() string { return string(f) + sumsSuffix }
@@ -60,24 +62,24 @@ func (f FileName) metaTemp(counter uint64) string {
 
 func decimal(n uint64) string { return strconv.FormatUint(n, 10) }
 
-// FileKind is what a file in the cache root is, by its name alone.
+// FileKind is the type of a file in a mirror's directory, as determined from the file's name alone.
 type FileKind int
 
 const (
-	foreignFile FileKind = iota // not part of the layout: left alone
-	// ObjectFile is an object's content.
+	unrelatedFile FileKind = iota // not one of the mirror's files, and never touched
+	// ObjectFile is the kind of a .obj file, which holds an object's content.
 	ObjectFile
-	// MetaFile is an object's metadata.
+	// MetaFile is the kind of a .meta file, which holds an object's metadata.
 	MetaFile
 	sumsFile
 	tempFile
 )
 
-// Classify returns what name is, for an object, meta or sums file the fileName that
-// it belongs to, and for a temporary file its counter.
+// Classify returns the kind of the file with the given name. For an object, .meta or .sums file, it also returns
+// the FileName of the copy. For a temporary file, it also returns the file's counter.
 func Classify(name string) (kind FileKind, of FileName, counter uint64) {
 	if len(name) <= prefixLength || name[prefixLength] != '.' || !isLowerHex(name[:prefixLength]) {
-		return foreignFile, "", 0
+		return unrelatedFile, "", 0
 	}
 	if isObjectName(name) {
 		return ObjectFile, FileName(name), 0
@@ -92,43 +94,42 @@ func Classify(name string) (kind FileKind, of FileName, counter uint64) {
 	dot := strings.LastIndexByte(name, '.')
 	stem, digits := name[:dot], name[dot+1:]
 	if !isObjectName(strings.TrimSuffix(stem, metaSuffix)) || strings.Trim(digits, "0123456789") != "" {
-		return foreignFile, "", 0
+		return unrelatedFile, "", 0
 	}
 	counter, err := strconv.ParseUint(digits, 10, 64)
 	if err != nil {
-		return foreignFile, "", 0
+		return unrelatedFile, "", 0
 	}
 	return tempFile, "", counter
 }
 
-// isObjectName reports whether name, which begins with a prefix and a dot, is
-// that of an object file.
+// isObjectName reports whether name is the name of an object file. name must begin with an MD5 prefix and a dot.
 func isObjectName(name string) bool {
 	return len(name) > prefixLength+len(".")+len(objectSuffix) && strings.HasSuffix(name, objectSuffix)
 }
 
 func isLowerHex(s string) bool { return strings.Trim(s, "0123456789abcdef") == "" }
 
-// Layout gives every path a local name that no other path has, on file
-// systems that fold case too, and knows which parent each MD5 prefix stands
-// for.
+// Layout gives every object path a file name that no other path has, even on case-insensitive file systems. It also
+// maps each MD5 prefix back to its parent path.
 //
-// A path in use is claimed: while its local copy is being made, and as long
-// as there is one. Claims of one path are counted.
+// A path claims its name while a local copy is being written, and as long as the copy exists. Claims are
+// reference-counted for each path.
 type Layout struct {
-	sum         func(string) [md5.Size]byte
-	fold, whole maphash.Seed
+	md5Sum             func(string) [md5.Size]byte
+	foldSeed, pathSeed maphash.Seed
 
 	mu       sync.Mutex
-	byPrefix map[string]*parentDir // by hexadecimal prefix
+	byPrefix map[string]*parentDir // keyed by the hexadecimal MD5 prefix
 	byPath   map[string]*parentDir
-	claims   int // of all paths
-	// folded has the plain names in use: by the hash of a name in lower case, the hash of
-	// the path that owns it. again counts that path's further claims, which few have.
-	folded map[uint64]uint64
-	again  map[uint64]int
+	claims   int // the total number of claims of all paths
+	// plainNameOwners maps the hash of each plain (unhashed) file name in use, in lower case, to the hash of the
+	// path that owns the name. extraClaims counts the owner's claims beyond the first, which few paths have.
+	plainNameOwners map[uint64]uint64
+	extraClaims     map[uint64]int
 }
 
+// parentDir is a parent path that has claimed objects, with the MD5 prefix of their file names.
 type parentDir struct {
 	path, prefix string
 	claims       int
@@ -136,56 +137,55 @@ type parentDir struct {
 
 func newLayout() *Layout {
 	return &Layout{
-		sum:      func(s string) [md5.Size]byte { return md5.Sum([]byte(s)) },
-		fold:     maphash.MakeSeed(),
-		whole:    maphash.MakeSeed(),
-		byPrefix: map[string]*parentDir{},
-		byPath:   map[string]*parentDir{},
-		folded:   map[uint64]uint64{},
-		again:    map[uint64]int{},
+		md5Sum:          func(s string) [md5.Size]byte { return md5.Sum([]byte(s)) },
+		foldSeed:        maphash.MakeSeed(),
+		pathSeed:        maphash.MakeSeed(),
+		byPrefix:        map[string]*parentDir{},
+		byPath:          map[string]*parentDir{},
+		plainNameOwners: map[uint64]uint64{},
+		extraClaims:     map[uint64]int{},
 	}
 }
 
-// claim returns the local name for path, and whether it is a hashed one. It
-// fails when the path is not valid or its parent's MD5 prefix is in use for
-// another parent. Each claim needs a release.
+// claim reserves a file name for path, and reports whether it is a hashed name. It fails if the path is invalid, or
+// if another parent path already uses the same MD5 prefix. Each claim needs a release.
 func (l *Layout) claim(path objectstore.Path) (name FileName, hashed bool, err error) {
-	if hashed, err = l.take(path, false); err != nil {
+	if hashed, err = l.claimForm(path, false); err != nil {
 		return "", false, err
 	}
 	return l.Name(path, hashed), hashed, nil
 }
 
-// take claims a path and reports whether its name is the hashed one: because that was asked
-// for, or because it cannot have the plain one.
-func (l *Layout) take(path objectstore.Path, hashed bool) (bool, error) {
+// claimForm claims path, and reports whether the path got its hashed name. That is the case if hashed is true, or
+// if the path cannot have its plain name.
+func (l *Layout) claimForm(path objectstore.Path, hashed bool) (bool, error) {
 	if _, err := objectstore.KeyPath(string(path)); err != nil {
 		return false, err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	dir, err := l.parent(path.Parent())
+	dir, err := l.getOrCreateParent(path.Parent())
 	if err != nil {
 		return false, err
 	}
 	dir.claims++
 	l.claims++
-	if hashed || !isPlain(path) {
+	if hashed || !canUsePlainName(path) {
 		return true, nil
 	}
-	key, owner := l.foldKey(dir.prefix, path.Base()), maphash.String(l.whole, string(path))
-	switch held, ok := l.folded[key]; {
+	key, owner := l.foldKey(dir.prefix, path.Base()), maphash.String(l.pathSeed, string(path))
+	switch currentOwner, ok := l.plainNameOwners[key]; {
 	case !ok:
-		l.folded[key] = owner
-	case held == owner:
-		l.again[key]++
+		l.plainNameOwners[key] = owner
+	case currentOwner == owner:
+		l.extraClaims[key]++
 	default:
 		return true, nil
 	}
 	return false, nil
 }
 
-// release gives a claim back.
+// release undoes one claim of path. hashed is the form of the name that was claimed.
 func (l *Layout) release(path objectstore.Path, hashed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -196,13 +196,13 @@ func (l *Layout) release(path objectstore.Path, hashed bool) {
 	}
 	if !hashed {
 		key := l.foldKey(dir.prefix, path.Base())
-		switch l.again[key] {
+		switch l.extraClaims[key] {
 		case 0:
-			delete(l.folded, key)
+			delete(l.plainNameOwners, key)
 		case 1:
-			delete(l.again, key)
+			delete(l.extraClaims, key)
 		default:
-			l.again[key]--
+			l.extraClaims[key]--
 		}
 	}
 	l.claims--
@@ -212,14 +212,14 @@ func (l *Layout) release(path objectstore.Path, hashed bool) {
 	}
 }
 
-// Count returns the number of claims.
+// Count returns the number of file name claims of all paths.
 func (l *Layout) Count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.claims
 }
 
-// Name returns the local name of a path that is claimed in the given form.
+// Name returns the hashed or plain file name of path, without claiming it.
 func (l *Layout) Name(path objectstore.Path, hashed bool) FileName {
 	l.mu.Lock()
 	dir := l.byPath[path.Parent()]
@@ -236,19 +236,20 @@ func (l *Layout) Name(path objectstore.Path, hashed bool) FileName {
 	return plainName(prefix, path.Base())
 }
 
-// form reports whether a file found in the directory has a path's hashed name, which any
-// path gets while a twin has the plain one. It fails when the name is neither.
-func (l *Layout) form(path objectstore.Path, found FileName) (hashed bool, err error) {
-	if hashed = !isPlain(path) || found != l.Name(path, false); hashed && found != l.Name(path, true) {
+// isHashedNameOf reports whether found is the hashed rather than the plain file name of path. Any path gets its
+// hashed name while a path that differs only in case owns the plain name. The error reports that found is neither
+// name.
+func (l *Layout) isHashedNameOf(path objectstore.Path, found FileName) (hashed bool, err error) {
+	if hashed = !canUsePlainName(path) || found != l.Name(path, false); hashed && found != l.Name(path, true) {
 		return false, fmt.Errorf("%q is not a local name of %q", found, string(path))
 	}
 	return hashed, nil
 }
 
-// adopt claims a path in the form that its file has. It fails when the path cannot have
-// that name, or has a conflicting prefix.
-func (l *Layout) adopt(path objectstore.Path, hashed bool) error {
-	got, err := l.take(path, hashed)
+// claimExisting claims path with the form of name that its existing file has. It fails if the path cannot have that
+// name, or if its MD5 prefix conflicts with another parent's.
+func (l *Layout) claimExisting(path objectstore.Path, hashed bool) error {
+	got, err := l.claimForm(path, hashed)
 	if err == nil && got != hashed {
 		l.release(path, got)
 		err = fmt.Errorf("%q cannot have the local name %q", string(path), l.Name(path, hashed))
@@ -256,7 +257,7 @@ func (l *Layout) adopt(path objectstore.Path, hashed bool) error {
 	return err
 }
 
-// PathOf returns the path of a plain local name whose prefix is known.
+// PathOf returns the object path of a file name. It returns false for a hashed name, and for an unknown MD5 prefix.
 func (l *Layout) PathOf(name FileName) (objectstore.Path, bool) {
 	base := strings.TrimSuffix(string(name[prefixLength+1:]), objectSuffix)
 	if isHashedBase(base) {
@@ -274,9 +275,9 @@ func (l *Layout) PathOf(name FileName) (objectstore.Path, bool) {
 	return objectstore.Path(dir.path + "/" + base), true
 }
 
-// parent returns the entry of a parent path, made if there is none. l.mu is
-// held.
-func (l *Layout) parent(path string) (*parentDir, error) {
+// getOrCreateParent returns the parentDir for a parent path. It fails if another parent has the same MD5 prefix.
+// l.mu is held.
+func (l *Layout) getOrCreateParent(path string) (*parentDir, error) {
 	if dir := l.byPath[path]; dir != nil {
 		return dir, nil
 	}
@@ -284,7 +285,7 @@ func (l *Layout) parent(path string) (*parentDir, error) {
 	if other := l.byPrefix[prefix]; other != nil {
 		return nil, fmt.Errorf("MD5 prefix %s already stands for %q and cannot be used for %q", prefix, other.path, path)
 	}
-	// A copy, so that the entry does not keep a longer string alive.
+	// Clone the path, so that the parentDir does not keep the longer object path in memory.
 	dir := &parentDir{path: strings.Clone(path), prefix: prefix}
 	l.byPath[dir.path], l.byPrefix[prefix] = dir, dir
 	return dir, nil
@@ -293,13 +294,14 @@ func (l *Layout) parent(path string) (*parentDir, error) {
 // prefix returns the MD5 prefix of a parent path. The sum is over the path
 // with a leading slash, as in the examples of RFC 0034.
 func (l *Layout) prefix(parent string) string {
-	sum := l.sum("/" + parent)
+	sum := l.md5Sum("/" + parent)
 	return hex.EncodeToString(sum[:])
 }
 
+// foldKey returns a hash of a plain file name that ignores the case of ASCII letters.
 func (l *Layout) foldKey(prefix, base string) uint64 {
 	var h maphash.Hash
-	h.SetSeed(l.fold)
+	h.SetSeed(l.foldSeed)
 	_, _ = h.WriteString(prefix)
 	for i := range len(base) {
 		c := base[i]
@@ -315,20 +317,20 @@ func plainName(prefix, base string) FileName { return FileName(prefix + "." + ba
 
 func hashedName(prefix string, path objectstore.Path) FileName {
 	sum := sha256.Sum256([]byte(path))
-	return plainName(prefix, hashedMark+hex.EncodeToString(sum[:]))
+	return plainName(prefix, hashedBasePrefix+hex.EncodeToString(sum[:]))
 }
 
-// isPlain reports whether every file system can hold the object's own name.
-func isPlain(path objectstore.Path) bool {
+// canUsePlainName reports whether the object's own name is valid in a file name on every file system.
+func canUsePlainName(path objectstore.Path) bool {
 	if _, err := objectstore.ParsePath(string(path)); err != nil {
 		return false
 	}
 	base := path.Base()
-	if len(base) > maxBase || isHashedBase(base) {
+	if len(base) > maxBaseLength || isHashedBase(base) {
 		return false
 	}
 	for i := range len(base) {
-		// Bytes beyond ASCII are normalized by some file systems.
+		// Reject non-ASCII bytes too, since some file systems apply Unicode normalization to names.
 		if c := base[i]; c < ' ' || c > '~' || strings.IndexByte(`\:*?"<>|`, c) >= 0 {
 			return false
 		}
@@ -336,10 +338,10 @@ func isPlain(path objectstore.Path) bool {
 	return true
 }
 
-// isHashedBase reports whether an object's own name looks like a hashed one,
-// in any case; such an object gets a hashed name itself.
+// isHashedBase reports whether an object's own name looks like a hashed name, ignoring case. Such an object gets a
+// hashed name itself, to avoid collisions.
 func isHashedBase(base string) bool {
-	return len(base) == len(hashedMark)+2*sha256.Size &&
-		strings.EqualFold(base[:len(hashedMark)], hashedMark) &&
-		isLowerHex(strings.ToLower(base[len(hashedMark):]))
+	return len(base) == len(hashedBasePrefix)+2*sha256.Size &&
+		strings.EqualFold(base[:len(hashedBasePrefix)], hashedBasePrefix) &&
+		isLowerHex(strings.ToLower(base[len(hashedBasePrefix):]))
 }

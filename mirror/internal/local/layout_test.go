@@ -45,7 +45,7 @@ func TestClassifyKnowsOurNamesAndNoOthers(t *testing.T) {
 
 func TestConflictingPrefixIsRejectedAndFreedByTheLastClaim(t *testing.T) {
 	l := newLayout()
-	l.sum = func(string) (sum [md5.Size]byte) { return sum } // every parent collides
+	l.md5Sum = func(string) (sum [md5.Size]byte) { return sum } // every parent collides
 	_, form, err := l.claim("a/x")
 	if err != nil {
 		t.Fatal(err)
@@ -53,7 +53,7 @@ func TestConflictingPrefixIsRejectedAndFreedByTheLastClaim(t *testing.T) {
 	if _, _, err := l.claim("b/x"); err == nil || !strings.Contains(err.Error(), "MD5 prefix") {
 		t.Errorf("second parent: %v", err)
 	}
-	if err := l.adopt("b/y", false); err == nil {
+	if err := l.claimExisting("b/y", false); err == nil {
 		t.Error("a conflicting file was adopted")
 	}
 	if _, _, err := l.claim("a/y"); err != nil {
@@ -84,8 +84,8 @@ func TestClaimsAreCountedAndReleased(t *testing.T) {
 	}
 	l.release("a/name", true)
 	l.release("a/Name", false)
-	if len(l.byPath)+len(l.byPrefix)+len(l.folded)+len(l.again) != 0 {
-		t.Errorf("left: %v %v %v", l.byPath, l.byPrefix, l.folded)
+	if len(l.byPath)+len(l.byPrefix)+len(l.plainNameOwners)+len(l.extraClaims) != 0 {
+		t.Errorf("left: %v %v %v", l.byPath, l.byPrefix, l.plainNameOwners)
 	}
 }
 
@@ -136,7 +136,7 @@ func FuzzEveryPathHasAValidNameOfItsOwn(f *testing.F) {
 			if kind, of, _ := Classify(name.object()); kind != ObjectFile || of != name {
 				t.Errorf("%q: %q is kind %d", path, name, kind)
 			}
-			if longest := name.metaTemp(1<<64 - 1); len(longest) > maxName {
+			if longest := name.metaTemp(1<<64 - 1); len(longest) > maxNameLength {
 				t.Errorf("%q: %q has %d bytes", path, longest, len(longest))
 			}
 			if other, ok := names[strings.ToLower(string(name))]; ok && other != path {

@@ -8,23 +8,24 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Leftovers are the paths whose files could not be removed. At the next start
-// they may be local copies again, perhaps of objects that are deleted.
-type Leftovers struct {
-	mu      sync.Mutex
-	paths   map[objectstore.Path]bool
-	lastTry atomic.Bool
+// FailedRemovals is the set of paths whose files could not be removed. The next startup may accept those files as
+// local copies again, even though their objects may have been deleted.
+type FailedRemovals struct {
+	mu             sync.Mutex
+	paths          map[objectstore.Path]bool
+	isFinalAttempt atomic.Bool
 }
 
-// LastTry says that no removal will be tried again. One that fails from now on makes its copy unusable, if it can.
-func (l *Leftovers) LastTry() { l.lastTry.Store(true) }
+// BeginFinalAttempt declares that removals will not be retried, because the mirror is closing. From now on, a
+// failed removal tries to truncate the .meta file, which invalidates the copy.
+func (l *FailedRemovals) BeginFinalAttempt() { l.isFinalAttempt.Store(true) }
 
-// set adds a path, or takes it out.
-func (l *Leftovers) set(path objectstore.Path, left bool) {
+// set adds path to the set if hasFailed is true, and deletes it from the set otherwise.
+func (l *FailedRemovals) set(path objectstore.Path, hasFailed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case !left:
+	case !hasFailed:
 		delete(l.paths, path)
 	case l.paths == nil:
 		l.paths = map[objectstore.Path]bool{path: true}
@@ -33,15 +34,15 @@ func (l *Leftovers) set(path objectstore.Path, left bool) {
 	}
 }
 
-// Count returns how many there are.
-func (l *Leftovers) Count() int {
+// Count returns how many paths have files that could not be removed.
+func (l *FailedRemovals) Count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.paths)
 }
 
-// All returns their paths.
-func (l *Leftovers) All() []objectstore.Path {
+// All returns the sorted paths whose files could not be removed.
+func (l *FailedRemovals) All() []objectstore.Path {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := make([]objectstore.Path, 0, len(l.paths))

@@ -12,26 +12,26 @@ import (
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
-// dirFormat is the version of the directory's format. It grows when an older
-// version of this package would misread the directory.
+// dirFormat is the format version of a mirror's directory. It must be raised for any change that an older release
+// would misread.
 const dirFormat = 1
 
-// lockDocument is the JSON in LOCK.
+// lockDocument is the JSON content of the LOCK file.
 type lockDocument struct {
 	Format   int    `json:"format"`
 	Identity string `json:"identity"`
 }
 
-// Lock locks the directory and makes sure that it is of the remote that
-// identity names. Copies of an unknown remote are refused unless adopt is set. A
-// directory that it refuses gains at most an empty LOCK.
+// Lock acquires the lock file called name, and checks that the directory mirrors the remote called identity. It
+// refuses a directory that holds copies from an unknown remote, unless adopt is set. The only change to a refused
+// directory is that an empty LOCK file may be created.
 func Lock(fs vfs.FS, name, identity string, adopt bool) (vfs.Lock, error) {
 	lock, err := fs.Lock(name)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
 		return nil, &RefusedError{Message: fmt.Sprintf("another mirror uses the directory of %s; close it first, or choose another directory", name), Source: err}
 	case err != nil:
-		return nil, Fail("lock the directory", "", err)
+		return nil, WrapError("lock the directory", "", err)
 	}
 	if err := checkLock(fs, lock, name, identity, adopt); err != nil {
 		return nil, errors.Join(err, lock.Close())
@@ -39,12 +39,12 @@ func Lock(fs vfs.FS, name, identity string, adopt bool) (vfs.Lock, error) {
 	return lock, nil
 }
 
-// checkLock compares the contents of LOCK, and writes them where there are
-// none, as in a new directory.
+// checkLock validates the format and identity stored in the LOCK file. If the file is empty, as in a new directory,
+// checkLock writes them.
 func checkLock(fs vfs.FS, lock vfs.Lock, name, identity string, adopt bool) error {
 	data, err := lock.Contents()
 	if err != nil {
-		return Fail("read "+name, "", err)
+		return WrapError("read "+name, "", err)
 	}
 	if len(bytes.TrimSpace(data)) == 0 {
 		if !adopt {
@@ -52,7 +52,7 @@ func checkLock(fs vfs.FS, lock vfs.Lock, name, identity string, adopt bool) erro
 				return err
 			}
 		}
-		return Fail("write "+name, "", writeLock(lock, identity))
+		return WrapError("write "+name, "", writeLock(lock, identity))
 	}
 	var doc lockDocument
 	switch err := json.Unmarshal(data, &doc); {
@@ -60,17 +60,19 @@ func checkLock(fs vfs.FS, lock vfs.Lock, name, identity string, adopt bool) erro
 		return &RefusedError{Message: name + " is not the lock file of a mirror; choose another directory", Source: err}
 	case doc.Format > dirFormat:
 		return &RefusedError{Message: fmt.Sprintf("%s has format %d, this version knows up to %d; upgrade, or choose another directory", name, doc.Format, dirFormat)}
-	case !sameRemote(doc.Identity, identity) && !sameRemote(redact.URL(doc.Identity), identity): // LOCK may have credentials that the store hides
+	// LOCK may contain credentials that the store redacts.
+	case !sameRemote(doc.Identity, identity) && !sameRemote(redact.URL(doc.Identity), identity):
 		return &RefusedError{Message: fmt.Sprintf("%s says that the directory mirrors %q, not %q; choose another directory, or give that identity if it is the same remote at another address", name, redact.URL(doc.Identity), identity)}
 	}
 	return nil
 }
 
-// checkNoCopies refuses a directory that has local copies beside its empty LOCK.
+// checkNoCopies returns a RefusedError if the directory contains object files. It is called when the LOCK file is
+// empty, so that the remote of such files is unknown.
 func checkNoCopies(fs vfs.FS, name, identity string) error {
 	for file, err := range fs.List(filepath.Dir(name)) {
 		if err != nil {
-			return Fail("list the directory", "", err)
+			return WrapError("list the directory", "", err)
 		}
 		if kind, _, _ := Classify(file.Name); file.Regular && kind == ObjectFile {
 			return &RefusedError{Message: fmt.Sprintf("%s does not say which remote the directory's copies come from; choose another directory, or give the identity %q if they come from this one", name, identity)}
@@ -79,8 +81,7 @@ func checkNoCopies(fs vfs.FS, name, identity string) error {
 	return nil
 }
 
-// sameRemote reports whether two identities name one remote: a URL is the same
-// with a slash at its end.
+// sameRemote reports whether two identities name the same remote. It ignores trailing slashes.
 func sameRemote(a, b string) bool { return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") }
 
 func writeLock(lock vfs.Lock, identity string) error {

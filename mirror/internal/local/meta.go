@@ -19,11 +19,11 @@ import (
 // metaFormat is the version of the .meta files that this package writes.
 const metaFormat = 1
 
-// MaxMeta is the maximum size of a .meta file that is read, in bytes: the block
-// checksums of an object of 100 TB fit.
-const MaxMeta int64 = 8 << 30
+// MaxMetaSize is the size in bytes of the largest .meta file that is read. It is enough for the block checksums of
+// a 100 TB object.
+const MaxMetaSize int64 = 8 << 30
 
-// Metadata is what a .meta file says about an object.
+// Metadata is the description of an object that its .meta file stores.
 type Metadata struct {
 	Size       int64
 	Modified   time.Time
@@ -31,14 +31,14 @@ type Metadata struct {
 	Version    string
 	Attributes objectstore.Attributes
 	Headers    objectstore.S3Headers
-	// blocks are the CRC32C of the object's blocks, nil when not known.
-	Blocks []uint32
-	// Sums take the place of Blocks in a copy that is to be installed.
+	// BlockSums has the CRC32C of each block of the object. It is nil if they are unknown.
+	BlockSums []uint32
+	// Sums has the piece checksums of a copy that is about to be installed. Install derives BlockSums from them.
 	Sums *Sums
 }
 
-// metaDocument is the JSON of a .meta file. Its checksum follows as the last
-// member, over all bytes before the comma that precedes it.
+// metaDocument is the JSON content of a .meta file. The file's own checksum is appended as the last JSON member. It
+// covers all bytes before the comma that precedes that member.
 type metaDocument struct {
 	Format       int                     `json:"format"`
 	Path         string                  `json:"path"`
@@ -48,8 +48,8 @@ type metaDocument struct {
 	Version      string                  `json:"version,omitempty"`
 	Attributes   *objectstore.Attributes `json:"attributes,omitempty"`
 	Headers      string                  `json:"s3_headers,omitempty"`
-	// BytesAsRunes tells that ETag, version, attributes and headers are not UTF-8:
-	// each of their bytes is written as the rune of its value.
+	// BytesAsRunes is true if the ETag, version, attributes or headers are not valid UTF-8. Each byte of all those
+	// strings is then written as the rune with the same value.
 	BytesAsRunes bool   `json:"bytes_as_runes,omitempty"`
 	BlockSize    int    `json:"block_size,omitempty"`
 	BlockCRC32C  string `json:"block_crc32c,omitempty"`
@@ -58,7 +58,7 @@ type metaDocument struct {
 const (
 	metaTailStart = `,"crc32c":"`
 	metaTailEnd   = "\"}\n"
-	metaTail      = len(metaTailStart) + 8 + len(metaTailEnd)
+	metaTailSize  = len(metaTailStart) + 8 + len(metaTailEnd)
 )
 
 // encodeMeta returns the contents of a .meta file.
@@ -70,14 +70,14 @@ func encodeMeta(path objectstore.Path, md Metadata) ([]byte, error) {
 	if !md.Attributes.Equal(objectstore.Attributes{}) {
 		doc.Attributes = &md.Attributes
 	}
-	if !utf8.ValidString(allStrings(md)) {
+	if !utf8.ValidString(joinRemoteStrings(md)) {
 		doc.BytesAsRunes = true
 		doc.mapStrings(bytesToRunes)
 	}
-	if len(md.Blocks) > 0 {
+	if len(md.BlockSums) > 0 {
 		doc.BlockSize = BlockSize
-		raw := make([]byte, 0, 4*len(md.Blocks))
-		for _, crc := range md.Blocks {
+		raw := make([]byte, 0, 4*len(md.BlockSums))
+		for _, crc := range md.BlockSums {
 			raw = binary.LittleEndian.AppendUint32(raw, crc)
 		}
 		doc.BlockCRC32C = base64.StdEncoding.EncodeToString(raw)
@@ -86,22 +86,22 @@ func encodeMeta(path objectstore.Path, md Metadata) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return sealMeta(data[:len(data)-1]), nil // without the brace
+	return appendMetaChecksum(data[:len(data)-1]), nil // strip the closing brace
 }
 
-// sealMeta appends the checksum and the end to a document without its brace.
-func sealMeta(data []byte) []byte {
+// appendMetaChecksum completes a JSON document that lacks its closing brace, by appending the checksum member and
+// the brace.
+func appendMetaChecksum(data []byte) []byte {
 	return fmt.Appendf(data, "%s%08x%s", metaTailStart, crc32.Checksum(data, Castagnoli()), metaTailEnd)
 }
 
-// DecodeMeta returns what the contents of a .meta file say. It fails on
-// anything that encodeMeta would not have written, members of later versions
-// aside.
+// DecodeMeta parses and verifies the contents of a .meta file. It ignores unknown JSON members, which later
+// releases may add. It rejects anything else that encodeMeta would not have written.
 func DecodeMeta(data []byte) (objectstore.Path, Metadata, error) {
-	if len(data) < metaTail {
+	if len(data) < metaTailSize {
 		return "", Metadata{}, errors.New("too short for a .meta file")
 	}
-	head, tail := data[:len(data)-metaTail], data[len(data)-metaTail:]
+	head, tail := data[:len(data)-metaTailSize], data[len(data)-metaTailSize:]
 	want := fmt.Sprintf("%s%08x%s", metaTailStart, crc32.Checksum(head, Castagnoli()), metaTailEnd)
 	if string(tail) != want {
 		return "", Metadata{}, errors.New("the checksum does not match")
@@ -120,7 +120,7 @@ func DecodeMeta(data []byte) (objectstore.Path, Metadata, error) {
 	if doc.Size < 0 {
 		return "", Metadata{}, fmt.Errorf("size %d", doc.Size)
 	}
-	blocks, err := doc.blocks()
+	blocks, err := doc.decodeBlockSums()
 	if err != nil {
 		return "", Metadata{}, err
 	}
@@ -128,7 +128,7 @@ func DecodeMeta(data []byte) (objectstore.Path, Metadata, error) {
 		doc.mapStrings(runesToBytes)
 	}
 	md := Metadata{
-		Size: doc.Size, Modified: doc.LastModified, ETag: doc.ETag, Version: doc.Version, Blocks: blocks,
+		Size: doc.Size, Modified: doc.LastModified, ETag: doc.ETag, Version: doc.Version, BlockSums: blocks,
 		Headers: objectstore.S3Headers(doc.Headers),
 	}
 	if doc.Attributes != nil {
@@ -137,7 +137,7 @@ func DecodeMeta(data []byte) (objectstore.Path, Metadata, error) {
 	return path, md, nil
 }
 
-func (d *metaDocument) blocks() ([]uint32, error) {
+func (d *metaDocument) decodeBlockSums() ([]uint32, error) {
 	if d.BlockCRC32C == "" {
 		return nil, nil
 	}
@@ -176,10 +176,10 @@ func (d *metaDocument) mapStrings(f func(string) string) {
 	d.Attributes = &a
 }
 
-// allStrings joins every string that came from the remote.
-func allStrings(md Metadata) string {
+// joinRemoteStrings concatenates all strings in md that came from the remote, for one UTF-8 validity check.
+func joinRemoteStrings(md Metadata) string {
 	a := md.Attributes
-	// A separator, so that two halves of a rune can't meet.
+	// Join with a separator, so that the ends of two invalid strings cannot combine into a valid rune.
 	all := []string{md.ETag, md.Version, string(md.Headers), a.ContentType, a.ContentEncoding, a.ContentDisposition, a.ContentLanguage, a.CacheControl}
 	for key, value := range maps.All(a.Metadata) {
 		all = append(all, key, value)
@@ -203,5 +203,5 @@ func runesToBytes(s string) string {
 	return string(raw)
 }
 
-// Castagnoli returns CRC32C's table, which the standard library makes once.
+// Castagnoli returns the CRC32C table. The standard library builds the table only once.
 func Castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }

@@ -12,8 +12,8 @@ import (
 func sampleMetadata() []Metadata {
 	return []Metadata{
 		{},
-		{Size: 5, Modified: time.Date(2026, 1, 2, 3, 4, 5, 678, time.UTC), ETag: "e", Version: "v", Blocks: []uint32{1}},
-		{Size: BlockSize + 1, ETag: `"quoted"`, Blocks: []uint32{0, 0xffffffff}, Attributes: objectstore.Attributes{ContentType: "<x>&\u2028"}},
+		{Size: 5, Modified: time.Date(2026, 1, 2, 3, 4, 5, 678, time.UTC), ETag: "e", Version: "v", BlockSums: []uint32{1}},
+		{Size: BlockSize + 1, ETag: `"quoted"`, BlockSums: []uint32{0, 0xffffffff}, Attributes: objectstore.Attributes{ContentType: "<x>&\u2028"}},
 		{Size: 1, ETag: "\xff\xfe", Version: "é", Attributes: objectstore.Attributes{CacheControl: "\x80", Metadata: map[string]string{"k\xe9": "\xe9", "": ""}}},
 		{Size: 1 << 40, Attributes: objectstore.Attributes{
 			ContentType: "1", ContentEncoding: "2", ContentDisposition: "3", ContentLanguage: "4", CacheControl: "5",
@@ -29,7 +29,7 @@ func sameMetadata(a, b Metadata) bool {
 
 func blockBytes(md Metadata) []byte {
 	var raw []byte
-	for _, crc := range md.Blocks {
+	for _, crc := range md.BlockSums {
 		raw = append(raw, byte(crc), byte(crc>>8), byte(crc>>16), byte(crc>>24))
 	}
 	return raw
@@ -77,7 +77,7 @@ func FuzzDecodeMeta(f *testing.F) {
 			f.Fatal(err)
 		}
 		f.Add(data)
-		f.Add(data[:len(data)-metaTail])
+		f.Add(data[:len(data)-metaTailSize])
 	}
 	f.Add([]byte(`{"format":1,"path":"a","size":-1`))
 	f.Add([]byte(`{"format":1,"path":"a","size":70000,"block_size":65536,"block_crc32c":"AAAA"`))
@@ -85,7 +85,7 @@ func FuzzDecodeMeta(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		// Decode it as is, then with a valid checksum to reach the code after that check.
 		_, _, _ = DecodeMeta(data)
-		sealed := sealMeta(bytes.Clone(data))
+		sealed := appendMetaChecksum(bytes.Clone(data))
 		path, md, err := DecodeMeta(sealed)
 		if err != nil {
 			return
@@ -93,8 +93,8 @@ func FuzzDecodeMeta(f *testing.F) {
 		if _, err := objectstore.KeyPath(string(path)); err != nil || md.Size < 0 {
 			t.Errorf("accepted path %q, size %d", path, md.Size)
 		}
-		if md.Blocks != nil && int64(len(md.Blocks)) != BlockCount(md.Size) {
-			t.Errorf("accepted %d checksums for %d bytes", len(md.Blocks), md.Size)
+		if md.BlockSums != nil && int64(len(md.BlockSums)) != BlockCount(md.Size) {
+			t.Errorf("accepted %d checksums for %d bytes", len(md.BlockSums), md.Size)
 		}
 		again, err := encodeMeta(path, md)
 		if err != nil {

@@ -12,38 +12,39 @@ import (
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
-// OpenFiles keeps files open between reads. Each open file belongs to one read
-// at a time, so that its offset does too.
+// OpenFiles is a pool that keeps the files of local copies open between reads. Each open file is used by one read
+// at a time, so that read may also move the file offset.
 type OpenFiles struct {
-	fs      vfs.FS
-	Clock   Waiter
-	maxIdle int
-	verify  bool      // keep block tables
-	Buffers sync.Pool // of *[]byte, of a block
-	// fineBlocks counts the blocks whose pieces have checksums in memory.
-	fineBlocks atomic.Int64
+	fs            vfs.FS
+	Clock         Clock
+	maxIdle       int
+	verifiesReads bool      // load block checksums, and verify every read
+	Buffers       sync.Pool // of *[]byte, each BlockSize long
+	// cachedPieceBlocks counts the blocks, of all copies, whose piece checksums are cached in memory.
+	cachedPieceBlocks atomic.Int64
 
-	mu     sync.Mutex
-	copies map[*Entry]*openCopy
-	oldest *OpenFile // of the idle ones, in the order of their release
-	newest *OpenFile
-	idle   int
-	used   int
-	closed bool
+	mu         sync.Mutex
+	copies     map[*Entry]*openCopy
+	oldestIdle *OpenFile // head of the list of idle files, in the order of their release
+	newestIdle *OpenFile
+	idleCount  int
+	inUseCount int
+	closed     bool
 }
 
-// Waiter is the clock of waits.
-type Waiter interface {
+// Clock supplies the current time and cancelable sleeps, so that tests can simulate time.
+type Clock interface {
 	Now() time.Time
 	Sleep(ctx context.Context, d time.Duration) error
 }
 
-// openCopy is what the open files of one local copy share, while there are any.
+// openCopy is the state that all open files of one local copy share. It exists while at least one of the files is
+// open.
 type openCopy struct {
 	table *BlockTable // nil without verification
-	// The mutex of OpenFiles guards these.
-	opens int
-	idle  *OpenFile // the first of those that no read uses
+	// OpenFiles.mu guards openCount and firstIdle.
+	openCount int
+	firstIdle *OpenFile // head of the list of this copy's idle files
 }
 
 // OpenFile is an open file of a local copy.
@@ -52,34 +53,35 @@ type OpenFile struct {
 	Entry *Entry
 	*openCopy
 
-	below        *OpenFile // the next idle one of the same entry
-	older, newer *OpenFile // the neighbors among all idle ones
+	nextIdle     *OpenFile // the next idle file of the same copy
+	older, newer *OpenFile // neighbors in the list of all idle files
 }
 
-// A process that has too many files open gets this long to close some.
+// When the process is out of file descriptors, an open is retried up to maxDescriptorWaits times, descriptorWait
+// apart.
 const (
-	fileWaits = 100
-	fileWait  = 50 * time.Millisecond
+	maxDescriptorWaits = 100
+	descriptorWait     = 50 * time.Millisecond
 )
 
-// take returns an idle open file of e, or nil.
-func (o *OpenFiles) take(e *Entry) *OpenFile {
+// takeIdle removes an idle open file of e from the pool and returns it, or returns nil.
+func (o *OpenFiles) takeIdle(e *Entry) *OpenFile {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	c := o.copies[e]
-	if c == nil || c.idle == nil {
+	if c == nil || c.firstIdle == nil {
 		return nil
 	}
-	f := c.idle
-	o.unlink(f)
-	o.used++
+	f := c.firstIdle
+	o.removeFromIdleLists(f)
+	o.inUseCount++
 	return f
 }
 
-// open opens the file of e, which has the given name.
+// open opens the object file of e at the full path name, and counts it as in use.
 func (o *OpenFiles) open(ctx context.Context, e *Entry, name string) (*OpenFile, error) {
 	var file vfs.File
-	err := o.OpenEvicting(ctx, func() (err error) {
+	err := o.OpenWithRetry(ctx, func() (err error) {
 		file, err = o.fs.Open(name)
 		return err
 	})
@@ -88,39 +90,40 @@ func (o *OpenFiles) open(ctx context.Context, e *Entry, name string) (*OpenFile,
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.used++
+	o.inUseCount++
 	c := o.copies[e]
 	if c == nil {
 		c = &openCopy{}
-		if o.verify {
-			c.table = &BlockTable{budget: &o.fineBlocks}
+		if o.verifiesReads {
+			c.table = &BlockTable{cachedBlocksOfAllTables: &o.cachedPieceBlocks}
 		}
 		o.copies[e] = c
 	}
-	c.opens++
+	c.openCount++
 	return &OpenFile{File: file, Entry: e, openCopy: c}, nil
 }
 
-// OpenEvicting calls open, which opens a file. When the process has too many open, it
-// closes idle ones and tries again, and then waits for a while for others to
-// be closed: slower is better than failing.
-func (o *OpenFiles) OpenEvicting(ctx context.Context, open func() error) error {
-	return o.spare(ctx, fileWaits, open)
+// OpenWithRetry calls open, which opens a file. If the process is out of file descriptors, OpenWithRetry closes
+// idle files and retries. When no idle file is left, it waits a limited time for other files to be closed, since a
+// delay is better than a failure.
+func (o *OpenFiles) OpenWithRetry(ctx context.Context, open func() error) error {
+	return o.openWithMaxWaits(ctx, maxDescriptorWaits, open)
 }
 
-func (o *OpenFiles) spare(ctx context.Context, maxWaits int, open func() error) error {
+// openWithMaxWaits is like OpenWithRetry, but sleeps at most maxWaits times for a free descriptor.
+func (o *OpenFiles) openWithMaxWaits(ctx context.Context, maxWaits int, open func() error) error {
 	for waits := 0; ; {
 		err := open()
 		if !IsTooManyFiles(err) {
 			return err
 		}
-		if o.Shrink(1) > 0 {
+		if o.CloseIdle(1) > 0 {
 			continue
 		}
 		if waits++; waits > maxWaits {
 			return err
 		}
-		if o.Clock.Sleep(ctx, fileWait) != nil {
+		if o.Clock.Sleep(ctx, descriptorWait) != nil {
 			return errors.Join(ctx.Err(), err)
 		}
 	}
@@ -131,29 +134,30 @@ func IsTooManyFiles(err error) bool {
 	return system.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// Release gives a file back after its read.
+// Release returns a file to the pool after a read. It closes the file instead if the copy is retired or the pool is
+// closed. If the pool is over its limit, it closes the oldest idle file.
 func (o *OpenFiles) Release(f *OpenFile) error {
 	o.mu.Lock()
-	o.used--
-	if o.closed || f.Entry.retired || o.maxIdle <= 0 {
-		o.closing(f)
+	o.inUseCount--
+	if o.closed || f.Entry.isRetired || o.maxIdle <= 0 {
+		o.recordClose(f)
 		o.mu.Unlock()
 		return f.File.Close()
 	}
-	f.below, f.idle = f.idle, f
-	f.older, f.newer = o.newest, nil
-	if o.newest != nil {
-		o.newest.newer = f
+	f.nextIdle, f.firstIdle = f.firstIdle, f
+	f.older, f.newer = o.newestIdle, nil
+	if o.newestIdle != nil {
+		o.newestIdle.newer = f
 	} else {
-		o.oldest = f
+		o.oldestIdle = f
 	}
-	o.newest = f
-	o.idle++
+	o.newestIdle = f
+	o.idleCount++
 	var surplus *OpenFile
-	if o.idle > o.maxIdle {
-		surplus = o.oldest
-		o.unlink(surplus)
-		o.closing(surplus)
+	if o.idleCount > o.maxIdle {
+		surplus = o.oldestIdle
+		o.removeFromIdleLists(surplus)
+		o.recordClose(surplus)
 	}
 	o.mu.Unlock()
 	if surplus != nil {
@@ -162,108 +166,108 @@ func (o *OpenFiles) Release(f *OpenFile) error {
 	return nil
 }
 
-// Discard closes a file after its read.
+// Discard closes a file after a read, instead of returning it to the pool.
 func (o *OpenFiles) Discard(f *OpenFile) error {
 	o.mu.Lock()
-	o.used--
-	o.closing(f)
+	o.inUseCount--
+	o.recordClose(f)
 	o.mu.Unlock()
 	return f.File.Close()
 }
 
-// closing notes that a file is about to be closed. o.mu is held.
-func (o *OpenFiles) closing(f *OpenFile) {
-	if f.opens--; f.opens > 0 {
+// recordClose decrements the open count of f's copy, and frees the copy's shared state with its last file. The
+// caller closes f. o.mu is held.
+func (o *OpenFiles) recordClose(f *OpenFile) {
+	if f.openCount--; f.openCount > 0 {
 		return
 	}
 	delete(o.copies, f.Entry)
 	if f.table != nil {
-		f.table.drop()
+		f.table.releaseBudget()
 	}
 }
 
-// retire closes the idle files of an entry that was replaced or removed; those
-// in use are closed when their reads are.
+// retire closes the idle files of an entry that was replaced or removed. Files of the entry that are in use are
+// closed when their reads release them.
 func (o *OpenFiles) retire(e *Entry) {
 	o.mu.Lock()
-	e.retired = true
+	e.isRetired = true
 	var closing []*OpenFile
-	for c := o.copies[e]; c != nil && c.idle != nil; {
-		f := c.idle
+	for c := o.copies[e]; c != nil && c.firstIdle != nil; {
+		f := c.firstIdle
 		closing = append(closing, f)
-		o.unlink(f)
-		o.closing(f)
+		o.removeFromIdleLists(f)
+		o.recordClose(f)
 	}
 	o.mu.Unlock()
 	closeFiles(closing)
 }
 
-// Shrink closes up to n idle files, those idle longest first, and returns how
-// many.
-func (o *OpenFiles) Shrink(n int) int {
+// CloseIdle closes up to n idle files, longest idle first, and returns how many it closed.
+func (o *OpenFiles) CloseIdle(n int) int {
 	o.mu.Lock()
 	var closing []*OpenFile
-	for len(closing) < n && o.oldest != nil {
-		f := o.oldest
+	for len(closing) < n && o.oldestIdle != nil {
+		f := o.oldestIdle
 		closing = append(closing, f)
-		o.unlink(f)
-		o.closing(f)
+		o.removeFromIdleLists(f)
+		o.recordClose(f)
 	}
 	o.mu.Unlock()
 	closeFiles(closing)
 	return len(closing)
 }
 
-// unlink takes an idle file out of its lists. o.mu is held.
-func (o *OpenFiles) unlink(f *OpenFile) {
+// removeFromIdleLists unlinks an idle file from the global idle list and from its copy's idle list. o.mu is held.
+func (o *OpenFiles) removeFromIdleLists(f *OpenFile) {
 	if f.older != nil {
 		f.older.newer = f.newer
 	} else {
-		o.oldest = f.newer
+		o.oldestIdle = f.newer
 	}
 	if f.newer != nil {
 		f.newer.older = f.older
 	} else {
-		o.newest = f.older
+		o.newestIdle = f.older
 	}
-	// An entry's list is short: no longer than its peak number of concurrent readers.
-	for at := &f.idle; *at != nil; at = &(*at).below {
+	// A linear search is fine: a copy's idle list is no longer than its peak number of concurrent readers.
+	for at := &f.firstIdle; *at != nil; at = &(*at).nextIdle {
 		if *at == f {
-			*at = f.below
+			*at = f.nextIdle
 			break
 		}
 	}
-	f.older, f.newer, f.below = nil, nil, nil
-	o.idle--
+	f.older, f.newer, f.nextIdle = nil, nil, nil
+	o.idleCount--
 }
 
-// Close closes all idle files, and has those in use closed by their reads.
+// Close closes all idle files. Files that are in use are closed when their reads release them.
 func (o *OpenFiles) Close() {
 	o.mu.Lock()
 	o.closed = true
-	idle := o.idle
+	idle := o.idleCount
 	o.mu.Unlock()
-	o.Shrink(idle)
+	o.CloseIdle(idle)
 }
 
 // Count returns the number of open files.
 func (o *OpenFiles) Count() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.idle + o.used
+	return o.idleCount + o.inUseCount
 }
 
-// closeFiles closes files that were only read, whose close can lose nothing.
+// closeFiles closes files and ignores errors. The files were only read, so a failed close loses no data.
 func closeFiles(files []*OpenFile) {
 	for _, f := range files {
 		_ = f.File.Close()
 	}
 }
 
-// ReadFile returns the bytes of a file of at most limit bytes.
+// ReadFile returns the contents of the named file. It fails if the file is longer than limit bytes.
 func (o *OpenFiles) ReadFile(ctx context.Context, name string, limit int64) (data []byte, err error) {
 	var file vfs.File
-	err = o.OpenEvicting(ctx, func() (err error) {
+	err = o.OpenWithRetry(ctx, func() (err error) {
 		file, err = o.fs.Open(name)
 		return err
 	})
@@ -271,5 +275,5 @@ func (o *OpenFiles) ReadFile(ctx context.Context, name string, limit int64) (dat
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	return readFrom(file, limit)
+	return readAllLimited(file, limit)
 }

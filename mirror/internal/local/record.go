@@ -11,8 +11,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// The bits of a record's first byte. Others are of later versions: a record
-// with one is not read.
+// The flag bits in the first byte of a startup index record. The other bits are reserved for later releases, and a
+// record that sets any of them is rejected.
 const (
 	recordHashed = 1 << iota
 	recordModified
@@ -20,10 +20,10 @@ const (
 	recordHeaders
 )
 
-// appendRecord appends a local copy's record of the startup index.
+// appendRecord appends to data the startup index record of one local copy.
 func appendRecord(data []byte, path objectstore.Path, e *Entry) []byte {
 	var flags byte
-	if e.hashed {
+	if e.hasHashedName {
 		flags |= recordHashed
 	}
 	if e.modified != noTime {
@@ -43,9 +43,9 @@ func appendRecord(data []byte, path objectstore.Path, e *Entry) []byte {
 		data = appendText(data, string(e.Headers()))
 	}
 	data = binary.AppendUvarint(data, uint64(e.Size))
-	data = binary.AppendVarint(data, e.dataTime)
-	data = binary.AppendVarint(data, e.metaTime)
-	data = binary.AppendUvarint(data, uint64(e.metaSize))
+	data = binary.AppendVarint(data, e.objectFileTime)
+	data = binary.AppendVarint(data, e.metaFileTime)
+	data = binary.AppendUvarint(data, uint64(e.metaFileSize))
 	if e.modified != noTime {
 		data = binary.AppendVarint(data, e.modified)
 	}
@@ -67,9 +67,9 @@ func appendText(data []byte, s string) []byte {
 	return append(data, s...)
 }
 
-var errRecord = errors.New("malformed record")
+var errMalformedRecord = errors.New("malformed record")
 
-// record returns the first record of data, and what follows it.
+// record decodes the first startup index record in data, and returns the remaining bytes as rest.
 func (r *recordReader) record(data []byte) (path objectstore.Path, e *Entry, rest []byte, err error) {
 	r.data = data
 	flags := r.byte()
@@ -78,13 +78,13 @@ func (r *recordReader) record(data []byte) (path objectstore.Path, e *Entry, res
 	if flags&recordHeaders != 0 {
 		headers = r.text()
 	}
-	// One string for all, as there may be millions.
-	r.joined = appendLabels(append(r.joined[:0], pathText...), etag, version, headers)
-	all := string(r.joined)
+	// Allocate a single string for the path and the packed metadata, since there may be millions of entries.
+	r.scratch = packMetadata(append(r.scratch[:0], pathText...), etag, version, headers)
+	all := string(r.scratch)
 	e = &Entry{
-		labels: all[len(pathText):], modified: noTime,
-		Size: r.size(), dataTime: r.varint(), metaTime: r.varint(), metaSize: uint32(r.size()),
-		hashed: flags&recordHashed != 0,
+		packedMetadata: all[len(pathText):], modified: noTime,
+		Size: r.size(), objectFileTime: r.varint(), metaFileTime: r.varint(), metaFileSize: uint32(r.size()),
+		hasHashedName: flags&recordHashed != 0,
 	}
 	if flags&recordModified != 0 {
 		e.modified = r.varint()
@@ -92,8 +92,8 @@ func (r *recordReader) record(data []byte) (path objectstore.Path, e *Entry, res
 	if flags&recordAttributes != 0 {
 		e.Attributes = r.attributes()
 	}
-	if r.bad || flags >= recordHeaders<<1 {
-		return "", nil, nil, errRecord
+	if r.isMalformed || flags >= recordHeaders<<1 {
+		return "", nil, nil, errMalformedRecord
 	}
 	path, err = objectstore.KeyPath(all[:len(pathText)])
 	if err != nil {
@@ -102,20 +102,20 @@ func (r *recordReader) record(data []byte) (path objectstore.Path, e *Entry, res
 	return path, e, r.data, nil
 }
 
-// recordReader reads the parts of a record. After a part that is not there,
-// bad is set and all parts are zero.
+// recordReader decodes the fields of startup index records. After a missing or invalid field, isMalformed is set
+// and all further fields decode as zero.
 type recordReader struct {
-	data   []byte
-	bad    bool
-	joined []byte // scratch
-	// last are the attributes read last, and lastBytes their encoding: most records
-	// repeat them.
-	last      *objectstore.Attributes
-	lastBytes []byte
+	data        []byte
+	isMalformed bool
+	scratch     []byte
+	// lastAttributes is the most recently decoded attribute value, and lastAttributesEncoded is its encoding. Most
+	// records repeat the same attributes, and can share that value.
+	lastAttributes        *objectstore.Attributes
+	lastAttributesEncoded []byte
 }
 
 func (r *recordReader) fail() {
-	r.data, r.bad = nil, true
+	r.data, r.isMalformed = nil, true
 }
 
 func (r *recordReader) byte() byte {
@@ -169,21 +169,21 @@ func (r *recordReader) text() []byte {
 }
 
 func (r *recordReader) attributes() *objectstore.Attributes {
-	if rest, same := bytes.CutPrefix(r.data, r.lastBytes); same && r.last != nil {
+	if rest, same := bytes.CutPrefix(r.data, r.lastAttributesEncoded); same && r.lastAttributes != nil {
 		r.data = rest
-		return r.last
+		return r.lastAttributes
 	}
 	a, begin := &objectstore.Attributes{}, r.data
 	for _, s := range []*string{&a.ContentType, &a.ContentEncoding, &a.ContentDisposition, &a.ContentLanguage, &a.CacheControl} {
 		*s = string(r.text())
 	}
-	for n := r.uvarint(); n > 0 && !r.bad; n-- {
+	for n := r.uvarint(); n > 0 && !r.isMalformed; n-- {
 		if a.Metadata == nil {
 			a.Metadata = map[string]string{}
 		}
 		key := string(r.text())
 		a.Metadata[key] = string(r.text())
 	}
-	r.last, r.lastBytes = a, append(r.lastBytes[:0], begin[:len(begin)-len(r.data)]...)
+	r.lastAttributes, r.lastAttributesEncoded = a, append(r.lastAttributesEncoded[:0], begin[:len(begin)-len(r.data)]...)
 	return a
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// MetadataOf returns what an answer of the remote says of its object.
+// MetadataOf extracts from a response of the remote the metadata to store with a local copy.
 func MetadataOf(object *objectstore.GetResult) Metadata {
 	return Metadata{
 		Size: object.Meta.Size, Modified: object.Meta.LastModified, ETag: object.Meta.ETag, Version: object.Meta.Version,
@@ -14,12 +14,14 @@ func MetadataOf(object *objectstore.GetResult) Metadata {
 	}
 }
 
-// Relabel gives the copy old other metadata of the same bytes, in memory. It returns the new entry, or
-// nil if old is gone. The caller holds the path's turn until it has called SaveLabels.
-func (d *Dir) Relabel(path objectstore.Path, old *Entry, md Metadata) *Entry {
+// UpdateMetadata replaces the in-memory metadata of the copy old, whose bytes are unchanged. It returns the new
+// entry, or nil if old is not the path's current entry. The caller holds the path lock until it has called
+// SaveMetadata.
+func (d *Dir) UpdateMetadata(path objectstore.Path, old *Entry, md Metadata) *Entry {
 	e := newEntry(md)
-	// Once the .meta file is replaced, the startup index does not match it, and a start reads the file.
-	e.hashed, e.dataTime, e.metaTime, e.metaSize = old.hashed, old.dataTime, old.metaTime, old.metaSize
+	// Keep the old file times. Once the .meta file is replaced, the startup index will not match it, so the next
+	// startup reads the file.
+	e.hasHashedName, e.objectFileTime, e.metaFileTime, e.metaFileSize = old.hasHashedName, old.objectFileTime, old.metaFileTime, old.metaFileSize
 	if !d.Index.replace(path, old, e) {
 		return nil
 	}
@@ -27,20 +29,20 @@ func (d *Dir) Relabel(path objectstore.Path, old *Entry, md Metadata) *Entry {
 	return e
 }
 
-// SaveLabels replaces the .meta file of a copy that was relabeled. The error is a Local.
-func (d *Dir) SaveLabels(ctx context.Context, path objectstore.Path, e *Entry, md Metadata) (err error) {
-	md.Blocks, err = d.Blocks(ctx, path, e)
+// SaveMetadata rewrites the .meta file of a copy after UpdateMetadata. The error is an [Error].
+func (d *Dir) SaveMetadata(ctx context.Context, path objectstore.Path, e *Entry, md Metadata) (err error) {
+	md.BlockSums, err = d.ReadBlockSums(ctx, path, e)
 	if err != nil {
-		return Fail("read the .meta file", path, err)
+		return WrapError("read the .meta file", path, err)
 	}
-	name := d.Layout.Name(path, e.hashed)
+	name := d.Layout.Name(path, e.hasHashedName)
 	temp, _, err := d.writeMeta(ctx, path, name, md)
 	if err != nil {
 		return err
 	}
 	err = d.FS.Rename(temp, d.Join(name.Meta()))
 	if err != nil {
-		d.CleanTemp(path, temp)
+		d.RemoveTemp(path, temp)
 	}
-	return Fail("rename the .meta file into place", path, err)
+	return WrapError("rename the .meta file into place", path, err)
 }

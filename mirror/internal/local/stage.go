@@ -11,226 +11,233 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Staged is a local copy being written: a claimed name and a temporary file. Exactly
-// one of install and discard is called; discard after install does nothing. It is not
-// safe for concurrent use, but w is.
-type Staged struct {
-	d      *Dir
-	Path   objectstore.Path
-	Name   FileName
-	hashed bool
-	Number uint64 // of the temporary file
-	Temp   string // full name
-	W      vfs.Writer
-	info   vfs.Info // of the finished file
-	Closed bool     // finished
-	done   bool
-	// scratch says that it has given up its name, and will not be installed.
-	scratch bool
-	// OfWrite says that the bytes are those of a write, which another may overtake; see [Index.Overtake].
-	OfWrite bool
-	revoked atomic.Bool
+// StagedCopy is a local copy that is being written: a claimed file name and a temporary file. The caller must end
+// it with Install or Discard. Discard after Install does nothing. A StagedCopy is not safe for concurrent use, but
+// its Writer is.
+type StagedCopy struct {
+	d             *Dir
+	Path          objectstore.Path
+	Name          FileName
+	hasHashedName bool
+	TempNumber    uint64 // the counter in the temporary file's name
+	TempPath      string // the full path of the temporary file
+	Writer        vfs.Writer
+	finishedInfo  vfs.Info // set by Finish
+	IsFinished    bool     // Finish has succeeded, so Writer is closed
+	// isDisposed is true once the temporary file has been installed or discarded.
+	isDisposed bool
+	// isNameReleased is true once the copy has released its file name, and so cannot be installed.
+	isNameReleased bool
+	// IsFromWrite is true if the bytes come from a write through the mirror, not from a download.
+	// [Index.BlockWriteInstalls] blocks only such copies.
+	IsFromWrite bool
+	revoked     atomic.Bool
 }
 
-// ErrRevoked is the error of an Install after Revoke.
+// ErrRevoked is returned by Install if Revoke or Index.BlockWriteInstalls has prevented the installation.
 var ErrRevoked = errors.New("the copy was revoked before it was installed")
 
-// Revoke keeps the copy from being installed. When it returns, the copy either is in the map or
-// never will be. It may be called at any time, from any goroutine.
-func (s *Staged) Revoke() { s.revoked.Store(true) }
+// Revoke prevents the installation of the copy. When it returns, the copy either is already in the index or never
+// will be. It may be called at any time, from any goroutine.
+func (s *StagedCopy) Revoke() { s.revoked.Store(true) }
 
-// Stage begins a local copy of path. The error is a Local, or wraps
-// objectstore.ErrInvalidPath.
-func (d *Dir) Stage(ctx context.Context, path objectstore.Path) (*Staged, error) {
-	return d.stage(ctx, path, fileWaits)
+// Stage claims a file name and creates the temporary file for a new local copy of path. The error is an [Error], or
+// wraps objectstore.ErrInvalidPath.
+func (d *Dir) Stage(ctx context.Context, path objectstore.Path) (*StagedCopy, error) {
+	return d.stage(ctx, path, maxDescriptorWaits)
 }
 
-// StageAtOnce is Stage that does not wait for a file descriptor.
-func (d *Dir) StageAtOnce(ctx context.Context, path objectstore.Path) (*Staged, error) {
+// StageWithoutWaiting is like Stage, but fails instead of waiting when the process is out of file descriptors.
+func (d *Dir) StageWithoutWaiting(ctx context.Context, path objectstore.Path) (*StagedCopy, error) {
 	return d.stage(ctx, path, 0)
 }
 
-func (d *Dir) stage(ctx context.Context, path objectstore.Path, maxWaits int) (*Staged, error) {
-	if d.Disk.IsCrowded() {
-		return nil, d.behind(path)
+func (d *Dir) stage(ctx context.Context, path objectstore.Path, maxWaits int) (*StagedCopy, error) {
+	if d.Disk.HasTooManyOverdue() {
+		return nil, d.reportTooSlow(path)
 	}
 	name, hashed, err := d.Layout.claim(path)
 	if err != nil {
 		if errors.Is(err, objectstore.ErrInvalidPath) {
 			return nil, err
 		}
-		return nil, Fail("name the local copy", path, err)
+		return nil, WrapError("name the local copy", path, err)
 	}
-	s := &Staged{d: d, Path: path, Name: name, hashed: hashed, Number: d.Counter.Add(1)}
-	s.Temp = d.Join(name.Temp(s.Number))
-	err = d.Files.spare(ctx, maxWaits, func() (err error) {
-		s.W, err = d.FS.Create(s.Temp)
+	s := &StagedCopy{d: d, Path: path, Name: name, hasHashedName: hashed, TempNumber: d.TempCounter.Add(1)}
+	s.TempPath = d.Join(name.Temp(s.TempNumber))
+	err = d.Files.openWithMaxWaits(ctx, maxWaits, func() (err error) {
+		s.Writer, err = d.FS.Create(s.TempPath)
 		return err
 	})
 	if err != nil {
 		d.Layout.release(path, hashed)
-		d.Tally.Errors.Add(1)
-		return nil, Fail("create the temporary file", path, err)
+		d.ErrorCounts.IOErrors.Add(1)
+		return nil, WrapError("create the temporary file", path, err)
 	}
 	return s, nil
 }
 
-// Write writes to the temporary file. The error is a Local.
-func (s *Staged) Write(p []byte, off int64) error {
-	_, err := s.W.WriteAt(p, off)
-	return Fail("write the temporary file", s.Path, err)
+// Write writes p to the temporary file at the offset off. The error is an [Error].
+func (s *StagedCopy) Write(p []byte, off int64) error {
+	_, err := s.Writer.WriteAt(p, off)
+	return WrapError("write the temporary file", s.Path, err)
 }
 
-// CheckPace returns a Local if the disk is too slow for the transfer that writes the file. The
-// caller then goes on without it.
-func (s *Staged) CheckPace() error {
-	queue, ok := s.W.(*stall.Writer)
-	if ok && queue.IsBehind() {
-		return s.d.behind(s.Path)
+// CheckDiskSpeed returns an [Error] if the disk is too slow for the network transfer that is writing the file. The
+// transfer then continues without a local copy.
+func (s *StagedCopy) CheckDiskSpeed() error {
+	queue, ok := s.Writer.(*stall.Writer)
+	if ok && queue.IsTooSlow() {
+		return s.d.reportTooSlow(s.Path)
 	}
 	return nil
 }
 
-// behind logs that a transfer leaves its copy, and returns the Local that says so.
-func (d *Dir) behind(path objectstore.Path) error {
+// reportTooSlow logs that a transfer is abandoning its local copy because of a slow disk, and returns the matching
+// [Error].
+func (d *Dir) reportTooSlow(path objectstore.Path) error {
 	d.logger.Warn("the disk is slower than a transfer, which goes on without it; the copy is fetched later", "path", path)
-	return Fail("write the temporary file", path, stall.ErrBehind)
+	return WrapError("write the temporary file", path, stall.ErrTooSlow)
 }
 
-// Flush waits until the disk has what was written. The error is a Local, also if ctx ends.
-func (s *Staged) Flush(ctx context.Context) error {
-	queue, ok := s.W.(*stall.Writer)
+// Flush waits until all queued writes have been passed to the file system. The error is an [Error], even if ctx has
+// ended.
+func (s *StagedCopy) Flush(ctx context.Context) error {
+	queue, ok := s.Writer.(*stall.Writer)
 	if !ok {
 		return nil
 	}
-	return Fail("write the temporary file", s.Path, queue.Flush(ctx))
+	return WrapError("write the temporary file", s.Path, queue.Flush(ctx))
 }
 
-// Reopen opens the flushed file for reads that go on after Finish. The error is that of the file system.
-func (s *Staged) Reopen() (vfs.File, error) {
-	queue, ok := s.W.(*stall.Writer)
+// Reopen opens a second handle of the flushed temporary file, for reads that continue after Finish. It returns the
+// file system's error unwrapped.
+func (s *StagedCopy) Reopen() (vfs.File, error) {
+	queue, ok := s.Writer.(*stall.Writer)
 	if !ok {
-		return s.d.FS.Open(s.Temp)
+		return s.d.FS.Open(s.TempPath)
 	}
 	return queue.Reopen()
 }
 
-// Finish ends the writing, unless it has ended: no write can fail any more. The
-// error is a Local.
-func (s *Staged) Finish() (err error) {
-	if s.Closed {
+// Finish completes and closes the temporary file. After it has succeeded, no earlier write can still fail, and
+// further calls do nothing. The error is an [Error].
+func (s *StagedCopy) Finish() (err error) {
+	if s.IsFinished {
 		return nil
 	}
-	if s.info, err = s.W.Finish(); err != nil {
-		return Fail("finish the temporary file", s.Path, err)
+	if s.finishedInfo, err = s.Writer.Finish(); err != nil {
+		return WrapError("finish the temporary file", s.Path, err)
 	}
-	s.Closed = true
+	s.IsFinished = true
 	return nil
 }
 
-// Discard gives up the copy.
-func (s *Staged) Discard() {
-	if s.done {
+// Discard removes the temporary file and releases the claimed name. It does nothing after Install or another
+// Discard.
+func (s *StagedCopy) Discard() {
+	if s.isDisposed {
 		return
 	}
-	s.done = true
-	s.d.Disk.Background(func() {
-		_ = s.W.Close()
-		s.d.CleanTemp(s.Path, s.Temp)
+	s.isDisposed = true
+	s.d.Disk.RunInBackground(func() {
+		_ = s.Writer.Close()
+		s.d.RemoveTemp(s.Path, s.TempPath)
 	})
-	s.Unclaim()
+	s.ReleaseName()
 }
 
-// Unclaim gives up the copy's name. The file can still be written, read and discarded, but not installed.
-func (s *Staged) Unclaim() {
-	if !s.scratch {
-		s.scratch = true
-		s.d.Layout.release(s.Path, s.hashed)
+// ReleaseName releases the copy's file name. The temporary file can still be written, read and discarded, but not
+// installed.
+func (s *StagedCopy) ReleaseName() {
+	if !s.isNameReleased {
+		s.isNameReleased = true
+		s.d.Layout.release(s.Path, s.hasHashedName)
 	}
 }
 
-// Install makes the finished temporary file the local copy of its path:
-// first the .meta file, then the object. On a Local error nothing is left of
-// it, nor of an earlier copy that it may have damaged.
-func (s *Staged) Install(ctx context.Context, md Metadata) (*Entry, error) {
+// Install turns the temporary file into the local copy of its path. It renames the .meta file into place first, and
+// then the object file. After an [Error], nothing remains of the new copy, nor of an earlier copy that the attempt
+// may have damaged.
+func (s *StagedCopy) Install(ctx context.Context, md Metadata) (*Entry, error) {
 	defer s.Discard()
 	d := s.d
 	e := newEntry(md)
-	e.hashed = s.hashed
+	e.hasHashedName = s.hasHashedName
 	if err := s.Finish(); err != nil {
 		return nil, err
 	}
-	e.dataTime = s.info.ModTime.UnixNano()
-	md.Blocks = md.Sums.Blocks()
+	e.objectFileTime = s.finishedInfo.ModTime.UnixNano()
+	md.BlockSums = md.Sums.BlockSums()
 	metaTemp, metaInfo, err := d.writeMeta(ctx, s.Path, s.Name, md)
 	if err != nil {
 		return nil, err
 	}
-	d.writeSums(ctx, s.Path, s.Name, md.Sums, md.Blocks)
-	e.metaTime, e.metaSize = metaInfo.ModTime.UnixNano(), uint32(metaInfo.Size)
+	d.writeSums(ctx, s.Path, s.Name, md.Sums, md.BlockSums)
+	e.metaFileTime, e.metaFileSize = metaInfo.ModTime.UnixNano(), uint32(metaInfo.Size)
 	err = s.publish(metaTemp, e)
 	if err != nil {
 		d.removeSums(s.Name)
 		return nil, err
 	}
-	if d.Installed != nil {
-		d.Installed(s.Path, e.Size)
+	if d.OnInstalled != nil {
+		d.OnInstalled(s.Path, e.Size)
 	}
 	return e, nil
 }
 
-// publish renames the files into place and makes e the path's entry. An earlier object file is
-// removed first, or a kill between the renames would leave its bytes under the new metadata.
-// Startup drops a .meta file that is alone.
-func (s *Staged) publish(metaTemp string, e *Entry) error {
+// publish renames the files into place and makes e the path's entry. It first removes any earlier object file.
+// Otherwise a crash between the two renames would leave the old bytes under the new metadata. Startup drops a .meta
+// file that has no object file.
+func (s *StagedCopy) publish(metaTemp string, e *Entry) error {
 	d := s.d
 	if d.Contains(s.Path) {
-		d.swap.Lock()
-		defer d.swap.Unlock()
+		d.replaceMu.Lock()
+		defer d.replaceMu.Unlock()
 	}
 	if s.revoked.Load() {
-		d.CleanTemp(s.Path, metaTemp)
+		d.RemoveTemp(s.Path, metaTemp)
 		return ErrRevoked
 	}
-	if err := s.removeEarlier(); err != nil {
-		d.CleanTemp(s.Path, metaTemp)
-		return Fail("remove the earlier copy", s.Path, err)
+	if err := s.removeOldObjectFile(); err != nil {
+		d.RemoveTemp(s.Path, metaTemp)
+		return WrapError("remove the earlier copy", s.Path, err)
 	}
 	if err := d.FS.Rename(metaTemp, d.Join(s.Name.Meta())); err != nil {
-		d.CleanTemp(s.Path, metaTemp)
-		s.removeHalves()
-		return Fail("rename the .meta file into place", s.Path, err)
+		d.RemoveTemp(s.Path, metaTemp)
+		s.removePartialInstall()
+		return WrapError("rename the .meta file into place", s.Path, err)
 	}
-	if err := d.FS.Rename(s.Temp, d.Join(s.Name.object())); err != nil {
-		s.removeHalves()
-		return Fail("rename the object into place", s.Path, err)
+	if err := d.FS.Rename(s.TempPath, d.Join(s.Name.object())); err != nil {
+		s.removePartialInstall()
+		return WrapError("rename the object into place", s.Path, err)
 	}
-	s.done = true
-	d.Leftovers.set(s.Path, false)
+	s.isDisposed = true
+	d.FailedRemovals.set(s.Path, false)
 	old, ok := d.Index.install(s, e)
 	if !ok {
-		s.removeHalves()
-		s.Unclaim()
+		s.removePartialInstall()
+		s.ReleaseName()
 		return ErrRevoked
 	}
 	if old != nil {
 		d.Files.retire(old)
-		if old.hashed != e.hashed {
-			_ = d.unlink(s.Path, d.Layout.Name(s.Path, old.hashed))
+		if old.hasHashedName != e.hasHashedName {
+			_ = d.unlink(s.Path, d.Layout.Name(s.Path, old.hasHashedName))
 		}
-		// Two claims of the path, of the old copy and of this one, become one.
-		d.Layout.release(s.Path, old.hashed)
+		// The old copy and the new copy each held a claim on the path. Release the old claim.
+		d.Layout.release(s.Path, old.hasHashedName)
 	}
 	return nil
 }
 
-// removeEarlier removes the object file that has this copy's name, if there is one. The map may
-// have lost track of it, so the disk is asked.
-func (s *Staged) removeEarlier() error {
+// removeOldObjectFile removes an existing object file with this copy's name. It checks the disk, since the index
+// may have no entry for that file.
+func (s *StagedCopy) removeOldObjectFile() error {
 	name := s.d.Join(s.Name.object())
 	file, err := s.d.FS.Open(name)
 	if err == nil {
-		_ = file.Close() // it was not read
+		_ = file.Close() // the file was never read
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		err = s.d.FS.Remove(name)
@@ -241,28 +248,28 @@ func (s *Staged) removeEarlier() error {
 	return err
 }
 
-// removeHalves removes what is left of the earlier copy and of this one after a failed publish.
-// Failures are logged where they happen.
-func (s *Staged) removeHalves() {
+// removePartialInstall removes the remaining files of both the earlier copy and the new copy after publish has
+// failed. It ignores errors, which Dir.unlink has already logged.
+func (s *StagedCopy) removePartialInstall() {
 	_, _ = s.d.Remove(s.Path)
 	_ = s.d.unlink(s.Path, s.Name)
 }
 
-// writeMeta writes the .meta file under a temporary name, which it returns.
+// writeMeta writes a .meta file under a temporary name, and returns the full path of that file.
 func (d *Dir) writeMeta(ctx context.Context, path objectstore.Path, of FileName, md Metadata) (name string, info vfs.Info, err error) {
 	data, err := encodeMeta(path, md)
 	if err != nil {
-		return "", vfs.Info{}, Fail("encode the .meta file", path, err)
+		return "", vfs.Info{}, WrapError("encode the .meta file", path, err)
 	}
-	name = d.Join(of.metaTemp(d.Counter.Add(1)))
+	name = d.Join(of.metaTemp(d.TempCounter.Add(1)))
 	info, err = d.writeFile(ctx, name, data)
-	return name, info, Fail("write the .meta file", path, err)
+	return name, info, WrapError("write the .meta file", path, err)
 }
 
-// writeFile makes a file of some bytes. After an error it is removed.
+// writeFile creates a file with the given contents. After an error it removes the file.
 func (d *Dir) writeFile(ctx context.Context, name string, data []byte) (info vfs.Info, err error) {
 	var w vfs.Writer
-	err = d.Files.OpenEvicting(ctx, func() (err error) {
+	err = d.Files.OpenWithRetry(ctx, func() (err error) {
 		w, err = d.FS.Create(name)
 		return err
 	})
@@ -275,15 +282,15 @@ func (d *Dir) writeFile(ctx context.Context, name string, data []byte) (info vfs
 	}
 	if err != nil {
 		_ = w.Close()
-		d.CleanTemp("", name)
+		d.RemoveTemp("", name)
 	}
 	return info, err
 }
 
-// CleanTemp removes a temporary file. If that fails, it is removed at the next startup.
-func (d *Dir) CleanTemp(path objectstore.Path, name string) {
+// RemoveTemp removes a temporary file. It logs a failure, and leaves the file for the next startup to remove.
+func (d *Dir) RemoveTemp(path objectstore.Path, name string) {
 	if err := d.FS.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		d.Tally.Errors.Add(1)
+		d.ErrorCounts.IOErrors.Add(1)
 		d.logger.Warn("cannot remove temporary file", "path", path, "file", name, "error", err)
 	}
 }

@@ -14,85 +14,86 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// tempsAtOnce is how many left-over temporary files Open removes itself; the
-// rest go in the background, so that they don't delay the first read.
-const tempsAtOnce = 1000
+// maxTempsRemovedAtOpen is how many leftover temporary files Recover removes synchronously. The rest are removed in
+// the background, so that they do not delay the first read.
+const maxTempsRemovedAtOpen = 1000
 
-// StartupResult is what Open found in the directory.
+// StartupResult counts what a mirror found in its directory when it was opened.
 type StartupResult struct {
-	// Recovered local copies, FromIndex of them without reading their .meta.
+	// Recovered counts the valid local copies. FromIndex counts those that were recovered from the startup index,
+	// without reading their .meta files.
 	Recovered, FromIndex int
-	// Invalid entries were removed: a missing partner, malformed metadata, a
-	// wrong name or size, or a conflicting prefix.
+	// Invalid counts the copies that were removed because of a missing object or .meta file, malformed metadata, a
+	// wrong name or size, or a conflicting MD5 prefix.
 	Invalid int
-	// Unreadable entries could not be read and were left alone; they are not local
-	// copies for now.
+	// Unreadable counts the copies whose .meta files could not be read. Their files are left in place, but are not
+	// served.
 	Unreadable int
-	// Temporary files were removed, or are being removed in the background.
+	// Temporary counts the leftover temporary files, which were removed or are being removed in the background.
 	Temporary int
 }
 
-// pair is what the directory holds of a local copy.
-type pair struct {
-	data, meta         bool
-	dataSize, metaSize int64
-	dataTime, metaTime int64 // nanoseconds since 1970
+// filePair describes the object file and the .meta file of one local copy, as the directory listing shows them.
+type filePair struct {
+	hasObjectFile, hasMetaFile bool
+	objectSize, metaSize       int64
+	objectTime, metaTime       int64 // nanoseconds since 1970
 }
 
-// Recovery reconciles the directory and the map at startup (RFC 0034, Startup, steps 4
-// to 6).
+// Recovery rebuilds the in-memory index from the directory at startup, and removes invalid files (RFC 0034,
+// Startup, steps 4 to 6).
 type Recovery struct {
-	d       *Dir
-	pairs   map[FileName]pair
-	temps   []string // of temporary files
-	Result  StartupResult
-	Markers []string // the files whose names begin with MarkerPrefix
+	d         *Dir
+	pairs     map[FileName]filePair
+	tempFiles []string // names of the leftover files that are still to be removed
+	Result    StartupResult
+	Markers   []string // the files whose names begin with MarkerPrefix
 }
 
-// Recover reads the directory. A few temporary files are removed; finish removes
-// the rest.
+// Recover reads the directory and fills the index. It removes a limited number of leftover temporary files, and
+// [Recovery.Finish] removes the rest.
 func (d *Dir) Recover(ctx context.Context) (*Recovery, error) {
 	r := &Recovery{d: d}
-	if err := r.fromIndex(ctx); err != nil {
+	if err := r.recoverFromIndex(ctx); err != nil {
 		return nil, err
 	}
-	r.removeTemps(ctx, tempsAtOnce)
-	if err := r.fromMeta(ctx); err != nil {
+	r.removeTemps(ctx, maxTempsRemovedAtOpen)
+	if err := r.recoverFromMetaFiles(ctx); err != nil {
 		return nil, err
 	}
 	return r, nil
 }
 
-// Unfinished reports whether there is something for finish to do.
-func (r *Recovery) Unfinished() bool { return len(r.temps) > 0 }
+// HasTempFilesLeft reports whether there are temporary files for Finish to remove.
+func (r *Recovery) HasTempFilesLeft() bool { return len(r.tempFiles) > 0 }
 
-// Finish removes the temporary files that are left, until ctx ends.
+// Finish removes the remaining temporary files. It stops early if ctx ends.
 func (r *Recovery) Finish(ctx context.Context) { r.removeTemps(ctx, -1) }
 
-// note adds a file to the pairs whose .meta files must be read.
-func (r *Recovery) note(f fileState) {
-	p := r.pairs[f.of]
+// addToPairs records a file in r.pairs, the set of copies whose .meta files must be read.
+func (r *Recovery) addToPairs(f fileState) {
+	p := r.pairs[f.copyName]
 	if f.kind == ObjectFile {
-		p.data, p.dataSize, p.dataTime = true, f.size, f.time
+		p.hasObjectFile, p.objectSize, p.objectTime = true, f.size, f.modTime
 	} else {
-		p.meta, p.metaSize, p.metaTime = true, f.size, f.time
+		p.hasMetaFile, p.metaSize, p.metaTime = true, f.size, f.modTime
 	}
-	r.pairs[f.of] = p
+	r.pairs[f.copyName] = p
 }
 
-// list finds the temporary files in the directory, and notes the files of local copies
-// that are not known.
-func (r *Recovery) list(ctx context.Context, known func(fileState) bool) error {
-	r.pairs, r.temps = map[FileName]pair{}, nil
+// listDir lists the directory. It collects the temporary files and marker files, and adds to r.pairs each object or
+// .meta file for which known returns false.
+func (r *Recovery) listDir(ctx context.Context, known func(fileState) bool) error {
+	r.pairs, r.tempFiles = map[FileName]filePair{}, nil
 	var last uint64
 	unfinishedIndex := false
-	sums := newSumsFiles()
+	sums := newOrphanSumsFinder()
 	for file, err := range r.d.FS.List(r.d.Dir) {
 		if err == nil {
 			err = ctx.Err()
 		}
 		if err != nil {
-			return Fail("list the directory", "", err)
+			return WrapError("list the directory", "", err)
 		}
 		kind, name, counter := Classify(file.Name)
 		unfinishedIndex = unfinishedIndex || file.Regular && file.Name == indexTempName
@@ -100,48 +101,48 @@ func (r *Recovery) list(ctx context.Context, known func(fileState) bool) error {
 			r.Markers = append(r.Markers, file.Name)
 		}
 		if file.Regular {
-			sums.note(kind, name, file.Size)
+			sums.observe(kind, name, file.Size)
 		}
-		if !file.Regular || kind == foreignFile || kind == sumsFile {
+		if !file.Regular || kind == unrelatedFile || kind == sumsFile {
 			continue
 		}
 		if kind == tempFile {
-			r.temps = append(r.temps, file.Name)
+			r.tempFiles = append(r.tempFiles, file.Name)
 			last = max(last, counter)
 		} else if f := (fileState{name, kind, file.Size, file.ModTime.UnixNano()}); !known(f) {
-			r.note(f)
+			r.addToPairs(f)
 		}
 	}
 	if unfinishedIndex {
-		r.d.CleanTemp("", r.d.Join(indexTempName))
+		r.d.RemoveTemp("", r.d.Join(indexTempName))
 	}
-	r.temps = append(r.temps, sums.orphans()...)
+	r.tempFiles = append(r.tempFiles, sums.orphans()...)
 	// New temporary files must not collide with old ones that are still there.
-	r.d.Counter.Store(last)
-	r.Result.Temporary = len(r.temps)
+	r.d.TempCounter.Store(last)
+	r.Result.Temporary = len(r.tempFiles)
 	return nil
 }
 
 // removeTemps removes up to n temporary files, or all when n is negative.
 func (r *Recovery) removeTemps(ctx context.Context, n int) {
-	if n < 0 || n > len(r.temps) {
-		n = len(r.temps)
+	if n < 0 || n > len(r.tempFiles) {
+		n = len(r.tempFiles)
 	}
-	for _, name := range r.temps[:n] {
+	for _, name := range r.tempFiles[:n] {
 		if ctx.Err() != nil {
 			return
 		}
-		r.d.CleanTemp("", r.d.Join(name))
+		r.d.RemoveTemp("", r.d.Join(name))
 	}
-	r.temps = r.temps[n:]
+	r.tempFiles = r.tempFiles[n:]
 }
 
-// adopt makes a copy found in the directory known.
+// adopt claims the file name of a copy that was found in the directory, and adds the copy to the index.
 func (r *Recovery) adopt(path objectstore.Path, e *Entry) error {
 	if r.d.Contains(path) {
 		return errors.New("the path has another local copy")
 	}
-	if err := r.d.Layout.adopt(path, e.hashed); err != nil {
+	if err := r.d.Layout.claimExisting(path, e.hasHashedName); err != nil {
 		return err
 	}
 	r.d.Index.put(path, e)
@@ -149,36 +150,36 @@ func (r *Recovery) adopt(path objectstore.Path, e *Entry) error {
 	return nil
 }
 
-// found is a pair with what its .meta file says.
-type found struct {
+// parsedPair is a filePair together with the decoded contents of its .meta file.
+type parsedPair struct {
 	name FileName
-	pair pair
+	pair filePair
 	path objectstore.Path
 	md   Metadata
 	err  error
-	// unread: the .meta file could not be read, so the pair is not known to be invalid.
-	unread bool
+	// isUnreadable is true if reading the .meta file failed, so that the copy may still be valid.
+	isUnreadable bool
 }
 
-// fromMeta reads the .meta files of the pairs left, and removes what is not
-// valid: a missing partner, malformed metadata, a path that has another local
-// name, another size, or a conflicting prefix.
-func (r *Recovery) fromMeta(ctx context.Context) error {
+// recoverFromMetaFiles reads the .meta file of each copy that the startup index did not cover, and adopts the valid
+// copies. It removes a copy that has a missing object or .meta file, malformed metadata, a wrong file name or size,
+// or a conflicting MD5 prefix.
+func (r *Recovery) recoverFromMetaFiles(ctx context.Context) error {
 	names := make([]FileName, 0, len(r.pairs))
 	for name := range r.pairs {
 		names = append(names, name)
 	}
-	slices.Sort(names) // so that a directory is always read in the same way
+	slices.Sort(names) // makes recovery deterministic
 	const chunk = 4096
 	for len(names) > 0 {
 		n := min(chunk, len(names))
-		all := r.read(ctx, names[:n])
+		all := r.readMetaFiles(ctx, names[:n])
 		if err := ctx.Err(); err != nil {
-			// Files that were unreadable for this reason may still be valid.
-			return Fail("read the .meta files", "", err)
+			// Stop here: files that were not read because ctx ended may still be valid.
+			return WrapError("read the .meta files", "", err)
 		}
 		for _, f := range all {
-			if err := r.settle(f); err != nil {
+			if err := r.adoptOrRemove(f); err != nil {
 				return err
 			}
 		}
@@ -188,9 +189,10 @@ func (r *Recovery) fromMeta(ctx context.Context) error {
 	return nil
 }
 
-// read reads .meta files in parallel and returns them in order.
-func (r *Recovery) read(ctx context.Context, names []FileName) []found {
-	all := make([]found, len(names))
+// readMetaFiles reads the .meta files of the named copies in parallel, and returns the results in the order of
+// names.
+func (r *Recovery) readMetaFiles(ctx context.Context, names []FileName) []parsedPair {
+	all := make([]parsedPair, len(names))
 	var wg sync.WaitGroup
 	workers := min(4*runtime.GOMAXPROCS(0), len(names))
 	for worker := range workers {
@@ -204,48 +206,47 @@ func (r *Recovery) read(ctx context.Context, names []FileName) []found {
 	return all
 }
 
-func (r *Recovery) readMeta(ctx context.Context, name FileName) found {
-	f := found{name: name, pair: r.pairs[name]}
+func (r *Recovery) readMeta(ctx context.Context, name FileName) parsedPair {
+	f := parsedPair{name: name, pair: r.pairs[name]}
 	switch {
-	case !f.pair.data:
+	case !f.pair.hasObjectFile:
 		f.err = errors.New("the object file is missing")
-	case !f.pair.meta:
+	case !f.pair.hasMetaFile:
 		f.err = errors.New("the .meta file is missing")
 	default:
 		var data []byte
-		data, f.err = r.d.Files.ReadFile(ctx, r.d.Join(name.Meta()), MaxMeta)
-		f.unread = f.err != nil && !errors.Is(f.err, fs.ErrNotExist) && !errors.Is(f.err, errFileTooLong)
+		data, f.err = r.d.Files.ReadFile(ctx, r.d.Join(name.Meta()), MaxMetaSize)
+		f.isUnreadable = f.err != nil && !errors.Is(f.err, fs.ErrNotExist) && !errors.Is(f.err, errFileTooLong)
 		if f.err == nil {
 			f.path, f.md, f.err = DecodeMeta(data)
 		}
 	}
-	if f.err == nil && f.md.Size != f.pair.dataSize {
+	if f.err == nil && f.md.Size != f.pair.objectSize {
 		f.err = errors.New("the object file has the wrong size")
 	}
-	f.md.Blocks = nil // not kept in memory
+	f.md.BlockSums = nil // the index does not keep block checksums in memory
 	return f
 }
 
-// settle makes a copy known, or removes its files when they are known not to be
-// one.
-func (r *Recovery) settle(f found) error {
+// adoptOrRemove adds a valid copy to the index, and deletes the files of an invalid copy. It leaves an unreadable
+// copy alone, and returns an error only if permission to read it was denied.
+func (r *Recovery) adoptOrRemove(f parsedPair) error {
 	err := f.err
 	switch {
-	case f.unread && errors.Is(err, fs.ErrPermission):
-		return Fail("read "+r.d.Join(f.name.Meta()), f.path, fmt.Errorf("%w; give all files of the directory to this user, as with chown -R", err))
-	case f.unread:
-		// A transient disk or network file system error must not destroy copies. This
-		// one is unusable for now; the next download replaces it, the next startup
-		// tries again.
+	case f.isUnreadable && errors.Is(err, fs.ErrPermission):
+		return WrapError("read "+r.d.Join(f.name.Meta()), f.path, fmt.Errorf("%w; give all files of the directory to this user, as with chown -R", err))
+	case f.isUnreadable:
+		// A transient error of the disk or a network file system must not destroy copies. This copy is not served
+		// for now. The next download replaces it, or the next startup tries to read it again.
 		r.Result.Unreadable++
-		r.d.Tally.Errors.Add(1)
+		r.d.ErrorCounts.IOErrors.Add(1)
 		r.d.logger.Warn("cannot read local copy; leaving it in place", "file", f.name.object(), "error", err)
 		return nil
 	}
 	if err == nil {
 		e := newEntry(f.md)
-		e.dataTime, e.metaTime, e.metaSize = f.pair.dataTime, f.pair.metaTime, uint32(f.pair.metaSize)
-		if e.hashed, err = r.d.Layout.form(f.path, f.name); err == nil {
+		e.objectFileTime, e.metaFileTime, e.metaFileSize = f.pair.objectTime, f.pair.metaTime, uint32(f.pair.metaSize)
+		if e.hasHashedName, err = r.d.Layout.isHashedNameOf(f.path, f.name); err == nil {
 			err = r.adopt(f.path, e)
 		}
 	}
@@ -254,20 +255,21 @@ func (r *Recovery) settle(f found) error {
 	}
 	r.Result.Invalid++
 	r.d.logger.Warn("removing invalid local copy", "file", f.name.object(), "path", f.path, "error", err)
-	_ = r.d.unlink(f.path, f.name) // logged there; the next startup tries again
+	_ = r.d.unlink(f.path, f.name) // unlink logs a failure, and the next startup retries
 	return nil
 }
 
-// Announce tells the policy which copies were found, oldest first.
-func (r *Recovery) Announce() {
-	if r.d.Installed == nil {
+// ReportRecovered calls Dir.OnInstalled for each recovered copy, oldest first, so that the policy learns which
+// copies exist.
+func (r *Recovery) ReportRecovered() {
+	if r.d.OnInstalled == nil {
 		return
 	}
 	all := r.d.Index.All()
-	slices.SortFunc(all, func(a, b Indexed) int {
-		return cmp.Or(cmp.Compare(a.Entry.dataTime, b.Entry.dataTime), cmp.Compare(a.Path, b.Path))
+	slices.SortFunc(all, func(a, b PathEntry) int {
+		return cmp.Or(cmp.Compare(a.Entry.objectFileTime, b.Entry.objectFileTime), cmp.Compare(a.Path, b.Path))
 	})
 	for _, x := range all {
-		r.d.Installed(x.Path, x.Entry.Size)
+		r.d.OnInstalled(x.Path, x.Entry.Size)
 	}
 }

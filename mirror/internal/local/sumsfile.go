@@ -11,96 +11,101 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A .sums file has the checksums of a copy's pieces, so that a small read need not read a whole block
-// to check it. It is only a hint. Each block has a record, which ends with a seal over its sums and
-// over the block's sum in the .meta file. A record that is missing, damaged or of another version fails
-// that seal, and the reader then checks the whole block.
+// A .sums file holds the checksums of a copy's 4 KiB pieces, so that a small read can be verified without reading a
+// whole block. The file is only a hint. It has one record for each block. A record ends with a checksum over its
+// piece checksums and the block's checksum from the .meta file. If a record is missing, damaged or from another
+// object version, that check fails, and the reader verifies the whole block instead.
 
 const (
-	sumsRecord = 4*blockPieces + 4 // bytes
-	// sumsWindow is how many records are read at a time: about a page of the file.
-	sumsWindow = 64
+	sumsRecordSize = 4*piecesPerBlock + 4 // in bytes
+	// sumsRecordsPerRead is how many records of a .sums file are read at a time. They make up about one disk page.
+	sumsRecordsPerRead = 64
 )
 
-// sealOf returns the seal of a record's sums.
-func sealOf(sums []byte, block uint32) uint32 {
+// sumsRecordChecksum returns the checksum that ends a record of a .sums file. It ties the encoded piece checksums
+// to the CRC32C of their block.
+func sumsRecordChecksum(sums []byte, block uint32) uint32 {
 	return crc32.Update(block, Castagnoli(), sums)
 }
 
-// writeSums writes the .sums file of a copy that is about to be installed. It works without.
+// writeSums writes the .sums file of a copy that is about to be installed. It only logs a failure, since the copy
+// works without the file.
 func (d *Dir) writeSums(ctx context.Context, path objectstore.Path, name FileName, sums *Sums, blocks []uint32) {
-	if !d.KeepsSums || len(blocks) < 2 {
+	if !d.WritesSumsFiles || len(blocks) < 2 {
 		earlier := d.Index.Get(path)
 		if earlier != nil && earlier.Size > BlockSize {
 			d.removeSums(name)
 		}
 		return
 	}
-	data := make([]byte, 0, len(blocks)*sumsRecord)
+	data := make([]byte, 0, len(blocks)*sumsRecordSize)
 	for i, block := range blocks {
 		for _, piece := range sums.block(int64(i)) {
 			data = binary.LittleEndian.AppendUint32(data, piece)
 		}
-		data = binary.LittleEndian.AppendUint32(data, sealOf(data[i*sumsRecord:], block))
+		data = binary.LittleEndian.AppendUint32(data, sumsRecordChecksum(data[i*sumsRecordSize:], block))
 	}
 	if _, err := d.writeFile(ctx, d.Join(name.sums()), data); err != nil {
 		d.logger.Debug("cannot write the .sums file", "path", path, "error", err)
 	}
 }
 
-// removeSums removes a .sums file. One that stays is removed at the next startup.
+// removeSums removes a copy's .sums file. It ignores a failure, since the next startup removes orphaned .sums
+// files.
 func (d *Dir) removeSums(name FileName) {
-	if d.KeepsSums {
+	if d.WritesSumsFiles {
 		_ = d.FS.Remove(d.Join(name.sums()))
 	}
 }
 
-// loadPieces gives a table the sums of the pieces of a block and its neighbors, as far as the .sums
-// file has them.
-func (o *OpenFiles) loadPieces(t *BlockTable, block int64) {
-	if t.sumsFile == "" || t.lacksSums.Load() || t.budget.Load() >= maxFineBlocks {
+// loadPieceSums reads the piece checksums of a block and its neighbors from the .sums file, and caches the valid
+// records in t.
+func (o *OpenFiles) loadPieceSums(t *BlockTable, block int64) {
+	if t.sumsFile == "" || t.isSumsFileMissing.Load() || t.cachedBlocksOfAllTables.Load() >= maxCachedPieceBlocks {
 		return
 	}
 	file, err := o.fs.Open(t.sumsFile)
 	if err != nil {
-		t.lacksSums.Store(errors.Is(err, fs.ErrNotExist))
+		t.isSumsFileMissing.Store(errors.Is(err, fs.ErrNotExist))
 		return
 	}
-	defer func() { _ = file.Close() }() // it was only read
-	first := block - block%sumsWindow
-	data := make([]byte, min(sumsWindow, int64(len(t.sums))-first)*sumsRecord)
-	n, _ := file.ReadAt(data, first*sumsRecord) // what is missing is made from the blocks
-	for i := range n / sumsRecord {
-		pieces, ok := decodeSums(data[i*sumsRecord:][:sumsRecord], t.sums[first+int64(i)])
+	defer func() { _ = file.Close() }() // the file was only read
+	first := block - block%sumsRecordsPerRead
+	data := make([]byte, min(sumsRecordsPerRead, int64(len(t.sums))-first)*sumsRecordSize)
+	n, _ := file.ReadAt(data, first*sumsRecordSize) // missing records are later computed from the blocks' data
+	for i := range n / sumsRecordSize {
+		pieces, ok := decodeSums(data[i*sumsRecordSize:][:sumsRecordSize], t.sums[first+int64(i)])
 		if ok {
-			t.keep(first+int64(i), pieces)
+			t.cachePieceSums(first+int64(i), pieces)
 		}
 	}
 }
 
-// decodeSums returns the sums of a record, and whether they are those of a block.
+// decodeSums returns the piece checksums in a record of a .sums file, and whether the record is valid for the block
+// whose CRC32C is given.
 func decodeSums(record []byte, block uint32) (pieces *pieceSums, ok bool) {
-	sums, seal := record[:4*blockPieces], record[4*blockPieces:]
+	sums, seal := record[:4*piecesPerBlock], record[4*piecesPerBlock:]
 	pieces = new(pieceSums)
 	for i := range pieces {
 		pieces[i] = binary.LittleEndian.Uint32(sums[4*i:])
 	}
-	return pieces, binary.LittleEndian.Uint32(seal) == sealOf(sums, block)
+	return pieces, binary.LittleEndian.Uint32(seal) == sumsRecordChecksum(sums, block)
 }
 
-// sumsFiles finds the .sums files of a listing that no copy needs. Releases that do not know such
-// files leave them behind.
-type sumsFiles struct {
+// orphanSumsFinder finds the .sums files in a directory listing that belong to no copy. Older releases, which do
+// not know .sums files, leave them behind.
+type orphanSumsFinder struct {
 	seed   maphash.Seed
 	listed []FileName
-	needed map[uint64]struct{} // by hashes, since there may be millions
+	needed map[uint64]struct{} // keyed by the hash of the name, since there may be millions
 }
 
-func newSumsFiles() *sumsFiles {
-	return &sumsFiles{seed: maphash.MakeSeed(), needed: map[uint64]struct{}{}}
+func newOrphanSumsFinder() *orphanSumsFinder {
+	return &orphanSumsFinder{seed: maphash.MakeSeed(), needed: map[uint64]struct{}{}}
 }
 
-func (s *sumsFiles) note(kind FileKind, of FileName, size int64) {
+// observe records one file of the directory listing.
+func (s *orphanSumsFinder) observe(kind FileKind, of FileName, size int64) {
 	switch {
 	case kind == sumsFile:
 		s.listed = append(s.listed, of)
@@ -109,7 +114,9 @@ func (s *sumsFiles) note(kind FileKind, of FileName, size int64) {
 	}
 }
 
-func (s *sumsFiles) orphans() (names []string) {
+// orphans returns the names of the observed .sums files whose object file is missing, or too small to need a .sums
+// file.
+func (s *orphanSumsFinder) orphans() (names []string) {
 	for _, of := range s.listed {
 		_, needed := s.needed[maphash.Comparable(s.seed, of)]
 		if !needed {

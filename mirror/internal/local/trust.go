@@ -6,21 +6,22 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Trust says whether the remote is asked before a copy is read.
+// Trust determines whether the remote must confirm a local copy before the copy is read.
 type Trust uint8
 
-// The grades of trust, from the most to the least.
+// The levels of trust in a local copy, from highest to lowest.
 const (
-	Trusted     Trust = iota // it is not asked
-	Unconfirmed              // it is asked, and the copy is read if it does not answer
-	Suspect                  // the copy is read only once it has answered
+	Trusted     Trust = iota // the copy is read without asking the remote
+	Unconfirmed              // the remote is asked, but the copy is read if the remote does not respond
+	Suspect                  // the copy is read only after the remote has confirmed it
 )
 
-// TrustOf returns the trust in a path's copy.
+// TrustOf returns the trust level of the local copy of path. It is Suspect for a path under SuspectUntil, and
+// otherwise Trusted if the path has no copy.
 func (x *Index) TrustOf(path objectstore.Path) Trust {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	if _, ok := x.unsettled[path]; ok {
+	if _, ok := x.suspectUntil[path]; ok {
 		return Suspect
 	}
 	if e := x.entries[path]; e != nil {
@@ -29,7 +30,8 @@ func (x *Index) TrustOf(path objectstore.Path) Trust {
 	return Trusted
 }
 
-// SetTrust marks a copy, which may be nil. Only Trusted ends a suspicion.
+// SetTrust sets the trust level of the copy e, which may be nil. It never raises Suspect to Unconfirmed: only
+// Trusted clears a suspicion.
 func (x *Index) SetTrust(e *Entry, trust Trust) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -38,22 +40,24 @@ func (x *Index) SetTrust(e *Entry, trust Trust) {
 	}
 }
 
-// SuspectUntil makes every copy of a path Suspect, later ones too, until Settle is called after a time.
+// SuspectUntil makes the current and all later copies of path Suspect, until EndSuspicions is called at or after
+// the time until.
 func (x *Index) SuspectUntil(path objectstore.Path, until time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.unsettled[path] = until
+	x.suspectUntil[path] = until
 }
 
-// EndSuspicions ends the marks of Unsettle whose time has passed. Their copies need one more confirmation.
+// EndSuspicions clears the suspicions from SuspectUntil whose time has passed. The copies of those paths still need
+// one more confirmation by the remote.
 func (x *Index) EndSuspicions(now time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for path, until := range x.unsettled {
+	for path, until := range x.suspectUntil {
 		if now.Before(until) {
 			continue
 		}
-		delete(x.unsettled, path)
+		delete(x.suspectUntil, path)
 		if e := x.entries[path]; e != nil {
 			e.trust = max(e.trust, Unconfirmed)
 		}

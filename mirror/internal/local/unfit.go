@@ -8,76 +8,76 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// maxLacking bounds how many paths a Room remembers.
-const maxLacking = 100_000
+// maxNoSpacePaths limits how many paths a NoSpacePaths remembers.
+const maxNoSpacePaths = 100_000
 
-// roomBackoff gives the pauses after which a full disk is tried again.
-var roomBackoff = objectstore.Backoff{Init: time.Second, Max: time.Minute}
+// diskFullBackoff determines the pauses before copies that did not fit on the disk are tried again.
+var diskFullBackoff = objectstore.Backoff{Init: time.Second, Max: time.Minute}
 
-// UnfitPaths remembers the paths whose copies did not fit on the disk, so that they aren't
-// downloaded again by every call while nothing has changed. They are tried again after
-// a pause, when a copy is removed, and when one of them fits. Others are tried at any
-// time: a smaller object may fit. It may be used concurrently.
-type UnfitPaths struct {
-	clock Waiter
+// NoSpacePaths remembers the paths whose local copies did not fit on the disk, so that they are not downloaded
+// again on every call. Those paths are tried again after a backoff, when any copy is removed, or when one of them
+// fits. Other paths are tried at any time, since a smaller object may fit. NoSpacePaths may be used concurrently.
+type NoSpacePaths struct {
+	clock Clock
 
-	mu      sync.Mutex
-	lacking map[objectstore.Path]struct{}
-	cause   error
-	pauses  int       // since the disk last had room
-	until   time.Time // the end of the last one
+	mu           sync.Mutex
+	paths        map[objectstore.Path]struct{}
+	cause        error
+	backoffCount int       // backoffs since a remembered path last fitted
+	backoffUntil time.Time // the end of the latest backoff
 }
 
-// Check returns nil when a copy of path may be tried, and else an Error that is
-// marked Untried.
-func (r *UnfitPaths) Check(path objectstore.Path) error {
+// Check returns an [Error] with Untried set if the last copy of path did not fit, and the backoff has not ended.
+// Otherwise it returns nil.
+func (r *NoSpacePaths) Check(path objectstore.Path) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, lacks := r.lacking[path]; !lacks || !r.clock.Now().Before(r.until) {
+	if _, lacks := r.paths[path]; !lacks || !r.clock.Now().Before(r.backoffUntil) {
 		return nil
 	}
 	return &Error{Path: path, Op: "wait for space", Source: r.cause, Untried: true}
 }
 
-// Lacked reports whether the last copy of path did not fit.
-func (r *UnfitPaths) Lacked(path objectstore.Path) bool {
+// Contains reports whether the last attempt to copy path failed because the disk was full.
+func (r *NoSpacePaths) Contains(path objectstore.Path) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_, lacked := r.lacking[path]
+	_, lacked := r.paths[path]
 	return lacked
 }
 
-// Record records the outcome of making a copy of path.
-func (r *UnfitPaths) Record(path objectstore.Path, err error) {
+// Record records the result of trying to make a local copy of path. A full disk adds the path and starts a backoff.
+// Success removes the path.
+func (r *NoSpacePaths) Record(path objectstore.Path, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	failure, ok := errors.AsType[*Error](err)
 	switch {
 	case err == nil:
-		if _, lacked := r.lacking[path]; lacked {
-			delete(r.lacking, path)
-			r.pauses, r.until = 0, time.Time{}
+		if _, lacked := r.paths[path]; lacked {
+			delete(r.paths, path)
+			r.backoffCount, r.backoffUntil = 0, time.Time{}
 		}
 	case ok && failure.Is(objectstore.ErrNoSpace) && !failure.Untried:
-		if len(r.lacking) >= maxLacking {
-			clear(r.lacking)
+		if len(r.paths) >= maxNoSpacePaths {
+			clear(r.paths)
 		}
-		if r.lacking == nil {
-			r.lacking = map[objectstore.Path]struct{}{}
+		if r.paths == nil {
+			r.paths = map[objectstore.Path]struct{}{}
 		}
-		r.lacking[path] = struct{}{}
+		r.paths[path] = struct{}{}
 		r.cause = failure.Source
-		// Concurrent attempts share one pause.
-		if now := r.clock.Now(); !now.Before(r.until) {
-			r.until = now.Add(roomBackoff.Bound(r.pauses))
-			r.pauses++
+		// Concurrent attempts that fail share one backoff period.
+		if now := r.clock.Now(); !now.Before(r.backoffUntil) {
+			r.backoffUntil = now.Add(diskFullBackoff.Bound(r.backoffCount))
+			r.backoffCount++
 		}
 	}
 }
 
-// freed ends the pause: a copy was removed.
-func (r *UnfitPaths) freed() {
+// endBackoff ends the current backoff early. It is called when the removal of a copy has freed disk space.
+func (r *NoSpacePaths) endBackoff() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.until = time.Time{}
+	r.backoffUntil = time.Time{}
 }

@@ -1,14 +1,14 @@
-// Package order keeps the line of operations on each path. Its rules are these (RFC 0034, Ordering):
+// Package order serializes the operations on each object path. An operation puts a [Ticket] into the queue of its
+// path. From [PathQueues.Begin] to [PathQueues.Finish], the ticket at the head of the queue holds the path lock: no
+// other operation runs on that path. The rules are (RFC 0034, Ordering):
 //
-//   - Operations on one path run one after another, in the order in which
-//     they took their turn. Those on different paths don't wait for each
-//     other.
-//   - A download or write cancels the evictions of its path that haven't
-//     begun, whether they wait for another operation or for a worker.
-//   - A download next to another download in the line joins it.
-//   - A detached download for which nobody waits ends when another kind of
-//     operation lines up behind it.
-//   - Local reads take no part.
+//   - Operations on one path run one after another, in the order in which they were queued. Operations on different
+//     paths do not wait for each other.
+//   - A download or write cancels the evictions of its path that have not begun, whether those wait for another
+//     operation or for a worker.
+//   - A download that would be queued directly behind another download joins that download instead.
+//   - A detached download with no waiting caller stops when another kind of operation is queued behind it.
+//   - Reads of local copies are not queued.
 package order
 
 import (
@@ -20,10 +20,10 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Kind is what a turn is for.
+// Kind is the type of operation that a [Ticket] represents.
 type Kind uint8
 
-// The kinds of turns.
+// The kinds of operations that are queued on a path.
 const (
 	Download Kind = iota
 	Write
@@ -31,288 +31,294 @@ const (
 	Delete
 )
 
-// A Turn is an operation's place in the line of its path. When the turn has
-// come, Start runs once, without locks held; it must not block. It then calls,
-// or has another goroutine call, Lines.Begin and Lines.Finish.
-type Turn struct {
-	Path  objectstore.Path
-	Kind  Kind
-	Start func()
-	// Canceled runs when the turn is taken out of the line before it began,
-	// without locks held. May be nil.
-	Canceled func()
-	// Waits runs whenever a turn before this one ends, without locks held. May be nil.
-	Waits func()
-	// Work is what a download's turn is shared for. Other kinds have none, but for [Lines.YieldBy].
+// A Ticket is one operation's position in the queue of its path.
+type Ticket struct {
+	Path objectstore.Path
+	Kind Kind
+	// OnReady runs once, without locks held, when the ticket reaches the head of its queue. It must not block. It
+	// must call PathQueues.Begin and PathQueues.Finish, or have another goroutine call them.
+	OnReady func()
+	// OnCanceled runs, without locks held, if the ticket is removed from the queue before it has begun. It may be
+	// nil.
+	OnCanceled func()
+	// OnPredecessorFinished runs, without locks held, whenever a ticket ahead of this ticket finishes. It may be
+	// nil.
+	OnPredecessorFinished func()
+	// Work is the download that other callers can join. Tickets of other kinds have no Work, unless
+	// [PathQueues.OnContention] has set it.
 	Work Work
-	// Merge lets the turn be dropped if the one before it in line, which hasn't
-	// begun, does the same.
-	Merge bool
+	// CanMerge allows the queue to drop this ticket as a duplicate if the ticket directly ahead also has CanMerge
+	// and has not begun.
+	CanMerge bool
 
-	state turnState // guarded by Lines.mu
+	state ticketState // guarded by PathQueues.mu
 }
 
 // Work is a download that several callers share.
 type Work interface {
-	// Yield runs when another kind of operation lines up behind it, without locks held.
+	// Yield asks the download to stop if no caller waits for it. Yield runs, without locks held, when another kind
+	// of operation is queued behind the download.
 	Yield()
 }
 
-type turnState uint8
+type ticketState uint8
 
 const (
-	turnWaiting turnState = iota
-	turnReady             // at the head of the line; start was or is being called
-	turnBegun
-	turnGone
+	ticketWaiting ticketState = iota
+	ticketReady               // at the head of the queue; OnReady was or is being called
+	ticketBegun
+	ticketRemoved
 )
 
-// Lines holds the lines of all paths that have an operation. It may be used concurrently.
-type Lines struct {
-	mu    sync.Mutex
-	lines map[objectstore.Path][]*Turn
-	// counts of the turns in all lines, by kind
+// PathQueues holds a queue of tickets for each path that has a running or waiting operation. It may be used
+// concurrently.
+type PathQueues struct {
+	mu     sync.Mutex
+	queues map[objectstore.Path][]*Ticket
+	// counts has the number of tickets in all queues, by Kind.
 	counts [Delete + 1]int
 }
 
-// New returns empty lines.
-func New() *Lines { return &Lines{lines: map[objectstore.Path][]*Turn{}} }
+// New returns a PathQueues without any tickets.
+func New() *PathQueues { return &PathQueues{queues: map[objectstore.Path][]*Ticket{}} }
 
-// Enqueue puts turns into the lines of their paths, all at one moment, so that
-// two callers that take several can't wait for each other.
-func (o *Lines) Enqueue(turns ...*Turn) {
-	var after []func()
+// Enqueue adds tickets to the queues of their paths in one atomic step. Two callers that each lock several paths
+// therefore cannot deadlock.
+func (o *PathQueues) Enqueue(tickets ...*Ticket) {
+	var callbacks []func()
 	o.mu.Lock()
-	for _, t := range turns {
+	for _, t := range tickets {
 		if t.Kind == Write {
-			after = o.cancelEvictions(t.Path, after)
+			callbacks = o.cancelEvictions(t.Path, callbacks)
 		}
-		for _, ahead := range o.lines[t.Path] {
+		for _, ahead := range o.queues[t.Path] {
 			if ahead.Work != nil {
-				after = append(after, ahead.Work.Yield)
+				callbacks = append(callbacks, ahead.Work.Yield)
 			}
 		}
-		after = o.append(t, after)
+		callbacks = o.appendTicket(t, callbacks)
 	}
 	o.mu.Unlock()
-	run(after)
+	callAll(callbacks)
 }
 
-// Share lines a download up, unless it can join the last turn of the line, or is needless while
-// nothing is in line. It returns the work to wait for: its own, that which it has joined, or nil.
-// Both functions run under the lock.
-func (o *Lines) Share(t *Turn, join func(Work) bool, needless func() bool) Work {
+// EnqueueOrJoin queues the download ticket t, with two exceptions. If the last ticket in the queue is a download
+// and join accepts it, the caller shares that download. If the queue is empty and needless returns true, nothing is
+// queued. The result is the work to wait for: t.Work, the joined download, or nil. join and needless run with o.mu
+// held.
+func (o *PathQueues) EnqueueOrJoin(t *Ticket, join func(Work) bool, needless func() bool) Work {
 	o.mu.Lock()
-	after := o.cancelEvictions(t.Path, nil)
-	line := o.lines[t.Path]
+	callbacks := o.cancelEvictions(t.Path, nil)
+	queue := o.queues[t.Path]
 	work := t.Work
 	switch {
-	case len(line) > 0 && line[len(line)-1].Kind == Download && join(line[len(line)-1].Work):
-		work = line[len(line)-1].Work
-	case len(line) == 0 && needless():
+	case len(queue) > 0 && queue[len(queue)-1].Kind == Download && join(queue[len(queue)-1].Work):
+		work = queue[len(queue)-1].Work
+	case len(queue) == 0 && needless():
 		work = nil
 	default:
-		after = o.append(t, after)
+		callbacks = o.appendTicket(t, callbacks)
 	}
 	o.mu.Unlock()
-	run(after)
+	callAll(callbacks)
 	return work
 }
 
-// IsIdle reports whether nothing is in the line of a path and, at the same
-// moment, a condition holds.
-func (o *Lines) IsIdle(path objectstore.Path, holds func() bool) bool {
+// IsIdleAnd reports whether the queue of path is empty and condition is true, checked atomically.
+func (o *PathQueues) IsIdleAnd(path objectstore.Path, condition func() bool) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return len(o.lines[path]) == 0 && holds()
+	return len(o.queues[path]) == 0 && condition()
 }
 
-// append puts t into its line. o.mu is held.
-func (o *Lines) append(t *Turn, after []func()) []func() {
-	line := o.lines[t.Path]
-	n := len(line)
-	if t.Merge && n > 0 && line[n-1].Merge && line[n-1].state != turnBegun {
-		return after
+// appendTicket adds t to the end of its path's queue. It returns callbacks, extended by the functions to call after
+// unlocking. o.mu is held.
+func (o *PathQueues) appendTicket(t *Ticket, callbacks []func()) []func() {
+	queue := o.queues[t.Path]
+	n := len(queue)
+	if t.CanMerge && n > 0 && queue[n-1].CanMerge && queue[n-1].state != ticketBegun {
+		return callbacks
 	}
-	line = append(line, t)
-	o.lines[t.Path] = line
+	queue = append(queue, t)
+	o.queues[t.Path] = queue
 	o.counts[t.Kind]++
-	if len(line) == 1 {
-		t.state = turnReady
-		after = append(after, t.Start)
+	if len(queue) == 1 {
+		t.state = ticketReady
+		callbacks = append(callbacks, t.OnReady)
 	}
-	return after
+	return callbacks
 }
 
-// cancelEvictions takes the evictions of a path that haven't begun out of its
-// line. o.mu is held.
-func (o *Lines) cancelEvictions(path objectstore.Path, after []func()) []func() {
-	line := o.lines[path]
-	for i := 0; i < len(line); {
-		t := line[i]
-		if t.Kind != Evict || t.state == turnBegun {
+// cancelEvictions removes from the queue of path all evictions that have not begun. o.mu is held.
+func (o *PathQueues) cancelEvictions(path objectstore.Path, callbacks []func()) []func() {
+	queue := o.queues[path]
+	for i := 0; i < len(queue); {
+		t := queue[i]
+		if t.Kind != Evict || t.state == ticketBegun {
 			i++
 			continue
 		}
-		after = o.take(path, i, after)
-		line = o.lines[path]
+		callbacks = o.cancelAt(path, i, callbacks)
+		queue = o.queues[path]
 	}
-	return after
+	return callbacks
 }
 
-// take takes the i-th turn, which hasn't begun, out of a path's line and makes
-// the next ready where it was the first. o.mu is held.
-func (o *Lines) take(path objectstore.Path, i int, after []func()) []func() {
-	t := o.lines[path][i]
-	if t.Canceled != nil {
-		after = append(after, t.Canceled)
+// cancelAt removes the i-th ticket, which has not begun, from the queue of path, and adds the ticket's OnCanceled
+// to callbacks. o.mu is held.
+func (o *PathQueues) cancelAt(path objectstore.Path, i int, callbacks []func()) []func() {
+	t := o.queues[path][i]
+	if t.OnCanceled != nil {
+		callbacks = append(callbacks, t.OnCanceled)
 	}
-	return o.remove(path, i, after)
+	return o.removeAt(path, i, callbacks)
 }
 
-func (o *Lines) remove(path objectstore.Path, i int, after []func()) []func() {
-	line := o.lines[path]
-	line[i].state = turnGone
-	o.counts[line[i].Kind]--
-	copy(line[i:], line[i+1:])
-	line[len(line)-1] = nil
-	line = line[:len(line)-1]
-	if len(line) == 0 {
-		delete(o.lines, path)
-		return after
+// removeAt removes the i-th ticket from the queue of path. If that ticket was the head, the next ticket becomes
+// ready, and its OnReady is added to callbacks. o.mu is held.
+func (o *PathQueues) removeAt(path objectstore.Path, i int, callbacks []func()) []func() {
+	queue := o.queues[path]
+	queue[i].state = ticketRemoved
+	o.counts[queue[i].Kind]--
+	copy(queue[i:], queue[i+1:])
+	queue[len(queue)-1] = nil
+	queue = queue[:len(queue)-1]
+	if len(queue) == 0 {
+		delete(o.queues, path)
+		return callbacks
 	}
-	o.lines[path] = line
+	o.queues[path] = queue
 	if i == 0 {
-		line[0].state = turnReady
-		after = append(after, line[0].Start)
+		queue[0].state = ticketReady
+		callbacks = append(callbacks, queue[0].OnReady)
 	}
-	return after
+	return callbacks
 }
 
-// Begin marks a turn that has come as begun. It returns false when the turn
-// was canceled; then there is nothing to do or finish.
-func (o *Lines) Begin(t *Turn) bool {
+// Begin gives the path lock to a ticket that has reached the head of its queue. It returns false if the ticket was
+// canceled. The caller must then skip the operation, and must not call Finish.
+func (o *PathQueues) Begin(t *Ticket) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if t.state != turnReady {
+	if t.state != ticketReady {
 		return false
 	}
-	t.state = turnBegun
+	t.state = ticketBegun
 	return true
 }
 
-// Cancel takes a turn out of its line. It returns false when the turn had
-// begun or is gone already.
-func (o *Lines) Cancel(t *Turn) bool {
+// Cancel removes a ticket from its queue. It returns false if the ticket has begun or was already removed.
+func (o *PathQueues) Cancel(t *Ticket) bool {
 	o.mu.Lock()
-	if t.state != turnReady && t.state != turnWaiting {
+	if t.state != ticketReady && t.state != ticketWaiting {
 		o.mu.Unlock()
 		return false
 	}
-	var after []func()
-	for i, other := range o.lines[t.Path] {
+	var callbacks []func()
+	for i, other := range o.queues[t.Path] {
 		if other == t {
-			after = o.take(t.Path, i, nil)
+			callbacks = o.cancelAt(t.Path, i, nil)
 			break
 		}
 	}
 	o.mu.Unlock()
-	run(after)
+	callAll(callbacks)
 	return true
 }
 
-// Finish ends a turn that had begun; the next in line comes up.
-func (o *Lines) Finish(t *Turn) {
+// Finish releases the path lock that t holds, and makes the next ticket in the queue ready.
+func (o *PathQueues) Finish(t *Ticket) {
 	o.mu.Lock()
-	line := o.lines[t.Path]
-	invariants.Check(len(line) > 0 && line[0] == t && t.state == turnBegun, "a turn on %q ended that did not run", t.Path)
-	var after []func()
-	for _, behind := range line[1:] {
-		if behind.Waits != nil {
-			after = append(after, behind.Waits)
+	queue := o.queues[t.Path]
+	invariants.Check(len(queue) > 0 && queue[0] == t && t.state == ticketBegun, "a turn on %q ended that did not run", t.Path)
+	var callbacks []func()
+	for _, behind := range queue[1:] {
+		if behind.OnPredecessorFinished != nil {
+			callbacks = append(callbacks, behind.OnPredecessorFinished)
 		}
 	}
-	after = o.remove(t.Path, 0, after)
+	callbacks = o.removeAt(t.Path, 0, callbacks)
 	o.mu.Unlock()
-	run(after)
+	callAll(callbacks)
 }
 
-// Idle reports whether a path has no operation running or waiting.
-func (o *Lines) Idle(path objectstore.Path) bool {
+// IsIdle reports whether a path has no running or waiting operation.
+func (o *PathQueues) IsIdle(path objectstore.Path) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return len(o.lines[path]) == 0
+	return len(o.queues[path]) == 0
 }
 
-// TryTurn begins a turn on a path that has no operation. It reports false if the path has one. The
-// caller calls release to end the turn.
-func (o *Lines) TryTurn(path objectstore.Path) (release func(), ok bool) {
+// TryLock takes the path lock without waiting. It returns false if the path has a running or waiting operation.
+// Otherwise the caller must call release.
+func (o *PathQueues) TryLock(path objectstore.Path) (release func(), ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.lines[path]) > 0 {
+	if len(o.queues[path]) > 0 {
 		return nil, false
 	}
-	t := &Turn{Path: path, Kind: Delete, state: turnBegun}
-	o.lines[path] = []*Turn{t}
+	t := &Ticket{Path: path, Kind: Delete, state: ticketBegun}
+	o.queues[path] = []*Ticket{t}
 	o.counts[t.Kind]++
 	return func() { o.Finish(t) }, true
 }
 
-// YieldBy has yield called if an operation other than a download waits for a path, now or later in
-// the turn that the caller holds. That turn is no download's.
-func (o *Lines) YieldBy(path objectstore.Path, yield func()) {
+// OnContention arranges for yield to be called if an operation other than a download waits for path, now or before
+// the lock is released. The caller holds the path lock, with a ticket whose Kind is not Download.
+func (o *PathQueues) OnContention(path objectstore.Path, yield func()) {
 	o.mu.Lock()
-	line := o.lines[path]
-	line[0].Work = yielder(yield)
-	awaited := slices.ContainsFunc(line[1:], func(t *Turn) bool { return t.Kind != Download })
+	queue := o.queues[path]
+	queue[0].Work = yieldFunc(yield)
+	isContended := slices.ContainsFunc(queue[1:], func(t *Ticket) bool { return t.Kind != Download })
 	o.mu.Unlock()
-	if awaited {
+	if isContended {
 		yield()
 	}
 }
 
-type yielder func()
+// yieldFunc adapts a function to the Work interface.
+type yieldFunc func()
 
-func (y yielder) Yield() { y() }
+func (y yieldFunc) Yield() { y() }
 
-// Load returns the number of paths with operations, and of turns by kind.
-func (o *Lines) Load() (paths int, counts [Delete + 1]int) {
+// Counts returns the number of paths that have operations, and the number of tickets of each Kind.
+func (o *PathQueues) Counts() (paths int, counts [Delete + 1]int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return len(o.lines), o.counts
+	return len(o.queues), o.counts
 }
 
-func run(functions []func()) {
+func callAll(functions []func()) {
 	for _, f := range functions {
 		f()
 	}
 }
 
-// Await takes a turn on every path at one moment, and waits until all have begun. The caller
-// finishes them. The error is that of ctx.
-func (o *Lines) Await(ctx context.Context, kind Kind, paths ...objectstore.Path) ([]*Turn, error) {
-	turns := make([]*Turn, len(paths))
+// LockAll queues a ticket for every path in one atomic step, and waits until all tickets hold their path locks. The
+// caller must Finish each ticket. The only error is ctx.Err().
+func (o *PathQueues) LockAll(ctx context.Context, kind Kind, paths ...objectstore.Path) ([]*Ticket, error) {
+	tickets := make([]*Ticket, len(paths))
 	ready := make([]chan struct{}, len(paths))
 	for i, path := range paths {
 		ready[i] = make(chan struct{})
-		turns[i] = &Turn{Path: path, Kind: kind, Start: func() { close(ready[i]) }}
+		tickets[i] = &Ticket{Path: path, Kind: kind, OnReady: func() { close(ready[i]) }}
 	}
-	o.Enqueue(turns...)
-	for i := range turns {
+	o.Enqueue(tickets...)
+	for i := range tickets {
 		select {
 		case <-ready[i]:
 		case <-ctx.Done():
 		}
-		if ctx.Err() != nil { // even if the turn has come: select would choose at random
-			for _, t := range turns {
+		if ctx.Err() != nil { // checked even if the ticket is ready, since select chooses at random
+			for _, t := range tickets {
 				o.Cancel(t)
 			}
 			return nil, ctx.Err()
 		}
 	}
-	for _, t := range turns {
-		// Only this function cancels them.
+	for _, t := range tickets {
+		// Begin cannot fail, because only LockAll cancels these tickets.
 		o.Begin(t)
 	}
-	return turns, nil
+	return tickets, nil
 }

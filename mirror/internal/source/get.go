@@ -1,5 +1,6 @@
-// Package source reads from a mirror's remote: a [Get] that notices a stalled connection, a
-// [Reader] that stays within one version, and a [Retrier] for the mirror's own calls.
+// Package source reads from a mirror's remote store. A [Get] is a response body that detects a stalled connection.
+// A [Reader] reads ranges of one object version. A [Retrier] retries the remote calls that the mirror makes on its
+// own behalf.
 package source
 
 import (
@@ -14,76 +15,77 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// CopySize is how much of a body is held in memory at a time, in bytes.
-const CopySize = 256 << 10
+// CopyBufferSize is how many bytes of a body are held in memory at a time while the body is copied.
+const CopyBufferSize = 256 << 10
 
-// Get is a remote body that one goroutine reads. The zero value is closed.
+// Get is the response body of a GET to the remote, with a stall timeout. Only one goroutine may use it at a time.
+// The zero value is closed.
 type Get struct {
-	body    io.ReadCloser
-	At, End int64 // the next byte and the end, as offsets in the object
-	Whole   bool  // it was asked for without a range, so its driver checks it
-	call    *silence.Timer
-	paused  bool // the timer is paused while received bytes are processed
+	body          io.ReadCloser
+	Offset, End   int64 // object offsets of the next byte and of the body's end
+	IsWholeObject bool  // requested without a range, so the store's driver verifies the checksum
+	stallTimer    *silence.Timer
+	isTimerPaused bool // the timer is paused while received bytes are processed
 }
 
-// Open makes the GET, with stall as its stall timeout. Close closes the
-// result's Body.
+// Open sends the GET, with stall as its stall timeout. [Get.Close] closes the Body of the returned result.
 func (s *Get) Open(ctx context.Context, remote objectstore.Store, path objectstore.Path, options *objectstore.GetOptions, stall time.Duration) (*objectstore.GetResult, error) {
-	call := Watch(ctx, stall)
+	call := WithStallTimeout(ctx, stall)
 	result, err := remote.Get(call, path, options)
 	if err != nil {
-		err = ExplainStall(call, err)
+		err = WrapStallError(call, err)
 		call.Stop()
 		return nil, err
 	}
 	call.Reset()
-	*s = Get{body: result.Body, At: result.Start, End: result.End, Whole: options.Range == nil, call: call}
+	*s = Get{body: result.Body, Offset: result.Start, End: result.End, IsWholeObject: options.Range == nil, stallTimer: call}
 	if result.Body == nil {
 		call.Stop()
 	}
 	return result, nil
 }
 
-// read reads into p, which is not longer than what is left. An early end is
-// io.ErrUnexpectedEOF.
+// read reads into p, which must not be longer than the rest of the body. It returns io.ErrUnexpectedEOF if the body
+// ends early.
 func (s *Get) read(p []byte) (int, error) {
-	if s.paused {
-		s.call.Reset()
+	if s.isTimerPaused {
+		s.stallTimer.Reset()
 	}
 	n, err := s.body.Read(p)
-	s.At += int64(n)
-	s.paused = n > 0
-	if s.paused {
-		s.call.Pause()
+	s.Offset += int64(n)
+	s.isTimerPaused = n > 0
+	if s.isTimerPaused {
+		s.stallTimer.Pause()
 	}
 	switch {
-	case err == io.EOF && s.At < s.End:
-		err = fmt.Errorf("body ended at byte %d of %d: %w", s.At, s.End, io.ErrUnexpectedEOF)
+	case err == io.EOF && s.Offset < s.End:
+		err = fmt.Errorf("body ended at byte %d of %d: %w", s.Offset, s.End, io.ErrUnexpectedEOF)
 	case err == io.EOF:
-		err = nil // finish will see it again
+		err = nil // checkEnd will see the EOF again
 	}
-	return n, ExplainStall(s.call, err)
+	return n, WrapStallError(s.stallTimer, err)
 }
 
-// ReadToEnd is read, and finish with the last bytes. It closes a source that has ended well.
-func (s *Get) ReadToEnd(p []byte) (n int, err error) {
-	if s.At < s.End {
+// ReadAndCheckEnd reads into p. After the last byte it also checks that the body ends without an error, and then
+// closes the Get.
+func (s *Get) ReadAndCheckEnd(p []byte) (n int, err error) {
+	if s.Offset < s.End {
 		n, err = s.read(p)
 	}
 	if err == nil {
-		err = s.finish()
+		err = s.checkEnd()
 	}
 	return n, err
 }
 
-// finish checks, once everything was read, that the body ends there: it may
-// report that its bytes were wrong.
-func (s *Get) finish() error {
-	if s.At < s.End {
+// checkEnd does nothing until all bytes have been read. It then reads the body's EOF and closes the Get. In place
+// of EOF, the driver may return an error which reports that the bytes were corrupt.
+func (s *Get) checkEnd() error {
+	if s.Offset < s.End {
 		return nil
 	}
-	if s.paused {
-		s.call.Reset()
+	if s.isTimerPaused {
+		s.stallTimer.Reset()
 	}
 	var one [1]byte
 	n, err := io.ReadFull(s.body, one[:])
@@ -91,20 +93,21 @@ func (s *Get) finish() error {
 	case n > 0:
 		return fmt.Errorf("body is longer than its %d bytes", s.End)
 	case err != io.EOF:
-		return ExplainStall(s.call, err)
+		return WrapStallError(s.stallTimer, err)
 	}
 	s.Close()
 	return nil
 }
 
-// Unread puts back the bytes that were read last, also if the body has ended with them.
+// Unread pushes back p, the bytes that were read last, so that the next read returns them again. It also works
+// after the Get was closed at the end of its body.
 func (s *Get) Unread(p []byte) {
 	rest := s.body
 	if rest == nil {
 		rest = io.NopCloser(bytes.NewReader(nil))
-		s.call = Watch(context.Background(), 0)
+		s.stallTimer = WithStallTimeout(context.Background(), 0)
 	}
-	s.At -= int64(len(p))
+	s.Offset -= int64(len(p))
 	s.body = struct {
 		io.Reader
 		io.Closer
@@ -119,33 +122,33 @@ func (s *Get) Close() {
 	if s.body != nil {
 		_ = s.body.Close()
 		s.body = nil
-		s.call.Stop()
+		s.stallTimer.Stop()
 	}
 }
 
 // Read implements io.Reader.
 func (s *Get) Read(p []byte) (int, error) {
-	if err := s.call.Err(); err != nil {
-		return 0, ExplainStall(s.call, err) // a Body need not look at its context
+	if err := s.stallTimer.Err(); err != nil {
+		return 0, WrapStallError(s.stallTimer, err) // a Body is not required to check its context
 	}
 	return s.read(p)
 }
 
-// ReadAll reads the rest and closes the source. Its memory grows with the bytes
-// that come, not by the size that was promised.
+// ReadAll reads the rest of the body and closes the Get. It allocates memory as bytes arrive, instead of trusting
+// the size that the remote announced.
 func (s *Get) ReadAll() ([]byte, error) {
 	defer s.Close()
 	if s.body == nil {
 		return nil, errors.New("the remote gave no body")
 	}
 	var data bytes.Buffer
-	data.Grow(int(min(max(0, s.End-s.At), CopySize)))
-	for s.At < s.End {
-		if _, err := data.ReadFrom(io.LimitReader(s, s.End-s.At)); err != nil {
+	data.Grow(int(min(max(0, s.End-s.Offset), CopyBufferSize)))
+	for s.Offset < s.End {
+		if _, err := data.ReadFrom(io.LimitReader(s, s.End-s.Offset)); err != nil {
 			return nil, err
 		}
 	}
-	if err := s.finish(); err != nil {
+	if err := s.checkEnd(); err != nil {
 		return nil, err
 	}
 	return data.Bytes(), nil

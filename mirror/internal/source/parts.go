@@ -9,14 +9,15 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// PartSize asks an S3 bucket for the size in bytes of a part that an object was uploaded in, counted
-// from one. It is zero if the remote does not say. The error is ErrReplaced, or one that may pass.
+// PartSize asks an S3 bucket for the size in bytes of one part of an object's multipart upload. Parts are numbered
+// from 1. The size is zero if the remote does not report it. The error is ErrReplaced, a transient error, or the
+// result of ctx ending.
 func PartSize(ctx context.Context, remote objectstore.Store, object objectstore.ObjectMeta, number int64, stall time.Duration) (int64, error) {
 	bucket, ok := remote.(objectstore.S3Forwarder)
 	if !ok {
 		return 0, nil
 	}
-	call := Watch(ctx, stall)
+	call := WithStallTimeout(ctx, stall)
 	defer call.Stop()
 	_, prefix := bucket.S3Location()
 	answer, err := bucket.ForwardS3(call, &objectstore.S3Request{
@@ -27,13 +28,13 @@ func PartSize(ctx context.Context, remote objectstore.Store, object objectstore.
 	case errors.Is(err, objectstore.ErrPrecondition):
 		return 0, ErrReplaced
 	case objectstore.IsTransient(err), err != nil && ctx.Err() != nil:
-		return 0, ExplainStall(call, err)
+		return 0, WrapStallError(call, err)
 	case err != nil:
 		return 0, nil
 	}
-	_ = answer.Body.Close() // it is empty
+	_ = answer.Body.Close() // the body of a HEAD response is empty
 	for _, length := range answer.Header["Content-Length"] {
-		size, _ := strconv.ParseInt(length, 10, 64) // 0 if it is no number
+		size, _ := strconv.ParseInt(length, 10, 64) // 0 if the header is not a number
 		return size, nil
 	}
 	return 0, nil

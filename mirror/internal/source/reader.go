@@ -11,27 +11,27 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Version is one version of an object, and how to ask for it.
+// Version identifies one version of a remote object, with the settings for GETs of that version.
 type Version struct {
-	Remote     objectstore.Store
-	Object     objectstore.ObjectMeta
-	ID         string // the version id to ask for; empty asks for the latest
-	Extensions objectstore.Extensions
-	Stall      time.Duration // zero means no limit
+	Remote       objectstore.Store
+	Object       objectstore.ObjectMeta
+	ID           string // the version id to ask for; empty means the latest version
+	Extensions   objectstore.Extensions
+	StallTimeout time.Duration // zero means no timeout
 }
 
-// OpenRange makes get a GET of the bytes [from, to). The error is ErrReplaced if the remote no longer
-// has the version.
+// OpenRange opens get on the bytes [from, to) of this version. The error is ErrReplaced if the object has been
+// overwritten or deleted.
 func (v Version) OpenRange(ctx context.Context, get *Get, from, to int64) error {
 	options := &objectstore.GetOptions{Range: objectstore.Bounded(from, to), Version: v.ID, Extensions: v.Extensions}
-	if IsStrong(v.Object.ETag) {
+	if IsStrongETag(v.Object.ETag) {
 		options.IfMatch = v.Object.ETag
 	}
-	result, err := get.Open(ctx, v.Remote, v.Object.Path, options, v.Stall)
+	result, err := get.Open(ctx, v.Remote, v.Object.Path, options, v.StallTimeout)
 	switch {
 	case errors.Is(err, objectstore.ErrNotFound):
 		return fmt.Errorf("%w: %w", ErrReplaced, objectstore.ErrNotFound)
-	case IsChanged(err):
+	case IsObjectChanged(err):
 		return ErrReplaced
 	case err != nil:
 		return err
@@ -42,56 +42,57 @@ func (v Version) OpenRange(ctx context.Context, get *Get, from, to int64) error 
 	return nil
 }
 
-// Reader goes on with a read in the remote, in the version that the read began with. It is not safe
-// for concurrent use.
+// Reader continues a read from the remote after the local file has become unusable. It returns only bytes of the
+// version that the read began with. It is not safe for concurrent use.
 type Reader struct {
 	Version
-	End   int64 // of the read
-	Cause error // why the read has come here; may be nil
+	End   int64 // object offset at which the read ends
+	Cause error // why the read fell back to the remote; may be nil
 	get   Get
 }
 
-// Open makes a GET from an offset on. The error is that of [Version.OpenRange].
+// Open starts a new GET from the offset at to r.End. It returns the errors of [Version.OpenRange].
 func (r *Reader) Open(ctx context.Context, at int64) error {
 	r.get.Close()
 	return r.OpenRange(ctx, &r.get, at, r.End)
 }
 
-// Adopt takes a GET of the version that ends where the read does.
-func (r *Reader) Adopt(get Get) {
+// AdoptGet makes the Reader continue with an already open GET, which must be of the same version and end at r.End.
+func (r *Reader) AdoptGet(get Get) {
 	r.get.Close()
 	r.get = get
 }
 
-// SkipTo drops the bytes that the open GET brings before an offset.
+// SkipTo discards bytes of the open GET until the GET reaches the offset at.
 func (r *Reader) SkipTo(at int64) {
-	if r.get.IsOpen() && r.get.At < at {
-		_, _ = io.CopyN(io.Discard, &r.get, at-r.get.At) // after an error, Read makes another GET
+	if r.get.IsOpen() && r.get.Offset < at {
+		_, _ = io.CopyN(io.Discard, &r.get, at-r.get.Offset) // after an error, Read makes another GET
 	}
 }
 
-// Read reads at an offset, from the GET that is open if that stands there. After an error the
-// next read makes another GET. The bytes with which a GET fails its checksum are not returned.
+// Read reads from the object offset at. It reuses the open GET if that is at the right offset, and otherwise starts
+// a new GET, as it does after an error. If a GET fails at its end, as with a checksum mismatch, Read withholds the
+// final bytes.
 func (r *Reader) Read(ctx context.Context, p []byte, at int64) (int, error) {
-	if !r.get.IsOpen() || r.get.At != at {
+	if !r.get.IsOpen() || r.get.Offset != at {
 		err := r.Open(ctx, at)
 		if errors.Is(err, ErrReplaced) {
-			// To the caller it is a connection that broke: another Get finds the new version.
+			// Report this like a broken connection, so that the caller retries and gets the new version.
 			return 0, objectstore.Transient(fmt.Errorf("%w: %w", err, cmp.Or(r.Cause, io.ErrUnexpectedEOF)), 0)
 		}
 		if err != nil {
 			return 0, err
 		}
 	}
-	n, err := r.get.ReadToEnd(p)
+	n, err := r.get.ReadAndCheckEnd(p)
 	if err != nil {
 		r.get.Close()
-		if r.get.At == r.End {
+		if r.get.Offset == r.End {
 			n = 0
 		}
 	}
 	return n, err
 }
 
-// Close ends the GET that is open.
+// Close closes the Reader's open GET, if any.
 func (r *Reader) Close() { r.get.Close() }

@@ -10,28 +10,28 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Retrier repeats the mirror's own remote calls after transient errors. The retry
-// decorator can't: it sits above the mirror.
+// Retrier retries the mirror's own remote calls after transient errors. The retrying store of package retry cannot
+// do this, because it wraps the mirror and never sees those calls.
 type Retrier struct {
-	Clock   local.Waiter
-	Backoff objectstore.Backoff
-	Random  func() float64
-	Max     objectstore.Retries
-	Shrink  func(n int) int // gives up idle open files
-	Retried func(err error) // called before every retry
+	Clock          local.Clock
+	Backoff        objectstore.Backoff
+	Random         func() float64
+	MaxRetries     objectstore.Retries
+	CloseIdleFiles func(n int) int // closes up to n idle files, to free descriptors
+	OnRetry        func(err error) // called before every retry
 }
 
-// AtMost returns a retrier that makes no more than n retries.
-func (r *Retrier) AtMost(n int) *Retrier {
+// WithMaxRetries returns a copy of r that makes at most n retries. It keeps a lower limit of r.
+func (r *Retrier) WithMaxRetries(n int) *Retrier {
 	bounded := *r
-	if bounded.Max.Allow(n) {
-		bounded.Max = objectstore.Retries(n)
+	if bounded.MaxRetries.Allow(n) {
+		bounded.MaxRetries = objectstore.Retries(n)
 	}
 	return &bounded
 }
 
-// Wait waits before retry number *n of a call that failed with err, and counts it. It
-// returns the error to report instead when there is to be none.
+// Wait sleeps before retry number *n of a call that failed with err, and increments *n. If the call must not be
+// retried, Wait returns the error to report.
 func (r *Retrier) Wait(ctx context.Context, n *int, err error) error {
 	delay, err := r.Delay(ctx, n, err)
 	if err != nil {
@@ -40,32 +40,33 @@ func (r *Retrier) Wait(ctx context.Context, n *int, err error) error {
 	return r.Clock.Sleep(ctx, delay)
 }
 
-// Delay is Wait for a caller that sleeps by itself.
+// Delay is like Wait, but returns the backoff duration instead of sleeping.
 func (r *Retrier) Delay(ctx context.Context, n *int, err error) (time.Duration, error) {
 	if ended := ctx.Err(); ended != nil {
 		return 0, ended
 	}
 	tooMany := local.IsTooManyFiles(err)
-	renewable := errors.Is(err, objectstore.ErrUnauthenticated) && *n < credentialRetries && r.Max.Allow(*n)
+	renewable := errors.Is(err, objectstore.ErrUnauthenticated) && *n < maxCredentialRetries && r.MaxRetries.Allow(*n)
 	if !tooMany && !renewable && !objectstore.IsTransient(err) || objectstore.IsNonRetryable(err) {
 		return 0, err
 	}
-	if !r.Max.Allow(*n) {
+	if !r.MaxRetries.Allow(*n) {
 		return 0, objectstore.NonRetryable(fmt.Errorf("gave up after %d retries: %w", *n, err))
 	}
 	if tooMany {
-		// The remote's connections need descriptors that idle files hold.
-		r.Shrink(fileShare)
+		// Close idle local files, so that connections to the remote can use their descriptors.
+		r.CloseIdleFiles(idleFilesToClose)
 	}
 	delay := max(r.Backoff.Delay(*n, r.Random()), objectstore.RetryAfter(err), time.Millisecond)
 	*n++
-	r.Retried(err)
+	r.OnRetry(err)
 	return delay, nil
 }
 
-// fileShare is how many idle files are closed when the remote runs out of descriptors.
-const fileShare = 8
+// idleFilesToClose is how many idle files are closed when a remote call fails for lack of file descriptors.
+const idleFilesToClose = 8
 
-// credentialRetries is how often a call with refused credentials is repeated: a token may have
-// expired on the way, and the next call has a new one. Wrong ones must still be reported.
-const credentialRetries = 2
+// maxCredentialRetries is how often a call is retried after the remote has rejected its credentials. A token may
+// have expired in transit, and the retry uses a fresh token. The limit is low, since wrong credentials must still
+// be reported.
+const maxCredentialRetries = 2

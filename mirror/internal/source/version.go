@@ -7,13 +7,14 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// ErrReplaced says that the remote no longer has the version that a read or a download began with.
+// ErrReplaced reports that the object version which a read or download began with has been overwritten or deleted.
 var ErrReplaced = errors.New("the object was replaced or deleted while it was read")
 
-// IsStrong reports whether an ETag stands for exactly one sequence of bytes.
-func IsStrong(etag string) bool { return etag != "" && !strings.HasPrefix(etag, "W/") }
+// IsStrongETag reports whether etag is neither empty nor weak, and so identifies exactly one sequence of bytes.
+func IsStrongETag(etag string) bool { return etag != "" && !strings.HasPrefix(etag, "W/") }
 
-// SameVersion reports whether bytes of the two may be put together.
+// SameVersion reports whether a and b describe the same object version, so that bytes read under each may be
+// combined.
 func SameVersion(a, b objectstore.ObjectMeta) bool {
 	return a.ETag == b.ETag && a.Size == b.Size && (a.ETag != "" || a.LastModified.Equal(b.LastModified))
 }
@@ -24,8 +25,8 @@ func Differs(a, b objectstore.ObjectMeta) bool {
 		a.Version != "" && b.Version != "" && a.Version != b.Version
 }
 
-// IsChanged reports whether a ranged GET under If-Match says that the object is
-// not the one that the download began with.
-func IsChanged(err error) bool {
+// IsObjectChanged reports whether the error of a ranged GET with If-Match shows that the object has changed since
+// the download began.
+func IsObjectChanged(err error) bool {
 	return errors.Is(err, objectstore.ErrPrecondition) || errors.Is(err, objectstore.ErrInvalidRange)
 }

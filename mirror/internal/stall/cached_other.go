@@ -4,5 +4,5 @@ package stall
 
 import "github.com/stardustdb/stardust/mirror/vfs"
 
-// readCached reads nothing: only Linux can say that a read would not wait.
+// readCached reads nothing on this platform: only Linux offers a file read that is guaranteed not to block.
 func readCached(vfs.File, []byte, int64) int { return 0 }

@@ -13,43 +13,42 @@ import (
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
-// closeLimits is how many times its limit AwaitPutOff waits.
-const closeLimits = 5
+// deferredWaitFactor is how long AwaitDeferred waits, as a multiple of the disk timeout.
+const deferredWaitFactor = 5
 
-// FS is a vfs.FS whose calls fail with ErrStalled instead of waiting long. MkdirAll and Lock, and a
-// List that has begun, wait as long as it takes: only background work calls them. It may be used
-// concurrently.
+// FS is a vfs.FS whose calls fail with ErrStalled instead of blocking for long. MkdirAll, Lock and a List that has
+// already begun have no timeout, since only background work calls them. FS may be used concurrently.
 type FS struct {
 	vfs.FS
-	limit, patience time.Duration
-	reads, changes  *lane
-	buffers         sync.Pool                 // of *[bufferSize]byte
-	queued          atomic.Int64              // buffers in the queues of all writers
-	overdue         atomic.Int64              // copies that have trailed for longer than patience
-	working         sync.Map                  // has a channel for each work in the background, which is closed at its end
-	excess          atomic.Int64              // a time.Duration; see noteWrite
-	slowAt          atomic.Pointer[time.Time] // when that last reached the patience
+	timeout, maxCopyDelay time.Duration
+	reads, changes        *callRunner
+	buffers               sync.Pool                 // of *[bufferSize]byte
+	queuedBuffers         atomic.Int64              // buffers in the queues of all writers
+	overdueCopies         atomic.Int64              // copies still not stored after maxCopyDelay
+	backgroundJobs        sync.Map                  // one key per background job: a channel closed at its end
+	excessWriteTime       atomic.Int64              // time.Duration by which writes have exceeded their allowance
+	lastSlowAt            atomic.Pointer[time.Time] // when excessWriteTime last reached maxCopyDelay
 }
 
-// New returns a file system that waits for each call of inner for at most limit. A transfer waits for
-// its copy for patience; zero means as long as the disk answers.
-func New(inner vfs.FS, limit, patience time.Duration, logger *slog.Logger) *FS {
-	f := &FS{FS: inner, limit: limit, patience: patience, reads: newLane("reads", logger), changes: newLane("changes", logger)}
+// New returns a file system that waits at most timeout for each call to inner. maxCopyDelay is how long a transfer
+// waits for its local copy to be stored. Zero means that the transfer waits as long as the disk keeps responding.
+func New(inner vfs.FS, timeout, maxCopyDelay time.Duration, logger *slog.Logger) *FS {
+	f := &FS{FS: inner, timeout: timeout, maxCopyDelay: maxCopyDelay, reads: newCallRunner("reads", logger), changes: newCallRunner("changes", logger)}
 	f.buffers.New = func() any { return new([bufferSize]byte) }
 	return f
 }
 
-// AwaitPutOff waits a few times the limit for the calls that were put off, and reports whether they
-// were made. f may be nil.
-func (f *FS) AwaitPutOff() bool {
-	if f == nil || f.changes.countPutOff() == 0 {
+// AwaitDeferred waits until the deferred calls have run, but no longer than deferredWaitFactor disk timeouts. It
+// reports whether they have run. f may be nil.
+func (f *FS) AwaitDeferred() bool {
+	if f == nil || f.changes.countDeferred() == 0 {
 		return true
 	}
-	for range closeLimits * ticks {
+	for range deferredWaitFactor * ticksPerTimeout {
 		if !f.changes.isStalled() {
 			return true
 		}
-		<-time.After(f.limit / ticks)
+		<-time.After(f.timeout / ticksPerTimeout)
 	}
 	return false
 }
@@ -62,46 +61,48 @@ func (f *FS) Err() error {
 	return nil
 }
 
-// Last makes a call that must follow all changes, even late ones. It returns nil if the call is put
-// off. f may be nil.
-func (f *FS) Last(call func() error) error {
+// RunAfterChanges runs call after all earlier changes to the disk, even those that have timed out. If the disk is
+// stalled or call times out, it returns nil, and call finishes later. f may be nil.
+func (f *FS) RunAfterChanges(call func() error) error {
 	if f == nil {
 		return call()
 	}
-	return f.changes.runOrPutOff(f.limit, call)
+	return f.changes.runOrDefer(f.timeout, call)
 }
 
-func stalled(op, name string) error { return &fs.PathError{Op: op, Path: name, Err: ErrStalled} }
+func stalledError(op, name string) error { return &fs.PathError{Op: op, Path: name, Err: ErrStalled} }
 
-// Open implements vfs.FS. The File is no vfs.OSFile: the kernel would wait without a limit.
+// Open implements vfs.FS. The returned File is not a vfs.OSFile, because a caller that used the descriptor directly
+// would bypass the timeout.
 func (f *FS) Open(name string) (vfs.File, error) { return f.open(name, new(atomic.Int64)) }
 
-// open opens a file whose slow reads are counted in slow.
-func (f *FS) open(name string, slow *atomic.Int64) (vfs.File, error) {
+// open opens a file, which adds the duration of its slow reads to slowReadTime.
+func (f *FS) open(name string, slowReadTime *atomic.Int64) (vfs.File, error) {
 	var opened vfs.File
 	var err error
 	undo := func() {
 		if err == nil {
-			_ = opened.Close() // it was not read
+			_ = opened.Close() // the file was never read
 		}
 	}
-	if !f.reads.run(f.limit, func() { opened, err = f.FS.Open(name) }, undo) {
-		return nil, stalled("open", name)
+	if !f.reads.run(f.timeout, func() { opened, err = f.FS.Open(name) }, undo) {
+		return nil, stalledError("open", name)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &file{fs: f, name: name, inner: opened, slow: slow}, nil
+	return &file{fs: f, name: name, inner: opened, slowReadTime: slowReadTime}, nil
 }
 
-// Create implements vfs.FS. If that takes long, the Writer queues bytes for a file that is yet to be made.
+// Create implements vfs.FS. If creating the file is slow, Create returns early, and the Writer queues bytes until
+// the file exists.
 func (f *FS) Create(name string) (vfs.Writer, error) {
-	// A disk that cannot be read is not worth a second wait.
+	// Fail at once if even just reads are stalled, so that a request does not wait for a second timeout.
 	if f.Err() != nil {
-		return nil, stalled("create", name)
+		return nil, stalledError("create", name)
 	}
-	w := &Writer{file: file{fs: f, name: name, slow: new(atomic.Int64)}, moved: make(chan struct{}), created: make(chan struct{})}
-	wait := f.Background(func() {
+	w := &Writer{file: file{fs: f, name: name, slowReadTime: new(atomic.Int64)}, progress: make(chan struct{}), created: make(chan struct{})}
+	wait := f.RunInBackground(func() {
 		w.w, w.createErr = f.create(name)
 		w.inner = w.w
 		close(w.created)
@@ -117,41 +118,43 @@ func (f *FS) Create(name string) (vfs.Writer, error) {
 	return w, nil
 }
 
+// create creates a file, with a timeout. If the file appears after the timeout, it is removed again.
 func (f *FS) create(name string) (vfs.Writer, error) {
 	var made vfs.Writer
 	var err error
 	undo := func() {
 		if err == nil {
-			_ = errors.Join(made.Close(), f.FS.Remove(name)) // the next startup tries again
+			_ = errors.Join(made.Close(), f.FS.Remove(name)) // the next startup retries a failed removal
 		}
 	}
-	if !f.changes.run(f.limit, func() { made, err = f.FS.Create(name) }, undo) {
+	if !f.changes.run(f.timeout, func() { made, err = f.FS.Create(name) }, undo) {
 		return nil, fmt.Errorf("create %s: %w", name, ErrNotCreated)
 	}
 	return made, err
 }
 
-// Rename implements vfs.FS. After ErrStalled it may still happen.
+// Rename implements vfs.FS. The rename may still take effect after ErrStalled was returned.
 func (f *FS) Rename(from, to string) error {
 	var err error
-	if !f.changes.run(f.limit, func() { err = f.FS.Rename(from, to) }, nil) {
-		return stalled("rename", to)
+	if !f.changes.run(f.timeout, func() { err = f.FS.Rename(from, to) }, nil) {
+		return stalledError("rename", to)
 	}
 	return err
 }
 
-// Remove implements vfs.FS. It returns nil if the removal is late or put off.
+// Remove implements vfs.FS. It returns nil if the removal has timed out or is deferred, since the removal will
+// still happen. It fails with ErrStalled once maxDeferredCalls calls are deferred.
 func (f *FS) Remove(name string) error {
-	if f.changes.countPutOff() >= maxPutOff {
-		return stalled("remove", name)
+	if f.changes.countDeferred() >= maxDeferredCalls {
+		return stalledError("remove", name)
 	}
-	return f.Last(func() error { return f.FS.Remove(name) })
+	return f.RunAfterChanges(func() error { return f.FS.Remove(name) })
 }
 
 // List implements vfs.FS.
 func (f *FS) List(dir string) iter.Seq2[vfs.DirEntry, error] {
 	if f.reads.isStalled() {
-		return func(yield func(vfs.DirEntry, error) bool) { yield(vfs.DirEntry{}, stalled("list", dir)) }
+		return func(yield func(vfs.DirEntry, error) bool) { yield(vfs.DirEntry{}, stalledError("list", dir)) }
 	}
 	return f.FS.List(dir)
 }

@@ -9,69 +9,76 @@ import (
 	"time"
 )
 
-// ErrStalled says that the disk has not answered in time, to this call or to one before it.
+// ErrStalled reports that this disk call has timed out, or that an earlier call has timed out and is still running.
 var ErrStalled = errors.New("the disk does not answer")
 
-// ErrBehind says that a copy is given up because the disk is slower than its transfer. It matches ErrStalled.
-var ErrBehind = fmt.Errorf("%w fast enough", ErrStalled)
+// ErrTooSlow reports that a local copy was abandoned because the disk is slower than the network transfer. It
+// matches ErrStalled.
+var ErrTooSlow = fmt.Errorf("%w fast enough", ErrStalled)
 
-// ErrNotCreated is the ErrStalled of a file whose creation was late. No later write to it succeeds.
+// ErrNotCreated reports that the creation of a file has timed out. All later writes to that file fail. It matches
+// ErrStalled.
 var ErrNotCreated = fmt.Errorf("%w to a new file", ErrStalled)
 
 const (
-	// ticks is in how many steps a limit is counted. A process that was suspended has missed only one,
-	// so it does not take that for a stall.
-	ticks = 8
-	// maxCalls bounds the calls that run in a lane at a time.
-	maxCalls = 64
-	// maxPutOff bounds the removals that are put off.
-	maxPutOff = 100_000
+	// ticksPerTimeout is the number of ticker steps in which a timeout is measured. A process that was suspended
+	// counts only one tick for the whole suspension, so it does not mistake that for a disk stall.
+	ticksPerTimeout = 8
+	// maxConcurrentCalls limits how many disk calls one callRunner runs at a time.
+	maxConcurrentCalls = 64
+	// maxDeferredCalls limits how many removals can be deferred during a stall.
+	maxDeferredCalls = 100_000
 )
 
-// lane runs calls of one kind: reads, or changes. It may be used concurrently.
-type lane struct {
-	kind   string
-	logger *slog.Logger
-	slots  chan struct{} // has an element for each call that runs
+// callRunner runs disk calls of one kind, either reads or changes, with a timeout. It is stalled while any call is
+// late, that is, still running after its timeout. It may be used concurrently.
+type callRunner struct {
+	kindName string
+	logger   *slog.Logger
+	slots    chan struct{} // semaphore with one element for each running call
 
-	mu     sync.Mutex
-	late   atomic.Int32 // changed under mu; whoever runs putOff counts as one
-	putOff []func()
-	stall  atomic.Pointer[chan struct{}] // changed under mu; closed while any call is late
+	mu sync.Mutex
+	// lateCalls counts the calls that are still running after their timeout. The goroutine that runs the deferred
+	// calls counts as one. It is modified under mu.
+	lateCalls atomic.Int32
+	// deferred holds the calls to run once all late calls have returned.
+	deferred []func()
+	// stallSignal points to a channel that is closed while any call is late. It is modified under mu.
+	stallSignal atomic.Pointer[chan struct{}]
 }
 
-func newLane(kind string, logger *slog.Logger) *lane {
-	l := &lane{kind: kind, logger: logger, slots: make(chan struct{}, maxCalls)}
-	l.stall.Store(new(make(chan struct{})))
+func newCallRunner(kind string, logger *slog.Logger) *callRunner {
+	l := &callRunner{kindName: kind, logger: logger, slots: make(chan struct{}, maxConcurrentCalls)}
+	l.stallSignal.Store(new(make(chan struct{})))
 	return l
 }
 
-func (l *lane) isStalled() bool { return l.late.Load() > 0 }
+func (l *callRunner) isStalled() bool { return l.lateCalls.Load() > 0 }
 
-// run makes a call, and reports whether it has returned within a limit. If not, the call is either
-// never made, or followed by undo, which may be nil.
-func (l *lane) run(limit time.Duration, call, undo func()) bool {
+// run runs call on another goroutine, and reports whether call returned within timeout. If not, call either never
+// starts, or is followed by undo when it returns. undo may be nil.
+func (l *callRunner) run(timeout time.Duration, call, undo func()) bool {
 	if l.isStalled() {
 		return false
 	}
 	done := make(chan struct{})
-	var settled atomic.Bool // by the call or by its caller, whoever comes first
+	var isDecided atomic.Bool // set when the call returns or times out, whichever is first
 	work := func() {
 		call()
 		<-l.slots
-		if settled.CompareAndSwap(false, true) {
+		if isDecided.CompareAndSwap(false, true) {
 			close(done)
 			return
 		}
 		if undo != nil {
 			undo()
 		}
-		l.catchUp()
+		l.finishLateCall()
 	}
-	ticker := time.NewTicker(max(limit/ticks, 1))
+	ticker := time.NewTicker(max(timeout/ticksPerTimeout, 1))
 	defer ticker.Stop()
-	slots, stall := l.slots, *l.stall.Load() // slots is nil once the call has begun
-	for left := ticks; left > 0; {
+	slots, stall := l.slots, *l.stallSignal.Load() // slots is nil once the call has begun
+	for left := ticksPerTimeout; left > 0; {
 		select {
 		case slots <- struct{}{}:
 			slots = nil
@@ -84,71 +91,74 @@ func (l *lane) run(limit time.Duration, call, undo func()) bool {
 			left--
 		}
 	}
-	return slots == nil && !l.giveUp(&settled)
+	return slots == nil && !l.markLate(&isDecided)
 }
 
-// giveUp counts a call as late, unless it has just returned.
-func (l *lane) giveUp(settled *atomic.Bool) bool {
+// markLate counts a timed-out call as late, and returns true. It returns false if the call has just returned.
+func (l *callRunner) markLate(isDecided *atomic.Bool) bool {
 	l.mu.Lock()
-	late := settled.CompareAndSwap(false, true)
-	first := late && l.addLate()
+	late := isDecided.CompareAndSwap(false, true)
+	first := late && l.addLateCall()
 	l.mu.Unlock()
 	if first {
-		l.logger.Warn("the disk does not answer; going on without it", "calls", l.kind)
+		l.logger.Warn("the disk does not answer; going on without it", "calls", l.kindName)
 	}
 	return late
 }
 
-// addLate counts a late call, and reports whether that begins a stall. l.mu is held.
-func (l *lane) addLate() bool {
-	first := l.late.Add(1) == 1
+// addLateCall increments lateCalls, and reports whether this begins a stall. l.mu is held.
+func (l *callRunner) addLateCall() bool {
+	first := l.lateCalls.Add(1) == 1
 	if first {
-		close(*l.stall.Load())
+		close(*l.stallSignal.Load())
 	}
 	return first
 }
 
-// catchUp follows a late call. After the last one it does what was put off, and ends the stall.
-func (l *lane) catchUp() {
+// finishLateCall is called when a late call has returned. After the last late call, it runs the deferred calls and
+// ends the stall.
+func (l *callRunner) finishLateCall() {
 	l.mu.Lock()
-	for l.late.Load() == 1 && len(l.putOff) > 0 {
-		next := l.putOff[0]
-		l.putOff = l.putOff[1:]
+	for l.lateCalls.Load() == 1 && len(l.deferred) > 0 {
+		next := l.deferred[0]
+		l.deferred = l.deferred[1:]
 		l.mu.Unlock()
 		next()
 		l.mu.Lock()
 	}
-	over := l.late.Load() == 1
-	if over {
-		l.putOff = nil
-		l.stall.Store(new(make(chan struct{})))
+	hasStallEnded := l.lateCalls.Load() == 1
+	if hasStallEnded {
+		l.deferred = nil
+		l.stallSignal.Store(new(make(chan struct{})))
 	}
-	l.late.Add(-1)
+	l.lateCalls.Add(-1)
 	l.mu.Unlock()
-	if over {
-		l.logger.Warn("the disk answers again", "calls", l.kind)
+	if hasStallEnded {
+		l.logger.Warn("the disk answers again", "calls", l.kindName)
 	}
 }
 
-// runOrPutOff makes a call that must not be left out. It returns nil if the call is late or put off.
-func (l *lane) runOrPutOff(limit time.Duration, call func() error) error {
+// runOrDefer runs a call that must not be skipped. If the disk is stalled or the call times out, runOrDefer returns
+// nil, and the call still runs exactly once.
+func (l *callRunner) runOrDefer(timeout time.Duration, call func() error) error {
 	once := sync.OnceValue(call)
-	if l.run(limit, func() { _ = once() }, nil) {
+	if l.run(timeout, func() { _ = once() }, nil) {
 		return once()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.putOff = append(l.putOff, func() { _ = once() }) // what a failure leaves is found by a scan or at startup
-	if !l.isStalled() {                                // it has just ended, or all slots were taken
-		l.addLate()
-		go l.catchUp()
+	// The error is ignored. A scan or the next startup finds the files that a failed call leaves behind.
+	l.deferred = append(l.deferred, func() { _ = once() })
+	if !l.isStalled() { // the stall has just ended, or all slots were taken
+		l.addLateCall()
+		go l.finishLateCall()
 	}
 	return nil
 }
 
-// countPutOff returns how many calls are put off.
-func (l *lane) countPutOff() int {
+// countDeferred returns how many calls are waiting for the end of the stall.
+func (l *callRunner) countDeferred() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.putOff)
+	return len(l.deferred)
 }

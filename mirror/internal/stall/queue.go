@@ -11,69 +11,71 @@ import (
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
-// The bounds of the queues, in buffers. A file may have leastQueued even while others have taken maxQueued.
+// Limits of the write queues, in buffers. Each file may always queue minQueuedPerFile buffers, even when all files
+// together have reached maxQueuedTotal.
 const (
-	leastQueued   = 2
-	maxQueuedEach = 32
-	maxQueued     = 128
+	minQueuedPerFile = 2
+	maxQueuedPerFile = 32
+	maxQueuedTotal   = 128
 )
 
-// piece is some bytes that wait for the disk.
-type piece struct {
+// queuedWrite is a run of bytes that waits to be written at the file offset off.
+type queuedWrite struct {
 	buffer *[bufferSize]byte
-	data   []byte // in buffer; it may grow while its start is being written
+	data   []byte // a slice of buffer; may grow while its start is being written
 	off    int64
 }
 
-func (p *piece) end() int64 { return p.off + int64(len(p.data)) }
+func (p *queuedWrite) end() int64 { return p.off + int64(len(p.data)) }
 
-// Writer is the vfs.Writer of an FS. Its writes go into a bounded queue, which the disk follows. So a
-// later call returns their errors, Finish at the latest. Reads see what is queued.
+// Writer is the vfs.Writer that [FS.Create] returns. It puts writes into a bounded queue, which a goroutine writes
+// to the disk. A write error is therefore returned by a later call, at the latest by Finish. Reads see the queued
+// bytes.
 type Writer struct {
 	file
-	created   chan struct{} // closed when file.inner and the next two are set
+	created   chan struct{} // closed when file.inner, w and createErr are set
 	w         vfs.Writer
 	createErr error
 
-	mu       sync.Mutex
-	queue    []*piece      // the oldest first; none overlaps another
-	draining bool          // a goroutine writes the queue
-	moved    chan struct{} // closed when that has written a piece, or has failed
-	err      error         // why it has failed
-	full     bool          // a write has found no room since the last piece
-	heldUp   time.Duration // how long the disk has worked on a full queue, since that was last empty
+	mu            sync.Mutex
+	queue         []*queuedWrite // oldest first; no two writes overlap
+	isDraining    bool           // a goroutine is writing the queue to the disk
+	progress      chan struct{}  // closed and replaced after each attempted disk write
+	err           error          // the error of a disk write, or fs.ErrClosed after Close
+	wasQueueFull  bool           // a caller has found the queue full since the last disk write
+	queueFullTime time.Duration  // disk time spent on a full queue since the queue was last empty
 }
 
-// WriteAt implements io.WriterAt. It waits only for room in the queue. After ErrStalled the bytes may
-// still be written.
+// WriteAt implements io.WriterAt. It waits only for free capacity in the queue, not for the disk write. The bytes
+// may still reach the disk after ErrStalled was returned.
 func (w *Writer) WriteAt(p []byte, off int64) (done int, err error) {
 	for done < len(p) && err == nil {
-		err = w.await(context.Background(), func() bool {
+		err = w.drainUntil(context.Background(), func() bool {
 			n := w.enqueue(p[done:min(len(p), done+bufferSize)], off+int64(done))
 			done += n
-			w.full = w.full || n == 0
+			w.wasQueueFull = w.wasQueueFull || n == 0
 			return n > 0
 		})
 	}
 	return done, err
 }
 
-// enqueue queues the first bytes of p, and returns how many. That is none if the queue is full, or has
-// other bytes for their place. w.mu is held.
+// enqueue queues a prefix of p, and returns its length. It returns 0 if the queue is full, or already holds bytes
+// for an overlapping file range. w.mu is held.
 func (w *Writer) enqueue(p []byte, off int64) int {
 	end := off + int64(len(p))
-	if slices.ContainsFunc(w.queue, func(x *piece) bool { return x.off < end && off < x.end() }) {
+	if slices.ContainsFunc(w.queue, func(x *queuedWrite) bool { return x.off < end && off < x.end() }) {
 		return 0
 	}
-	i := slices.IndexFunc(w.queue, func(x *piece) bool { return x.end() == off && len(x.data) < cap(x.data) })
+	i := slices.IndexFunc(w.queue, func(x *queuedWrite) bool { return x.end() == off && len(x.data) < cap(x.data) })
 	if i < 0 {
 		i = len(w.queue)
-		if !w.hasRoom() {
+		if !w.hasCapacity() {
 			return 0
 		}
 		buffer := w.fs.buffers.Get().(*[bufferSize]byte)
-		w.queue = append(w.queue, &piece{buffer, buffer[:0], off})
-		w.fs.queued.Add(1)
+		w.queue = append(w.queue, &queuedWrite{buffer, buffer[:0], off})
+		w.fs.queuedBuffers.Add(1)
 	}
 	x := w.queue[i]
 	n := min(len(p), cap(x.data)-len(x.data))
@@ -81,15 +83,15 @@ func (w *Writer) enqueue(p []byte, off int64) int {
 	return n
 }
 
-// hasRoom reports whether the queue may take another buffer. w.mu is held.
-func (w *Writer) hasRoom() bool {
-	withinBounds := len(w.queue) < maxQueuedEach && w.fs.queued.Load() < maxQueued
-	return withinBounds || len(w.queue) < leastQueued
+// hasCapacity reports whether the queue may take another buffer. w.mu is held.
+func (w *Writer) hasCapacity() bool {
+	withinBounds := len(w.queue) < maxQueuedPerFile && w.fs.queuedBuffers.Load() < maxQueuedTotal
+	return withinBounds || len(w.queue) < minQueuedPerFile
 }
 
-// await has the queue written, until a step succeeds. The step runs under w.mu. The error is that of a
-// write, or the cause of ctx's end.
-func (w *Writer) await(ctx context.Context, step func() bool) error {
+// drainUntil keeps the queue draining to the disk until step returns true. step runs with w.mu held. The error is a
+// disk write's error, or context.Cause(ctx).
+func (w *Writer) drainUntil(ctx context.Context, step func() bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for {
@@ -97,14 +99,14 @@ func (w *Writer) await(ctx context.Context, step func() bool) error {
 			return err
 		}
 		done := step()
-		if len(w.queue) > 0 && !w.draining {
-			w.draining = true
+		if len(w.queue) > 0 && !w.isDraining {
+			w.isDraining = true
 			go w.drain()
 		}
 		if done {
 			return nil
 		}
-		moved := w.moved
+		moved := w.progress
 		w.mu.Unlock()
 		select {
 		case <-moved:
@@ -116,19 +118,21 @@ func (w *Writer) await(ctx context.Context, step func() bool) error {
 	}
 }
 
-// takeError returns why the queue cannot be written now. After a stall it is tried again. w.mu is held.
+// takeError returns the error that currently prevents writing the queue, or nil. It clears a stored stall error, so
+// that the write is retried later. w.mu is held.
 func (w *Writer) takeError() error {
 	err := w.err
 	if errors.Is(err, ErrStalled) {
 		w.err = nil
 	}
 	if err == nil && w.fs.changes.isStalled() {
-		return stalled("write", w.name)
+		return stalledError("write", w.name)
 	}
 	return err
 }
 
-// drain writes the queue until it is empty, or a write fails. A piece stays in it until it is written.
+// drain writes the queue to the disk until the queue is empty or a write fails. Bytes remain in the queue until
+// they are written.
 func (w *Writer) drain() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -138,26 +142,26 @@ func (w *Writer) drain() {
 		took, err := w.write(first)
 		w.mu.Lock()
 		switch {
-		case w.err != nil: // it was closed
+		case w.err != nil: // the Writer was closed during the write
 		case err != nil:
 			w.err = err
 		default:
 			w.dequeue(len(first.data), took)
 		}
-		close(w.moved)
-		w.moved = make(chan struct{})
+		close(w.progress)
+		w.progress = make(chan struct{})
 	}
-	w.draining = false
+	w.isDraining = false
 }
 
-// write writes a piece, and returns how long the disk itself took.
-func (w *Writer) write(x piece) (time.Duration, error) {
+// write writes x to the disk, and returns the duration of the disk call alone.
+func (w *Writer) write(x queuedWrite) (time.Duration, error) {
 	var took time.Duration
-	err := w.change("write", func() error {
-		began := time.Now() //nolint:forbidigo // how long it takes, whatever the time is
+	err := w.runChange("write", func() error {
+		began := time.Now() //nolint:forbidigo // measures real elapsed time, not the mirror's clock
 		_, err := w.w.WriteAt(x.data, x.off)
 		took = time.Since(began)
-		w.fs.noteWrite(began, took)
+		w.fs.recordWriteTime(began, took)
 		return err
 	})
 	if err != nil {
@@ -166,44 +170,45 @@ func (w *Writer) write(x piece) (time.Duration, error) {
 	return took, nil
 }
 
-// dequeue takes the first n bytes out of the queue, whose write took a time. w.mu is held.
+// dequeue removes the first n bytes from the queue after they were written. took is the duration of that disk
+// write. w.mu is held.
 func (w *Writer) dequeue(n int, took time.Duration) {
 	first := w.queue[0]
 	first.data, first.off = first.data[n:], first.off+int64(n)
 	if len(first.data) == 0 {
 		w.queue = slices.Delete(w.queue, 0, 1)
-		w.fs.queued.Add(-1)
+		w.fs.queuedBuffers.Add(-1)
 		w.fs.buffers.Put(first.buffer)
 	}
 	switch {
 	case len(w.queue) == 0:
-		w.heldUp = 0
-	case w.full:
-		w.heldUp += took
+		w.queueFullTime = 0
+	case w.wasQueueFull:
+		w.queueFullTime += took
 	}
-	w.full = false
+	w.wasQueueFull = false
 }
 
-// IsBehind waits for room in the queue, and reports whether that has stayed full for the patience of the
-// FS. While other copies are overdue, it is enough that it has been full.
-func (w *Writer) IsBehind() (behind bool) {
-	if !w.fs.Trails() {
+// IsTooSlow waits for free capacity in the queue, and reports whether the queue has been full for maxCopyDelay.
+// While other copies are overdue, any time spent on a full queue counts as too slow.
+func (w *Writer) IsTooSlow() (behind bool) {
+	if !w.fs.IsAsync() {
 		return false
 	}
-	ctx, cancel := context.WithTimeoutCause(context.Background(), w.fs.patience, ErrBehind)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), w.fs.maxCopyDelay, ErrTooSlow)
 	defer cancel()
-	err := w.await(ctx, func() bool {
-		heldUpToo := w.heldUp > 0 && w.fs.overdue.Load() > 0
-		behind = heldUpToo || w.heldUp >= w.fs.patience
-		w.full = w.full || !w.hasRoom()
-		return behind || w.hasRoom()
+	err := w.drainUntil(ctx, func() bool {
+		isAlsoDelayed := w.queueFullTime > 0 && w.fs.overdueCopies.Load() > 0
+		behind = isAlsoDelayed || w.queueFullTime >= w.fs.maxCopyDelay
+		w.wasQueueFull = w.wasQueueFull || !w.hasCapacity()
+		return behind || w.hasCapacity()
 	})
-	return behind || errors.Is(err, ErrBehind) // the next write meets any other error
+	return behind || errors.Is(err, ErrTooSlow) // the next write reports any other error
 }
 
-// Flush waits until the queue is written. The error is that of a write, or the cause of ctx's end.
+// Flush waits until all queued bytes are written. The error is a disk write's error, or context.Cause(ctx).
 func (w *Writer) Flush(ctx context.Context) error {
-	return w.await(ctx, func() bool { return len(w.queue) == 0 })
+	return w.drainUntil(ctx, func() bool { return len(w.queue) == 0 })
 }
 
 // ReadAt implements io.ReaderAt.
@@ -223,11 +228,12 @@ func (w *Writer) ReadAt(p []byte, off int64) (done int, err error) {
 	return done, err
 }
 
-// Reopen opens the flushed file for reads that outlast the Writer. The slow reads of both share one
-// limit. Its errors are those of [FS.Open].
-func (w *Writer) Reopen() (vfs.File, error) { return w.fs.open(w.name, w.slow) }
+// Reopen opens a second handle of the flushed file, for reads that outlive the Writer. Slow reads through both
+// handles share one timeout. It returns the errors of [FS.Open].
+func (w *Writer) Reopen() (vfs.File, error) { return w.fs.open(w.name, w.slowReadTime) }
 
-// readQueued reads the first bytes of p if they are queued. Otherwise it returns how many are not.
+// readQueued copies a prefix of p from the queue if the byte at off is queued. Otherwise it returns the length of
+// the prefix that is not queued, and so must be read from the disk.
 func (w *Writer) readQueued(p []byte, off int64) (n int, queued bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -243,15 +249,15 @@ func (w *Writer) readQueued(p []byte, off int64) (n int, queued bool) {
 	return int(unqueued), false
 }
 
-// change makes a call that changes the file.
-func (w *Writer) change(op string, call func() error) error {
+// runChange waits until the file is created, and then runs a call that modifies the file, with a timeout.
+func (w *Writer) runChange(op string, call func() error) error {
 	<-w.created
 	err := w.createErr
 	if err != nil {
 		return err
 	}
-	if !w.fs.changes.run(w.fs.limit, func() { err = call() }, nil) {
-		return stalled(op, w.name)
+	if !w.fs.changes.run(w.fs.timeout, func() { err = call() }, nil) {
+		return stalledError(op, w.name)
 	}
 	return err
 }
@@ -261,12 +267,12 @@ func (w *Writer) Truncate(size int64) error {
 	if err := w.Flush(context.Background()); err != nil {
 		return err
 	}
-	return w.change("truncate", func() error { return w.w.Truncate(size) })
+	return w.runChange("truncate", func() error { return w.w.Truncate(size) })
 }
 
 // Allocate implements vfs.Allocator.
 func (w *Writer) Allocate(size int64) error {
-	return w.change("allocate", func() error {
+	return w.runChange("allocate", func() error {
 		allocator, ok := w.w.(vfs.Allocator)
 		if !ok {
 			return errors.ErrUnsupported
@@ -281,7 +287,7 @@ func (w *Writer) Finish() (vfs.Info, error) {
 		return vfs.Info{}, err
 	}
 	var info vfs.Info
-	err := w.change("finish", func() (err error) {
+	err := w.runChange("finish", func() (err error) {
 		info, err = w.w.Finish()
 		return err
 	})
@@ -291,15 +297,16 @@ func (w *Writer) Finish() (vfs.Info, error) {
 	return info, nil
 }
 
-// Close implements vfs.Writer. It drops the queue. In a stall it is put off, to follow the late calls.
+// Close implements vfs.Writer. It discards the queued bytes. During a stall, closing the file is deferred until the
+// timed-out calls have returned.
 func (w *Writer) Close() error {
 	w.mu.Lock()
-	w.fs.queued.Add(-int64(len(w.queue)))
+	w.fs.queuedBuffers.Add(-int64(len(w.queue)))
 	w.queue, w.err = nil, &fs.PathError{Op: "write", Path: w.name, Err: fs.ErrClosed}
 	w.mu.Unlock()
 	<-w.created
 	if w.createErr != nil {
 		return nil
 	}
-	return w.fs.Last(w.w.Close)
+	return w.fs.RunAfterChanges(w.w.Close)
 }

@@ -26,7 +26,7 @@ func TestAQueuedFileReadsAsWrittenAndItsQueueIsBounded(t *testing.T) {
 			kit.Must(t, f.MkdirAll("/d"))
 			w, err := f.Create("/d/file")
 			kit.Must(t, err)
-			want := noise.Bytes(seed, (maxQueuedEach+2)*bufferSize)
+			want := noise.Bytes(seed, (maxQueuedPerFile+2)*bufferSize)
 			_, err = w.WriteAt(want, 0)
 			kit.Must(t, err)
 			random := rand.New(rand.NewPCG(seed, 0))
@@ -44,14 +44,14 @@ func TestAQueuedFileReadsAsWrittenAndItsQueueIsBounded(t *testing.T) {
 				got := make([]byte, to-from)
 				_, readErr := w.ReadAt(got, int64(from))
 				kit.Must(t, err, readErr)
-				if !bytes.Equal(got, want[from:to]) || f.queued.Load() > maxQueuedEach {
-					t.Fatalf("seed %d, step %d: other bytes, or %d buffers", seed, step, f.queued.Load())
+				if !bytes.Equal(got, want[from:to]) || f.queuedBuffers.Load() > maxQueuedPerFile {
+					t.Fatalf("seed %d, step %d: other bytes, or %d buffers", seed, step, f.queuedBuffers.Load())
 				}
 			}
 			_, err = w.Finish()
 			got, _ := disk.ReadFile("/d/file")
-			if err != nil || !bytes.Equal(got, want) || f.queued.Load() != 0 {
-				t.Errorf("seed %d: other bytes in the end, or %d buffers: %v", seed, f.queued.Load(), err)
+			if err != nil || !bytes.Equal(got, want) || f.queuedBuffers.Load() != 0 {
+				t.Errorf("seed %d: other bytes in the end, or %d buffers: %v", seed, f.queuedBuffers.Load(), err)
 			}
 		})
 	}

@@ -6,84 +6,89 @@ import (
 	"time"
 )
 
-// Trails reports whether work on the disk may outlast the call that has caused it. f may be nil.
-func (f *FS) Trails() bool { return f != nil && f.patience > 0 }
+// IsAsync reports whether disk work may continue after the request that caused it has returned. This is the case if
+// maxCopyDelay is set. f may be nil.
+func (f *FS) IsAsync() bool { return f != nil && f.maxCopyDelay > 0 }
 
-// Trail limits how long a finished transfer waits for the disk to store its copy. It calls leave when the wait
-// should end. That is after f.patience, when the copy becomes overdue, or at once while another copy is overdue.
-// The caller calls end once the copy is stored; leave does not run after that. f may be nil.
-func (f *FS) Trail(leave func()) (end func()) {
-	if !f.Trails() {
+// StartCopyTimer limits how long a finished transfer waits for the disk to store its local copy. It calls
+// stopWaiting after f.maxCopyDelay, when the copy becomes overdue, or at once if another copy is already overdue.
+// The caller calls end once the copy is stored. stopWaiting does not run after end has returned. f may be nil.
+func (f *FS) StartCopyTimer(stopWaiting func()) (end func()) {
+	if !f.IsAsync() {
 		return func() {}
 	}
-	leave = sync.OnceFunc(leave)
-	if f.overdue.Load() > 0 {
-		leave()
+	stopWaiting = sync.OnceFunc(stopWaiting)
+	if f.overdueCopies.Load() > 0 {
+		stopWaiting()
 	}
-	left := make(chan struct{})
-	timer := time.AfterFunc(f.patience, func() {
-		f.overdue.Add(1)
-		leave()
-		close(left)
+	timerDone := make(chan struct{})
+	timer := time.AfterFunc(f.maxCopyDelay, func() {
+		f.overdueCopies.Add(1)
+		stopWaiting()
+		close(timerDone)
 	})
 	return func() {
 		if !timer.Stop() {
-			<-left
-			f.overdue.Add(-1)
+			<-timerDone
+			f.overdueCopies.Add(-1)
 		}
 	}
 }
 
-// IsCrowded reports whether so many copies are overdue that no other should begin. f may be nil.
-func (f *FS) IsCrowded() bool { return f != nil && f.overdue.Load() >= maxCalls }
+// HasTooManyOverdue reports whether so many local copies are overdue that no new copy should be started. f may be
+// nil.
+func (f *FS) HasTooManyOverdue() bool {
+	return f != nil && f.overdueCopies.Load() >= maxConcurrentCalls
+}
 
-// Background does work on another goroutine if f trails, and else at once. A caller that would rather
-// see it done calls wait, which returns no later than [FS.Trail] allows. f may be nil.
-func (f *FS) Background(work func()) (wait func()) {
-	if !f.Trails() {
+// RunInBackground runs work on another goroutine if [FS.IsAsync] is true, and synchronously otherwise. The caller
+// may call wait, which returns when work is done or the timer of [FS.StartCopyTimer] has expired. f may be nil.
+func (f *FS) RunInBackground(work func()) (wait func()) {
+	if !f.IsAsync() {
 		work()
 		return func() {}
 	}
-	over, leave := context.WithCancel(context.Background())
-	end := f.Trail(leave)
+	waitCtx, stopWaiting := context.WithCancel(context.Background())
+	end := f.StartCopyTimer(stopWaiting)
 	done := make(chan struct{})
-	f.working.Store(done, nil)
+	f.backgroundJobs.Store(done, nil)
 	go func() {
 		work()
 		end()
-		leave()
-		f.working.Delete(done)
+		stopWaiting()
+		f.backgroundJobs.Delete(done)
 		close(done)
 	}()
-	return func() { <-over.Done() }
+	return func() { <-waitCtx.Done() }
 }
 
-// AwaitBackground waits for the work that Background has begun. f may be nil.
+// AwaitBackground waits for the jobs that RunInBackground has started. f may be nil.
 func (f *FS) AwaitBackground() {
 	if f == nil {
 		return
 	}
-	for done := range f.working.Range {
+	for done := range f.backgroundJobs.Range {
 		<-done.(chan struct{})
 	}
 }
 
-// IsSlow reports whether a copy is overdue, or is being written slowly. f may be nil.
+// IsSlow reports whether a local copy is overdue, or disk writes have recently been slow. f may be nil.
 func (f *FS) IsSlow() bool {
-	if !f.Trails() {
+	if !f.IsAsync() {
 		return false
 	}
-	at := f.slowAt.Load()
-	return f.overdue.Load() > 0 || (at != nil && time.Since(*at) < f.limit)
+	at := f.lastSlowAt.Load()
+	return f.overdueCopies.Load() > 0 || (at != nil && time.Since(*at) < f.timeout)
 }
 
-// noteWrite finds out whether the disk is slow. Each write is allowed the patience divided by the length of
-// a full queue. Slower writes add to the excess, and faster ones reduce it. The disk is slow once the
-// excess reaches the patience.
-func (f *FS) noteWrite(began time.Time, took time.Duration) {
-	excess := time.Duration(f.excess.Load()) + took - f.patience/maxQueuedEach
-	f.excess.Store(int64(min(max(excess, 0), f.patience))) // a lost update only delays the verdict
-	if excess >= f.patience {
-		f.slowAt.Store(new(began.Add(took)))
+// recordWriteTime updates the measurement behind IsSlow with the duration of one disk write. Each write has an
+// allowance of maxCopyDelay divided by the length of a full queue. Slower writes add to excessWriteTime, and faster
+// writes reduce it. The disk counts as slow once excessWriteTime reaches maxCopyDelay.
+func (f *FS) recordWriteTime(began time.Time, took time.Duration) {
+	excess := time.Duration(f.excessWriteTime.Load()) + took - f.maxCopyDelay/maxQueuedPerFile
+	// The load and the store are not one atomic step. A lost update only delays the detection of a slow disk.
+	f.excessWriteTime.Store(int64(min(max(excess, 0), f.maxCopyDelay)))
+	if excess >= f.maxCopyDelay {
+		f.lastSlowAt.Store(new(began.Add(took)))
 	}
 }
